@@ -3,7 +3,7 @@
  * links to the agents view only if so. The result is remembered because agents can be idle for long periods.
  */
 import { effect, signal } from '@preact/signals';
-import { factNames } from '../src/otlp/agents/names.ts';
+import { genAiKeys } from '../src/otlp/agents/genai-keys.ts';
 import { getJson } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
 import { tokenVersion } from './token.ts';
@@ -11,7 +11,7 @@ import { tokenVersion } from './token.ts';
 export const hasAgents = signal(false);
 
 const storageKey = `quorate-agents${proxyPath}`;
-const tokenAttributes: ReadonlySet<string> = new Set([...factNames.read, ...factNames.written]);
+const tokenAttributes: ReadonlySet<string> = new Set([...genAiKeys.read, ...genAiKeys.written]);
 
 /** Checks at startup and after every change of the auth token, until agents are detected. */
 export function detectAgents(): void {

@@ -8,8 +8,8 @@ const signals = new Map([
   ['resourceProfiles', 'profiles'],
 ]);
 
-export function formatNoSpansMessage({ hint, ignored }: Pick<DecodedExport, 'hint' | 'ignored'>): string {
-  return `the request held no spans, so nothing was stored: ${hint ?? suggestFix(ignored)}`;
+export function formatNoSpansMessage({ hint, ignoredKey }: Pick<DecodedExport, 'hint' | 'ignoredKey'>): string {
+  return `the request held no spans, so nothing was stored: ${hint ?? suggestFix(ignoredKey)}`;
 }
 
 function suggestFix(ignored: string | null): string {

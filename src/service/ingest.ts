@@ -127,7 +127,7 @@ export class Ingest {
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
     // Nothing that must not be stored gets any further, so no block ever has it.
-    const clean = redactor && (await executor.run(redactor.redacting({ request, walked })));
+    const clean = redactor && (await executor.run(redactor.redact({ request, walked })));
     const outcome = spanCount > 0 ? await this.#store(clean ?? { request, walked }, origin) : 'committed';
     if (outcome === 'unknown') throw this.#options.unavailable();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, deletedTo, outcome);

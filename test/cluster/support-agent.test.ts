@@ -4,7 +4,7 @@ import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/s
 import { SeededRandom } from '../../cluster/sample/seeded-random.ts';
 import { SupportAgent } from '../../cluster/sample/support-agent.ts';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
-import { turnSteps } from '../../src/otlp/agents/turn.ts';
+import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { finish } from '../../src/platform/executor.ts';
 
@@ -17,7 +17,7 @@ test('the first conversation has a question, a tool, and the failed payment behi
     const spansOf: SampleSpans = new Map();
     shop.encode(agent.turn(), 1_798_000_000_000, spansOf);
     const spans = readTrace(exportOf(spansOf));
-    return [...turnSteps(spans, finish(said.reading(spans)).steps)];
+    return [...toTurnSteps(spans, finish(said.readSteps(spans)).steps)];
   });
   expect(first.map(({ tool }) => tool?.name ?? null)).toEqual([null, 'find_order', null, 'place_order', null]);
   expect(first[0]?.said[1]?.parts).toMatchObject([

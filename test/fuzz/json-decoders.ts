@@ -1,5 +1,5 @@
 /** The two OTLP JSON decoders that must agree. */
-import { exportFromJson, JsonError } from '../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport, JsonError } from '../../src/otlp/json/json-decode.ts';
 import { referenceFromJson } from '../otlp/json/json-reference.ts';
 
 /** Converts OTLP JSON to protobuf, or returns the error that rejects it. Any exception is a bug. */
@@ -16,7 +16,7 @@ const catchJsonError =
     }
   };
 
-export const productDecoder = catchJsonError((text) => exportFromJson(text).request);
+export const productDecoder = catchJsonError((text) => decodeJsonExport(text).request);
 
 /** Must reject the same inputs as `productDecoder`, and return the same bytes for all others. */
 export const referenceDecoder = catchJsonError(referenceFromJson);

@@ -42,7 +42,9 @@ test.for(agentApps)('$sdk', async ({ sdk, prepare }, { skip }) => {
   const response = await fetch(`${node.url}/api/v1/traces/${traceId}`, {
     headers: { accept: 'application/x-protobuf' },
   });
-  const { steps, tokens } = finish(new Conversation().reading(readTrace(new Uint8Array(await response.arrayBuffer()))));
+  const { steps, tokens } = finish(
+    new Conversation().readSteps(readTrace(new Uint8Array(await response.arrayBuffer()))),
+  );
   expect(steps.map(stepText)).toEqual([
     'system: You find orders.\nuser: Where is order 4711?\nassistant: find_order({"order":4711})',
     'find_order({"order":4711}) = {"city":"Lübeck","order":4711}',

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 
 test('a span in plain words', () => {
   const [root, child] = readTrace(
-    exportFromJson(
+    decodeJsonExport(
       Buffer.from(
         JSON.stringify({
           resourceSpans: [

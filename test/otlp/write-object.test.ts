@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { tracesData } from '../../src/otlp/schema.ts';
 import { readObject } from '../../src/otlp/read-object.ts';
 import { WireReader } from '../../src/otlp/wire.ts';
@@ -8,7 +8,7 @@ import { readCorpus } from '../support/corpus.ts';
 
 test('what is written is read again, and is what the decoder of exports makes of the same JSON', () => {
   for (const { name, body } of readCorpus<{ readonly name: string; readonly body: never }>('input', 0)) {
-    const { request } = exportFromJson(Buffer.from(JSON.stringify(body)));
+    const { request } = decodeJsonExport(Buffer.from(JSON.stringify(body)));
     const object = readObject(tracesData, new WireReader(request));
     expect(readObject(tracesData, new WireReader(writeObject(tracesData, object))), name).toEqual(object);
   }

@@ -1,5 +1,5 @@
 /** An export whose only span has a word in an attribute, to look for it afterwards. */
-import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 
 export function exportWithWord(traceId: string, word: string): Buffer {
   const attributes = [{ key: 'user.name', value: { stringValue: word } }];
@@ -10,5 +10,5 @@ export function exportWithWord(traceId: string, word: string): Buffer {
     startTimeUnixNano: String(BigInt(Date.now()) * 1_000_000n),
   };
   const body = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...span, attributes }] }] }] };
-  return Buffer.from(exportFromJson(Buffer.from(JSON.stringify(body))).request);
+  return Buffer.from(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
-import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { OneNode } from '../api/one-node.ts';
 import { run } from '../cli/run-quorate.ts';
 import { OneGateway } from '../gateway/one-gateway.ts';
@@ -40,7 +40,7 @@ function createOtlpJson(path: Path): string {
 }
 
 const createOtlpProtobuf = (path: Path): Buffer =>
-  Buffer.from(exportFromJson(Buffer.from(createOtlpJson(path))).request);
+  Buffer.from(decodeJsonExport(Buffer.from(createOtlpJson(path))).request);
 
 function createZipkinJson(path: Path): string {
   const timestamp = Date.now() * 1_000;

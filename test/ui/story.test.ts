@@ -1,7 +1,7 @@
 /** Tests the summary of a four-turn conversation, built from a `GET /api/v1/turns` response. */
 import { expect, test } from 'vitest';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
-import { turnSteps } from '../../src/otlp/agents/turn.ts';
+import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { describeCost } from '../../ui/trace/agents/cost.tsx';
 import {
@@ -20,12 +20,12 @@ const traces = new Talk('semconv', new SeededRandom(1), { startMs: 1_798_000_000
   .all()
   .map((turn): StoryTrace => {
     const spans = spansOf(turn);
-    const { steps, ...summary } = finish(conversation.reading(spans));
+    const { steps, ...summary } = finish(conversation.readSteps(spans));
     const [first] = spans.toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano));
     const identity = { traceId: turn.traceId, startNs: `${first?.startTimeUnixNano}`, durationNs: '4000000000' };
     return {
       ...{ ...identity, root: null, spans: spans.length, errors: 0, services: [], ...summary },
-      steps: [...turnSteps(spans, steps)],
+      steps: [...toTurnSteps(spans, steps)],
     };
   });
 

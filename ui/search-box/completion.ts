@@ -1,5 +1,5 @@
 /** Autocompletion for the query language. */
-import { factNames } from '../../src/otlp/agents/names.ts';
+import { genAiKeys } from '../../src/otlp/agents/genai-keys.ts';
 import { getCachedJson } from './request-cache.ts';
 import { formatQueryKey, formatQueryValue } from './query-syntax.ts';
 import { fetchMatchingConditions } from './query-correction.ts';
@@ -76,10 +76,10 @@ const fetchVersions = (service: string | null): Promise<string[]> => {
 
 /** Each agent SDK uses different attribute keys for the same field. */
 const agentAttributeKeys: Readonly<Record<string, readonly string[]>> = {
-  tool: factNames.tool,
-  model: factNames.model,
-  agent: factNames.agent,
-  conversation: factNames.conversation,
+  tool: genAiKeys.tool,
+  model: genAiKeys.model,
+  agent: genAiKeys.agent,
+  conversation: genAiKeys.conversation,
 };
 const fetchAgentValues = async (keys: readonly string[]): Promise<string[]> =>
   (await Promise.all(keys.map((key) => fetchValues(`/api/v1/attributes/${key}/values?limit=50`)))).flat();

@@ -8,7 +8,7 @@
 import type { DeletionGap } from '../../common/http-answers.ts';
 import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
-import { withoutCards } from '../../otlp/redaction/card-numbers.ts';
+import { maskCardNumbers } from '../../otlp/redaction/card-numbers.ts';
 import {
   hashValue,
   mayRemoveAttribute,
@@ -268,7 +268,7 @@ function passesWhenAbsent(condition: ValueCondition): boolean {
 
 /** Whether a text that passes the test can owe that to the digits of a card number. */
 function mayOverlapCard(condition: ValueCondition): boolean {
-  const hasCard = (text: string): boolean => withoutCards(Buffer.from(text)) !== null;
+  const hasCard = (text: string): boolean => maskCardNumbers(Buffer.from(text)) !== null;
   if (condition.kind === 'text') return hasCard(condition.text) || /^[ -]?\d|\d[ -]?$/.test(condition.text);
   const { test } = condition;
   switch (test.kind) {

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { TracesText } from '../../otlp/json/json-encode.ts';
+import { TracesJsonEncoder } from '../../otlp/json/json-encode.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
@@ -90,10 +90,10 @@ async function* writingOtlp(
   isRaw: boolean,
   json: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
-  const text = new TracesText();
+  const text = new TracesJsonEncoder();
   let before = '{"result":';
   const writing = function* (page: Uint8Array): Generator<string | void, void, void> {
-    yield* text.adding(yield* partingSharedIds(page, isRaw));
+    yield* text.encode(yield* partingSharedIds(page, isRaw));
   };
   for await (const { trace } of traces)
     if (trace !== null)
@@ -102,7 +102,7 @@ async function* writingOtlp(
           yield before + chunk;
           before = '';
         }
-  if (before === '') yield `${text.end()}}`;
+  if (before === '') yield `${text.finish()}}`;
 }
 
 /** The parameters by their plain names: `query.serviceName`, and `query.service_name` of older clients. */

@@ -7,8 +7,8 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import { type DecodedExport, exportFromJson } from '../../otlp/json/json-decode.ts';
-import { encodingJson, joining } from '../../otlp/json/json-encode.ts';
+import { type DecodedExport, decodeJsonExport } from '../../otlp/json/json-decode.ts';
+import { streamTracesJson, concatChunks } from '../../otlp/json/json-encode.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { DecodeLimits } from './json-messages.ts';
@@ -42,7 +42,7 @@ export class JsonCodec {
    * Ending the iteration early cancels the work. `traces` must not be used afterward.
    */
   async encode(traces: Uint8Array): Promise<string | AsyncIterable<Uint8Array>> {
-    if (traces.length < limits.jsonInlineBytesMax) return this.#executor.run(joining(encodingJson(traces)));
+    if (traces.length < limits.jsonInlineBytesMax) return this.#executor.run(concatChunks(streamTracesJson(traces)));
     return this.#encoder.get().encode(traces);
   }
 
@@ -58,9 +58,9 @@ export class JsonCodec {
     }
   }
 
-  /** Returns the result of `exportFromJson`, or rejects with `JsonError`. `body` must not be used afterward. */
+  /** Returns the result of `decodeJsonExport`, or rejects with `JsonError`. `body` must not be used afterward. */
   async decode(body: Uint8Array, decodeLimits: DecodeLimits): Promise<DecodedExport> {
-    if (body.length < limits.jsonInlineBytesMax) return exportFromJson(body, decodeLimits);
+    if (body.length < limits.jsonInlineBytesMax) return decodeJsonExport(body, decodeLimits);
     return this.#decoder.get().decode(body, decodeLimits);
   }
 

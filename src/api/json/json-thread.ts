@@ -88,7 +88,7 @@ export class JsonThread {
   }
 
   /**
-   * Runs `exportFromJson` in the worker, and rejects with its `JsonError`. `body` is transferred, and must not be used
+   * Runs `decodeJsonExport` in the worker, and rejects with its `JsonError`. `body` is transferred, and must not be used
    * afterward.
    */
   async decode(body: Uint8Array, { anyValueDepthMax }: DecodeLimits): Promise<DecodedExport> {

@@ -6,8 +6,8 @@ import { getPriority, platform, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { bug } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { type DecodedExport, exportFromJson, JsonError } from '../../otlp/json/json-decode.ts';
-import { encodingJson } from '../../otlp/json/json-encode.ts';
+import { type DecodedExport, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
+import { streamTracesJson } from '../../otlp/json/json-encode.ts';
 import { type Chunk, type FromWorker, toTransferable, type ToWorker, type WorkerData } from './json-messages.ts';
 
 if (parentPort === null) throw bug('json-worker.ts was not started as a worker thread');
@@ -54,7 +54,7 @@ function handleRequest(message: Exclude<ToWorker, { kind: 'cancel' }>): void {
   }
   if (message.kind === 'encode') {
     const { streamId, traces } = message;
-    streams.set(streamId, { pieces: encodingJson(traces), traces });
+    streams.set(streamId, { pieces: streamTracesJson(traces), traces });
   }
   const chunk = nextChunk(message.streamId);
   post({ kind: 'chunk', requestId, chunk }, [chunk.bytes.buffer as ArrayBuffer]);
@@ -63,7 +63,7 @@ function handleRequest(message: Exclude<ToWorker, { kind: 'cancel' }>): void {
 /** Frees the input before the result is copied, because holding both would take twice the memory. */
 function decodeAndFree({ body, limits: decodeLimits }: Extract<ToWorker, { kind: 'decode' }>): DecodedExport {
   try {
-    return exportFromJson(body, decodeLimits);
+    return decodeJsonExport(body, decodeLimits);
   } finally {
     free(body);
   }

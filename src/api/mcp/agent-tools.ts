@@ -93,7 +93,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
         if (left <= 0) all.add('Its later traces are left out, as all are very large: find_traces names them.');
         if (left <= 0 || page.isFull) break;
         const { spans, bytes, notes: its } = await read(one, reader);
-        page.add(spans, await executor.run(said.reading(spans)), sumTraceUsage(spans, costOf));
+        page.add(spans, await executor.run(said.readSteps(spans)), sumTraceUsage(spans, costOf));
         for (const note of its) all.add(note);
         left -= bytes;
       }

@@ -11,19 +11,24 @@ const namesMax = 20;
 export function comparedSteps(one: readonly TurnStep[], other: readonly TurnStep[]): string[] {
   const compared = compareSteps(one, other);
   if (compared === null) return [];
-  const { same, apart, otherArgs, instructions } = compared;
-  const names = same.slice(0, namesMax).map(deedOf).join(', then ');
-  const more = same.length > namesMax ? `, and ${same.length - namesMax} more steps` : '';
-  const isSame = apart.every((step) => step === null);
+  const { commonPrefix, divergence, differingArgs, instructionDiff } = compared;
+  const names = commonPrefix.slice(0, namesMax).map(deedOf).join(', then ');
+  const more = commonPrefix.length > namesMax ? `, and ${commonPrefix.length - namesMax} more steps` : '';
+  const isSame = divergence.every((step) => step === null);
   return [
-    ...(same.length === 0
+    ...(commonPrefix.length === 0
       ? []
       : [`Both agents ${isSame ? 'took the same steps' : 'began the same'}: ${names}${more}.`]),
-    ...(isSame ? [] : ['The first different step:', ...apart.flatMap((step, at) => stepLines(runs[at] ?? '', step))]),
-    ...(otherArgs === null
+    ...(isSame
       ? []
-      : [`${quoted(otherArgs[0].tool?.name ?? '')} got other arguments, first / second:`, ...otherArgs.map(argsOf)]),
-    ...instructions.flatMap((lines, at) =>
+      : ['The first different step:', ...divergence.flatMap((step, at) => stepLines(runs[at] ?? '', step))]),
+    ...(differingArgs === null
+      ? []
+      : [
+          `${quoted(differingArgs[0].tool?.name ?? '')} got other arguments, first / second:`,
+          ...differingArgs.map(argsOf),
+        ]),
+    ...instructionDiff.flatMap((lines, at) =>
       lines.length === 0 ? [] : [`Instructions only in the ${runs[at]} trace:`, quotationOf(cutText(lines.join('\n')))],
     ),
   ];

@@ -5,7 +5,7 @@
 import { formatDuration } from '../../common/format.ts';
 import type { Usage } from '../../common/http-answers.ts';
 import type { Step, TraceSteps } from '../../otlp/agents/conversation.ts';
-import type { Part } from '../../otlp/agents/messages.ts';
+import type { MessagePart } from '../../otlp/agents/messages.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
@@ -141,7 +141,7 @@ const agentsShown = 3;
 const roles = new Set(['system', 'user', 'assistant', 'tool']);
 const nameOf = (name: string): string => quoted(name.slice(0, nameCharactersMax));
 
-function addPart(lines: CutLines, role: string, part: Part, ran: Around['ran']): void {
+function addPart(lines: CutLines, role: string, part: MessagePart, ran: Around['ran']): void {
   switch (part.kind) {
     case 'text':
       return lines.text(role, part.text);

@@ -12,7 +12,7 @@ import type { CountedGroup, FoundTurn, MapEdge } from '../../common/http-answers
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
-import { type TurnStep, turnSteps } from '../../otlp/agents/turn.ts';
+import { type TurnStep, toTurnSteps } from '../../otlp/agents/turn.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import type { Query } from '../../query/language/query.ts';
@@ -333,7 +333,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
   addAgentTools({ ...options, tool, reads, read });
 
   const stepsOf = async (spans: readonly DecodedSpan[]): Promise<TurnStep[]> => [
-    ...turnSteps(spans, (await executor.run(new Conversation().reading(spans))).steps),
+    ...toTurnSteps(spans, (await executor.run(new Conversation().readSteps(spans))).steps),
   ];
 
   tool(

@@ -70,7 +70,7 @@ export interface Acknowledgement {
 }
 
 /** Only OTLP JSON has field names that can be misspelled. */
-const noFieldWarnings = { hint: null, ignored: null };
+const noFieldWarnings = { hint: null, ignoredKey: null };
 const nothingRejected: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
 /** Translated spans take up to this many times the memory of their JSON. */
 const translationMemoryFactor = 8;
@@ -129,7 +129,7 @@ export class Intake {
       const {
         request,
         hint,
-        ignored,
+        ignoredKey,
         rejected: rejectedInTranslation = nothingRejected,
       }: DecodedExport & Partial<TranslatedExport> = decoded;
       const result = await store.write(request, principal);
@@ -137,7 +137,7 @@ export class Intake {
       // This is a gateway. It may still be sending the export to a slower node, so the buffer must not be reused.
       if ('rejectedSpans' in result) {
         // The node received protobuf, so it cannot report misspelled fields in the client's JSON.
-        const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignored !== null);
+        const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignoredKey !== null);
         if (rejectedInTranslation.count > 0)
           this.#warnAboutRejectedSpans(client, rejectedInTranslation.count, rejectedInTranslation.firstMessage);
         return {
@@ -154,7 +154,7 @@ export class Intake {
       const rejected = result.rejected + rejectedInTranslation.count;
       const firstReason = rejectedInTranslation.firstMessage ?? result.firstMessage;
       meters.spans(accepted, countsByReason);
-      if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignored !== null)) {
+      if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
         const message = formatNoSpansMessage(decoded);
         meters.withoutSpans(protocol);
         this.#warn(

@@ -5,7 +5,7 @@
 import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
-import { turnSteps } from '../../otlp/agents/turn.ts';
+import { toTurnSteps } from '../../otlp/agents/turn.ts';
 import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -81,18 +81,18 @@ async function* writingPage(
   yield `],"next":${JSON.stringify(next)},"truncated":${isCut}}`;
 }
 
-/** As `TurnsAnswer` says it. */
+/** As `TurnsResponse` says it. */
 function* writingTurn(
   summary: TraceSummary,
   { spans, isCut }: SpansRead,
   said: Conversation,
 ): Generator<string | void, void, void> {
-  const { steps, ...told } = yield* said.reading(spans);
+  const { steps, ...told } = yield* said.readSteps(spans);
   // Messages may be missing, whoever has left them out.
   const about = { ...traceBody(summary), ...told, isPartial: told.isPartial || isCut };
   yield `${JSON.stringify(about).slice(0, -1)},"steps":[`;
   let separator = '';
-  for (const step of turnSteps(spans, steps)) {
+  for (const step of toTurnSteps(spans, steps)) {
     yield separator + JSON.stringify(step);
     separator = ',';
   }

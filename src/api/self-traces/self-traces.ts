@@ -8,7 +8,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { statusCode } from '../../otlp/constants.ts';
 import { limits } from '../../common/limits.ts';
-import { exportFromJson } from '../../otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../otlp/json/json-decode.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { version } from '../../common/version.ts';
@@ -105,7 +105,7 @@ export class SelfTraces {
     this.#spans = [];
     const text = JSON.stringify({ resourceSpans: [{ resource: { attributes: attributesOf(resource) }, scopeSpans }] });
     // If nobody takes spans now, these are lost. They are not worth a second try.
-    write(exportFromJson(Buffer.from(text)).request).catch(() => undefined);
+    write(decodeJsonExport(Buffer.from(text)).request).catch(() => undefined);
   }
 }
 

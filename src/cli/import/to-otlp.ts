@@ -1,7 +1,7 @@
 /** Turns pieces of files into OTLP exports, whichever program wrote them. */
 import { translatingSpans, zipkinKinds } from '../../api/zipkin/take-spans.ts';
 import { QuorateError } from '../../common/errors.ts';
-import { enumNames, exportFromJson, JsonError } from '../../otlp/json/json-decode.ts';
+import { enumValuesByName, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
 import type { JsonObject, JsonValue } from '../../otlp/read-object.ts';
 import { walkExportSync, type WalkedExport } from '../../otlp/walk.ts';
@@ -61,8 +61,8 @@ export function translate(pieces: readonly Piece[]): Translated {
 /** null if this is not exactly the JSON of OTLP. */
 function fromOtlpJson(text: Buffer): Uint8Array | null {
   try {
-    const { request, hint, ignored } = exportFromJson(text);
-    return hint === null && ignored === null && request.length > 0 ? request : null;
+    const { request, hint, ignoredKey } = decodeJsonExport(text);
+    return hint === null && ignoredKey === null && request.length > 0 ? request : null;
   } catch (error) {
     if (error instanceof JsonError) return null;
     throw error;
@@ -264,7 +264,7 @@ function canonical(message: MessageSchema, value: JsonValue | null, found: Sorte
       // Grafana's download puts maps and arrays into stringValue.
       if (field.type === 'string' && typeof item !== 'string') return JSON.stringify(item);
       if (field.type === 'id') return hexId(item as string, name === 'traceId' ? 32 : 16);
-      return field.type === 'enum' ? (enumNames.get(item as string) ?? item) : item;
+      return field.type === 'enum' ? (enumValuesByName.get(item as string) ?? item) : item;
     };
     if (field.message === spanSchema) object[name] = [inner].flat().flatMap((item) => canonicalSpan(item, found) ?? []);
     else object[name] = field.repeated && Array.isArray(inner) ? inner.map(one) : one(inner);

@@ -1,57 +1,65 @@
 /**
- * Where two runs of agents went apart: their tools and answers are compared one by one. Answers are never the same word for word,
- * and neither are arguments, so what counts is who was called, and whether it failed.
+ * Finds where two agent runs diverge, by comparing their tool calls and responses in order. Responses and arguments
+ * rarely match word for word, so steps are equal if they call the same tool and both succeed or both fail.
  */
 import type { TurnStep } from './turn.ts';
 
 export interface ComparedSteps {
-  /** What both did first, as the steps of the first run. */
-  readonly same: readonly TurnStep[];
-  /** What each did then; null: it had ended. Both null: they took the same steps. */
-  readonly apart: readonly [TurnStep | null, TurnStep | null];
-  /** The first tool that both called with different arguments, before they went apart. null: there is none. */
-  readonly otherArgs: readonly [TurnStep, TurnStep] | null;
-  /** Lines of the instructions that only the first or the second run had. */
-  readonly instructions: readonly [readonly string[], readonly string[]];
+  /** The steps before the divergence, taken from the first run. */
+  readonly commonPrefix: readonly TurnStep[];
+  /** The next step of each run, or null if that run has ended. Both are null if the runs took the same steps. */
+  readonly divergence: readonly [TurnStep | null, TurnStep | null];
+  /** The first tool call in the common prefix whose arguments differ. Null if there is none. */
+  readonly differingArgs: readonly [TurnStep, TurnStep] | null;
+  /** The lines of the system instructions that only the first run had, and those that only the second had. */
+  readonly instructionDiff: readonly [readonly string[], readonly string[]];
 }
 
-/** null: one of them has no agent. */
-export function compareSteps(one: readonly TurnStep[], other: readonly TurnStep[]): ComparedSteps | null {
-  if (one.length === 0 || other.length === 0) return null;
-  const [ours, theirs] = [deedsOf(one), deedsOf(other)];
-  const end = ours.findIndex((step, at) => !isAlike(step, theirs[at]));
-  const same = ours.slice(0, end === -1 ? ours.length : end);
-  const changed = same.findIndex((step, at) => step.tool?.args !== theirs[at]?.tool?.args);
-  const [a, b] = [same[changed], theirs[changed]];
-  const [told, toldOther] = [instructionsOf(one), instructionsOf(other)];
+/** Returns null if either run has no steps. */
+export function compareSteps(first: readonly TurnStep[], second: readonly TurnStep[]): ComparedSteps | null {
+  if (first.length === 0 || second.length === 0) return null;
+  const [firstActions, secondActions] = [selectActions(first), selectActions(second)];
+  const end = firstActions.findIndex((step, index) => !isSameAction(step, secondActions[index]));
+  const commonPrefix = firstActions.slice(0, end === -1 ? firstActions.length : end);
+  const changedIndex = commonPrefix.findIndex((step, index) => step.tool?.args !== secondActions[index]?.tool?.args);
+  const [a, b] = [commonPrefix[changedIndex], secondActions[changedIndex]];
+  const [firstInstructions, secondInstructions] = [readInstructionLines(first), readInstructionLines(second)];
   return {
-    same,
-    apart: [ours[same.length] ?? null, theirs[same.length] ?? null],
-    otherArgs: a === undefined || b === undefined ? null : [a, b],
-    instructions: [linesWithout(told, toldOther), linesWithout(toldOther, told)],
+    commonPrefix,
+    divergence: [firstActions[commonPrefix.length] ?? null, secondActions[commonPrefix.length] ?? null],
+    differingArgs: a === undefined || b === undefined ? null : [a, b],
+    instructionDiff: [
+      subtractLines(firstInstructions, secondInstructions),
+      subtractLines(secondInstructions, firstInstructions),
+    ],
   };
 }
 
-/** Tools, and answers that call none. A model that only failed for now was asked again. */
-const deedsOf = (steps: readonly TurnStep[]): TurnStep[] =>
+/**
+ * Keeps tool calls, responses that request no tool, and a final failure. Earlier model failures were retried, so they
+ * are ignored.
+ */
+const selectActions = (steps: readonly TurnStep[]): TurnStep[] =>
   steps.filter(
-    ({ tool, said, error }, at) =>
+    ({ tool, said, error }, index) =>
       tool !== null ||
-      (error !== null && at === steps.length - 1) ||
+      (error !== null && index === steps.length - 1) ||
       (said.at(-1)?.role === 'assistant' && said.at(-1)?.parts.every(({ kind }) => kind !== 'call')),
   );
 
-const isAlike = (one: TurnStep, other: TurnStep | undefined): boolean =>
-  other !== undefined && one.tool?.name === other.tool?.name && (one.error === null) === (other.error === null);
+const isSameAction = (a: TurnStep, b: TurnStep | undefined): boolean =>
+  b !== undefined && a.tool?.name === b.tool?.name && (a.error === null) === (b.error === null);
 
-/** Those of the first agent that has some. */
-function instructionsOf(steps: readonly TurnStep[]): string[] {
-  const told = steps.map(({ said }) => said.filter(({ role }) => role === 'system')).find(({ length }) => length > 0);
-  const parts = (told ?? []).flatMap((message) => message.parts);
+/** Returns the lines of the first system instructions in the run. */
+function readInstructionLines(steps: readonly TurnStep[]): string[] {
+  const systemMessages = steps
+    .map(({ said }) => said.filter(({ role }) => role === 'system'))
+    .find(({ length }) => length > 0);
+  const parts = (systemMessages ?? []).flatMap((message) => message.parts);
   return parts.flatMap((part) => (part.kind === 'text' ? part.text.split('\n') : []));
 }
 
-function linesWithout(lines: readonly string[], others: readonly string[]): string[] {
-  const known = new Set(others.map((line) => line.trim()));
-  return lines.filter((line) => line.trim() !== '' && !known.has(line.trim()));
+function subtractLines(lines: readonly string[], others: readonly string[]): string[] {
+  const excluded = new Set(others.map((line) => line.trim()));
+  return lines.filter((line) => line.trim() !== '' && !excluded.has(line.trim()));
 }

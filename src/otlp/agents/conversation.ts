@@ -1,136 +1,149 @@
 /**
- * What agents said and did, step by step, from the traces of a conversation. Each call of a model repeats the whole history, so a
- * step has only what is new. It also says where a history was rewritten, because the cache of the provider ends there.
+ * Reconstructs the steps of an agent conversation from its traces. Every model call repeats the whole message history,
+ * so a step contains only the new messages. Steps also record where the history was rewritten, because that invalidates
+ * the provider's prompt cache.
  */
 import { statusCode } from '../constants.ts';
 import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { walkTree } from '../span-tree.ts';
-import { type Call, type CalledSpan, readCall, type Tokens, type ToolUse } from './call.ts';
-import { type Evaluation, evaluationsIn } from './evaluations.ts';
-import type { Message, Part } from './messages.ts';
+import { type GenAiCall, type GenAiSpan, readCall, type Tokens, type ToolUse } from './call.ts';
+import { type Evaluation, readEvaluations } from './evaluations.ts';
+import type { Message, MessagePart } from './messages.ts';
 import { findModelCalls, type ReportingSpan, sumTokens } from './model-calls.ts';
 
-export type TracedSpan = CalledSpan &
+export type TracedSpan = GenAiSpan &
   Pick<
     DecodedSpan,
     'spanId' | 'parentSpanId' | 'startTimeUnixNano' | 'endTimeUnixNano' | 'droppedAttributesCount' | 'status'
   >;
 
-/** A call of a model or of a tool. Steps of frameworks are left out. */
+/** A model call or a tool call. Internal steps of frameworks are omitted. The API returns these fields as JSON. */
 export interface Step {
   readonly spanId: string;
-  /** From the outermost one to the one that acts. Empty: the SDK names none. */
+  /** The path from the outermost agent to the acting one. Empty if the SDK names no agent. */
   readonly agents: readonly string[];
   readonly model: string | null;
-  /** Only what is new since the call before, and the answer. Results stand at their tools, if these have steps. */
+  /**
+   * The messages added since the previous call, and the response. A tool result is moved to the tool's step, if there
+   * is one.
+   */
   readonly said: readonly Message[];
-  /** Messages of earlier turns that are left out. */
+  /** The number of omitted messages from earlier turns. */
   readonly earlier: number;
-  /** The history of the call before was not sent again as it was: of so many messages, only the first ones were kept. */
+  /**
+   * Set if the history of the previous call was altered: only the first `kept` messages out of `of` were resent
+   * unchanged.
+   */
   readonly rewritten: { readonly kept: number; readonly of: number } | null;
-  /** null: a model was called. */
+  /** Null for a model call. */
   readonly tool: ToolUse | null;
-  /** Of this step alone. */
+  /** The tokens of this step alone. */
   readonly tokens: Tokens;
-  /** The span in which a failure below this tool began. */
+  /** The ID of the deepest failed span under this tool call. */
   readonly failedBelow: string | null;
-  /** Of the answer. Those on the span of an agent are about its last one. */
+  /** Evaluations of the response. Those on an agent's span apply to its last response. */
   readonly evaluations: readonly Evaluation[];
 }
 
 export interface TraceSteps {
   readonly steps: readonly Step[];
-  /** Of the whole trace. What agents report again counts once. */
+  /** The total for the trace. Tokens that several spans report count once. */
   readonly tokens: Tokens;
-  /** The first one that a span names; null: none does. */
+  /** The first conversation ID on any span. Null if there is none. */
   readonly conversation: string | null;
-  /** SDKs have dropped attributes, so messages may be missing. */
+  /** True if an SDK dropped attributes, so messages may be missing. */
   readonly isPartial: boolean;
 }
 
-type Draft = { -readonly [Key in keyof Step]: Step[Key] };
+type MutableStep = { -readonly [Key in keyof Step]: Step[Key] };
 
-/** A span of the tree, in its order. */
-interface Counted extends ReportingSpan {
-  readonly step: Draft | null;
-  /** The step that shows the tokens of this span. */
-  readonly owner: Draft | null;
+/** A span as seen during the depth-first traversal. */
+interface VisitedSpan extends ReportingSpan {
+  readonly step: MutableStep | null;
+  /** The step to which the tokens of this span are attributed. */
+  readonly owner: MutableStep | null;
   readonly evaluations: readonly Evaluation[];
 }
 
-/** What stands above a span. */
-interface Context {
+/** The state that a span inherits from its ancestors. */
+interface SpanContext {
   readonly agents: readonly string[];
   readonly conversation: string;
-  /** The nearest call of a model or tool; null: an agent or nothing is nearer. */
-  readonly inside: Draft | null;
-  /** The nearest tool. */
-  readonly tool: { readonly step: Draft; failedDepth: number } | null;
+  /** The nearest enclosing model or tool call. Null if there is none, or if an agent span is nearer. */
+  readonly enclosingStep: MutableStep | null;
+  /** The nearest enclosing tool call. */
+  readonly tool: { readonly step: MutableStep; failedDepth: number } | null;
 }
 
-const outermost: Context = { agents: [], conversation: '', inside: null, tool: null };
-/** Of agents that call each other without end, only the first ones and the one that acts are named. */
-const agentsMax = 16;
-/** Histories of one agent that go on side by side, for example one for titles. */
-const threadsMax = 4;
+const rootContext: SpanContext = { agents: [], conversation: '', enclosingStep: null, tool: null };
+/** For deeply recursive agents, the path keeps only the outermost ones and the acting one. */
+const maxAgentDepth = 16;
+/** Maximum number of concurrent histories per agent, such as a separate one for generating titles. */
+const maxThreads = 4;
 
-/** The messages of a call and its answer. A history can have many MB, and many agents have one. So only hashes are kept. */
+/**
+ * The input and output messages of a call. Only hashes are kept, because each of many agents can have a history of
+ * several MB.
+ */
 interface Thread {
-  readonly keys: readonly number[];
-  /** How many of them the model was sent. */
-  readonly sent: number;
+  readonly hashes: readonly number[];
+  /** The number of leading messages that were input. */
+  readonly inputCount: number;
 }
 
-/** Reads one trace after the other, the oldest first. */
+/** Stateful reader for the traces of one conversation, which must be passed oldest first. */
 export class Conversation {
-  /** By conversation, agent, and the tool that it runs in: a sub-agent begins anew with each call. */
+  /**
+   * Keyed by conversation, agent path and enclosing tool call, because a sub-agent starts a new history on each
+   * invocation.
+   */
   readonly #threads = new Map<string, Thread[]>();
 
-  /** A job that can pause after each span. */
-  *reading(spans: readonly TracedSpan[]): Generator<void, TraceSteps, void> {
-    const contexts: Context[] = [];
-    const counted: Counted[] = [];
-    const calls = new ToolCalls();
-    const steps: Draft[] = [];
+  /** Yields after each span. */
+  *readSteps(spans: readonly TracedSpan[]): Generator<void, TraceSteps, void> {
+    const contexts: SpanContext[] = [];
+    const visited: VisitedSpan[] = [];
+    const toolCalls = new ToolCallTracker();
+    const steps: MutableStep[] = [];
     let isPartial = false;
     let conversation: string | null = null;
     for (const { span, depth } of walkTree(spans, ({ startTimeUnixNano }) => startTimeUnixNano)) {
-      const above = depth === 0 ? outermost : (contexts[depth - 1] ?? outermost);
+      const parent = depth === 0 ? rootContext : (contexts[depth - 1] ?? rootContext);
       const call = readCall(span);
-      const step = call === null ? null : this.#stepOf(span, call, above, calls);
-      contexts[depth] = call === null ? above : contextIn(above, span, call, step);
+      const step = call === null ? null : this.#createStep(span, call, parent, toolCalls);
+      contexts[depth] = call === null ? parent : createChildContext(parent, span, call, step);
       if (step !== null) steps.push(step);
-      const evaluations = call === null ? [] : evaluationsIn(span);
+      const evaluations = call === null ? [] : readEvaluations(span);
       const { name, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = span;
-      // Without the messages, which can be large.
-      const facts = call && { ...call, tool: null, input: [], output: [] };
-      const enclosing = above.inside?.tool === null ? above.inside : null;
-      counted.push({ name, startNs, endNs, depth, facts, step, owner: step ?? enclosing, evaluations });
+      // Drop the messages, which can be large.
+      const metadata = call && { ...call, tool: null, input: [], output: [] };
+      const enclosing = parent.enclosingStep?.tool === null ? parent.enclosingStep : null;
+      visited.push({ name, startNs, endNs, depth, metadata, step, owner: step ?? enclosing, evaluations });
       conversation ??= call?.conversation ?? null;
       isPartial ||= call !== null && span.droppedAttributesCount > 0;
       if (
         step === null &&
-        above.tool !== null &&
+        parent.tool !== null &&
         span.status.code === statusCode.error &&
-        depth > above.tool.failedDepth
+        depth > parent.tool.failedDepth
       ) {
-        above.tool.failedDepth = depth;
-        above.tool.step.failedBelow = span.spanId;
+        parent.tool.failedDepth = depth;
+        parent.tool.step.failedBelow = span.spanId;
       }
       yield;
     }
-    judge(counted);
-    const modelCalls = findModelCalls(counted);
-    for (const [step, its] of Map.groupBy(modelCalls, ({ spans: [span] }) => span.owner))
-      if (step !== null) step.tokens = sumTokens(its);
+    attachEvaluations(visited);
+    const modelCalls = findModelCalls(visited);
+    for (const [step, stepCalls] of Map.groupBy(modelCalls, ({ spans: [span] }) => span.owner))
+      if (step !== null) step.tokens = sumTokens(stepCalls);
     return { steps, tokens: sumTokens(modelCalls), conversation, isPartial };
   }
 
-  #stepOf(span: TracedSpan, call: Call, above: Context, calls: ToolCalls): Draft | null {
-    const { inside } = above;
-    const step: Draft = {
+  #createStep(span: TracedSpan, call: GenAiCall, parent: SpanContext, toolCalls: ToolCallTracker): MutableStep | null {
+    const { enclosingStep } = parent;
+    const step: MutableStep = {
       spanId: span.spanId,
-      agents: agentsOf(above, span, call),
+      agents: getAgentPath(parent, span, call),
       model: call.model,
       tokens: sumTokens([]),
       said: [],
@@ -141,150 +154,176 @@ export class Conversation {
       evaluations: [],
     };
     if (call.tool !== null) {
-      // The client and the server of a tool can both report its call.
-      if (inside?.tool?.name === call.tool.name) {
-        inside.tool = withMore(inside.tool, call.tool);
+      // Both the client and the server of a tool can report the same call.
+      if (enclosingStep?.tool?.name === call.tool.name) {
+        enclosingStep.tool = mergeToolUse(enclosingStep.tool, call.tool);
         return null;
       }
       step.tool = call.tool;
-      calls.run(step);
+      toolCalls.recordExecution(step);
       return step;
     }
-    // An agent's question counts if no call of a model has it.
+    // An agent span becomes a step only if it carries the user's prompt itself.
     if (call.kind === 'agent') return call.input.length === 0 ? null : { ...step, said: call.input };
     // Two libraries can report the same call.
-    if (call.kind !== 'model' || (inside !== null && inside.tool === null)) return null;
-    const conversation = call.conversation ?? above.conversation;
-    const told = this.#newIn(call, [conversation, ...step.agents, above.tool?.step.spanId].join('\n'));
-    calls.ask(call.output);
-    return { ...step, ...told, said: [...calls.withoutResults(told.said), ...call.output] };
+    if (call.kind !== 'model' || (enclosingStep !== null && enclosingStep.tool === null)) return null;
+    const conversation = call.conversation ?? parent.conversation;
+    const delta = this.#diffHistory(call, [conversation, ...step.agents, parent.tool?.step.spanId].join('\n'));
+    toolCalls.recordRequests(call.output);
+    return { ...step, ...delta, said: [...toolCalls.extractResults(delta.said), ...call.output] };
   }
 
-  /** What the call before was not sent. */
-  #newIn({ input, output }: Call, of: string): Pick<Step, 'said' | 'earlier' | 'rewritten'> {
+  /** Returns the input messages that are new since the previous call in the same thread. */
+  #diffHistory({ input, output }: GenAiCall, threadKey: string): Pick<Step, 'said' | 'earlier' | 'rewritten'> {
     if (input.length === 0) return { said: [], earlier: 0, rewritten: null };
-    const keys = input.map(keyOf);
-    const threads = this.#threads.get(of) ?? [];
-    const thread = threads.toSorted((a, b) => commonOf(b.keys, keys) - commonOf(a.keys, keys))[0];
-    const common = thread === undefined ? 0 : commonOf(thread.keys, keys);
-    // Instructions can change with each call, for example if they have the time.
-    const isSame = common > 0 || (thread !== undefined && commonOf(thread.keys.slice(1), keys.slice(1)) > 0);
-    const now = { keys: [...keys, ...output.map(keyOf)], sent: keys.length };
-    this.#threads.set(of, [now, ...threads.filter((one) => one !== thread || !isSame)].slice(0, threadsMax));
-    if (thread === undefined || !isSame) return lastTurn(input);
-    const said = input.slice(common);
-    if (common >= thread.sent) return { said, earlier: 0, rewritten: null };
-    const known = new Set(thread.keys);
+    const hashes = input.map(hashMessage);
+    const threads = this.#threads.get(threadKey) ?? [];
+    const thread = threads.toSorted(
+      (a, b) => commonPrefixLength(b.hashes, hashes) - commonPrefixLength(a.hashes, hashes),
+    )[0];
+    const commonCount = thread === undefined ? 0 : commonPrefixLength(thread.hashes, hashes);
+    // Ignore a differing first message: system instructions can change with each call, for example if they include the
+    // time.
+    const isSameThread =
+      commonCount > 0 || (thread !== undefined && commonPrefixLength(thread.hashes.slice(1), hashes.slice(1)) > 0);
+    const updated = { keys: [...hashes, ...output.map(hashMessage)], sent: hashes.length };
+    this.#threads.set(
+      threadKey,
+      [updated, ...threads.filter((other) => other !== thread || !isSameThread)].slice(0, maxThreads),
+    );
+    if (thread === undefined || !isSameThread) return extractLastTurn(input);
+    const newMessages = input.slice(commonCount);
+    if (commonCount >= thread.inputCount) return { said: newMessages, earlier: 0, rewritten: null };
+    const seenHashes = new Set(thread.hashes);
     return {
-      said: said.filter((_, at) => at === said.length - 1 || !known.has(keys[common + at] as number)),
+      said: newMessages.filter(
+        (_, index) => index === newMessages.length - 1 || !seenHashes.has(hashes[commonCount + index] as number),
+      ),
       earlier: 0,
-      rewritten: { kept: common, of: thread.keys.length },
+      rewritten: { kept: commonCount, of: thread.hashes.length },
     };
   }
 }
 
-function agentsOf({ agents }: Context, { name }: TracedSpan, { kind, agent }: Call): readonly string[] {
-  if (kind === 'agent') return [...agents.slice(0, agentsMax - 1), agent ?? name];
+function getAgentPath({ agents }: SpanContext, { name }: TracedSpan, { kind, agent }: GenAiCall): readonly string[] {
+  if (kind === 'agent') return [...agents.slice(0, maxAgentDepth - 1), agent ?? name];
   return agents.length === 0 && agent !== null ? [agent] : agents;
 }
 
-function contextIn(above: Context, span: TracedSpan, call: Call, step: Draft | null): Context {
-  const context = { ...above, conversation: call.conversation ?? above.conversation };
-  if (call.kind === 'agent') return { ...context, agents: agentsOf(above, span, call), inside: null };
+function createChildContext(
+  parent: SpanContext,
+  span: TracedSpan,
+  call: GenAiCall,
+  step: MutableStep | null,
+): SpanContext {
+  const context = { ...parent, conversation: call.conversation ?? parent.conversation };
+  if (call.kind === 'agent') return { ...context, agents: getAgentPath(parent, span, call), enclosingStep: null };
   if (step === null) return context;
-  return { ...context, inside: step, tool: step.tool === null ? above.tool : { step, failedDepth: -1 } };
+  return { ...context, enclosingStep: step, tool: step.tool === null ? parent.tool : { step, failedDepth: -1 } };
 }
 
-const withMore = (known: ToolUse, other: ToolUse): ToolUse => ({
-  name: known.name,
-  id: known.id ?? other.id,
-  args: known.args ?? other.args,
-  result: known.result ?? other.result,
+const mergeToolUse = (existing: ToolUse, other: ToolUse): ToolUse => ({
+  name: existing.name,
+  id: existing.id ?? other.id,
+  args: existing.args ?? other.args,
+  result: existing.result ?? other.result,
 });
 
-/** The messages from the last question on. Those before it belong to earlier turns, but for the instructions. */
-export function lastTurn(input: readonly Message[]): Pick<Step, 'said' | 'earlier' | 'rewritten'> {
-  const asked = input.findLastIndex(({ role, parts }) => role === 'user' && parts.some(({ kind }) => kind === 'text'));
-  const before = input.slice(0, Math.max(0, asked));
-  const told = before.filter(({ role }) => role === 'system');
-  return { said: [...told, ...input.slice(before.length)], earlier: before.length - told.length, rewritten: null };
+/**
+ * Returns the system instructions and the messages from the last user prompt on. All others belong to earlier turns.
+ */
+export function extractLastTurn(input: readonly Message[]): Pick<Step, 'said' | 'earlier' | 'rewritten'> {
+  const promptIndex = input.findLastIndex(
+    ({ role, parts }) => role === 'user' && parts.some(({ kind }) => kind === 'text'),
+  );
+  const earlierMessages = input.slice(0, Math.max(0, promptIndex));
+  const instructions = earlierMessages.filter(({ role }) => role === 'system');
+  return {
+    said: [...instructions, ...input.slice(earlierMessages.length)],
+    earlier: earlierMessages.length - instructions.length,
+    rewritten: null,
+  };
 }
 
-/** Which step ran what a model asked for. Some senders give a tool no id, so its name and the order decide. */
-class ToolCalls {
-  /** By name: the ids of calls that no tool has run so far. */
-  readonly #asked = new Map<string, Set<string>>();
-  readonly #ran = new Map<string, Draft>();
+/**
+ * Matches the tool calls that a model requested to the steps that ran them. Some senders omit the call ID, in which
+ * case the tool name and order decide.
+ */
+class ToolCallTracker {
+  /** The IDs of requested calls that have not run yet, by tool name. */
+  readonly #pendingIds = new Map<string, Set<string>>();
+  readonly #stepsById = new Map<string, MutableStep>();
 
-  ask(answer: readonly Message[]): void {
-    for (const part of answer.flatMap(({ parts }) => parts)) {
+  recordRequests(response: readonly Message[]): void {
+    for (const part of response.flatMap(({ parts }) => parts)) {
       if (part.kind !== 'call' || part.id === null) continue;
-      const ids = this.#asked.get(part.name) ?? new Set();
-      this.#asked.set(part.name, ids.add(part.id));
+      const ids = this.#pendingIds.get(part.name) ?? new Set();
+      this.#pendingIds.set(part.name, ids.add(part.id));
     }
   }
 
-  run(step: Draft): void {
+  recordExecution(step: MutableStep): void {
     const tool = step.tool as ToolUse;
-    const asked = this.#asked.get(tool.name);
-    const id = tool.id ?? asked?.values().next().value ?? null;
+    const pendingIds = this.#pendingIds.get(tool.name);
+    const id = tool.id ?? pendingIds?.values().next().value ?? null;
     if (id === null) return;
-    asked?.delete(id);
+    pendingIds?.delete(id);
     step.tool = { ...tool, id };
-    this.#ran.set(id, step);
+    this.#stepsById.set(id, step);
   }
 
-  /** Gives each result to the step of its tool. */
-  withoutResults(messages: readonly Message[]): Message[] {
+  /** Moves each tool result to the step that ran the tool, and returns the remaining messages. */
+  extractResults(messages: readonly Message[]): Message[] {
     return messages.flatMap((message) => {
-      const parts = message.parts.filter((part) => !this.#takes(part));
+      const parts = message.parts.filter((part) => !this.#attachResult(part));
       return parts.length === 0 && message.parts.length > 0 ? [] : [{ ...message, parts }];
     });
   }
 
-  #takes(part: Part): boolean {
-    const step = part.kind === 'result' && part.id !== null ? this.#ran.get(part.id) : undefined;
+  #attachResult(part: MessagePart): boolean {
+    const step = part.kind === 'result' && part.id !== null ? this.#stepsById.get(part.id) : undefined;
     if (part.kind !== 'result' || !step?.tool) return false;
     step.tool = { ...step.tool, result: step.tool.result ?? part.value };
     return true;
   }
 }
 
-/** Gives each evaluation to the answer that it is about: the last one in its span. */
-function judge(counted: readonly Counted[]): void {
-  for (const [at, { depth, evaluations }] of counted.entries()) {
+/** Attaches each evaluation to the last model response in the subtree of its span. */
+function attachEvaluations(visited: readonly VisitedSpan[]): void {
+  for (const [index, { depth, evaluations }] of visited.entries()) {
     if (evaluations.length === 0) continue;
-    let answer: Draft | null = null;
-    for (let inside = at; inside === at || (counted[inside]?.depth ?? 0) > depth; inside += 1) {
-      const step = counted[inside]?.step ?? null;
-      if (step?.tool === null) answer = step;
+    let responseStep: MutableStep | null = null;
+    for (let descendant = index; descendant === index || (visited[descendant]?.depth ?? 0) > depth; descendant += 1) {
+      const step = visited[descendant]?.step ?? null;
+      if (step?.tool === null) responseStep = step;
     }
-    if (answer !== null) answer.evaluations = [...answer.evaluations, ...evaluations];
+    if (responseStep !== null) responseStep.evaluations = [...responseStep.evaluations, ...evaluations];
   }
 }
 
-/** How many messages two histories have in common at their beginning. */
-function commonOf(before: readonly number[], now: readonly number[]): number {
-  const at = before.findIndex((key, index) => key !== now[index]);
-  return at === -1 ? before.length : at;
+function commonPrefixLength(previous: readonly number[], current: readonly number[]): number {
+  const mismatchIndex = previous.findIndex((hash, index) => hash !== current[index]);
+  return mismatchIndex === -1 ? previous.length : mismatchIndex;
 }
 
-/** Senders leave out the thoughts of earlier answers, and some the ids of calls. So these do not count. */
-const keyOf = ({ role, parts }: Message): number =>
-  hashOf(JSON.stringify([role, parts.filter(({ kind }) => kind !== 'thinking').map(comparable)], plainly));
+/** Ignores reasoning and call IDs, because senders omit them when they resend earlier responses. */
+const hashMessage = ({ role, parts }: Message): number =>
+  hashString(
+    JSON.stringify([role, parts.filter(({ kind }) => kind !== 'thinking').map(getComparedValues)], canonicalReplacer),
+  );
 
-/** 52 bits: two halves, each mixed as in FNV-1a. */
-function hashOf(text: string): number {
+/** Returns a 52-bit hash, built from two FNV-1a-style halves. */
+function hashString(text: string): number {
   let [low, high] = [0x811c_9dc5, 0x9e37_79b9];
-  for (let at = 0; at < text.length; at += 1) {
-    const unit = text.charCodeAt(at);
+  for (let index = 0; index < text.length; index += 1) {
+    const unit = text.charCodeAt(index);
     low = Math.imul(low ^ unit, 0x0100_0193);
     high = Math.imul(high ^ unit, 0x85eb_ca6b);
   }
   return (high >>> 12) * 2 ** 32 + (low >>> 0);
 }
 
-function comparable(part: Part): readonly AttributeValue[] {
+function getComparedValues(part: MessagePart): readonly AttributeValue[] {
   if (part.kind === 'call') return [part.name, part.args];
   if (part.kind === 'result') return ['', part.value];
   return part.kind === 'file' ? [part.source] : part.kind === 'other' ? [part.value] : [part.text];
@@ -292,7 +331,7 @@ function comparable(part: Part): readonly AttributeValue[] {
 
 const comparedBytes = 64;
 
-function plainly(_: string, value: unknown): unknown {
+function canonicalReplacer(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   if (value instanceof Uint8Array) return [value.length, ...value.subarray(0, comparedBytes)];
   return value instanceof Map

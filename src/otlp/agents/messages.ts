@@ -1,24 +1,24 @@
 /**
- * Messages between people, models and tools, from all the ways in which they are written: those of OpenTelemetry, OpenAI,
- * Anthropic, Bedrock, LangChain, OpenInference and the AI SDK. The parts of a message decide what it is, because some senders
- * give the results of tools the role `user`.
+ * Normalizes chat messages from the formats of OpenTelemetry, OpenAI, Anthropic, Bedrock, LangChain, OpenInference and
+ * the AI SDK. The parts of a message take precedence over its role, because some senders give tool results the role
+ * `user`.
  */
 import type { AttributeValue } from '../read-trace.ts';
-import { entryOf, isList, isMap, textOf, valueIn, type ValueMap } from './json-value.ts';
+import { findFirstValue, isList, isMap, scalarToString, parseEmbeddedJson, type ValueMap } from './json-value.ts';
 
 export interface Message<Value = AttributeValue> {
-  /** `system`, `user`, `assistant`, `tool`, or what else the sender says. */
+  /** `system`, `user`, `assistant`, `tool`, or any other role that the sender uses. */
   readonly role: string;
-  readonly parts: readonly Part<Value>[];
+  readonly parts: readonly MessagePart<Value>[];
 }
 
-export type Part<Value = AttributeValue> =
+export type MessagePart<Value = AttributeValue> =
   | { readonly kind: 'text' | 'thinking'; readonly text: string }
-  /** The model asks for a tool. */
+  /** A tool call that the model requests. */
   | { readonly kind: 'call'; readonly id: string | null; readonly name: string; readonly args: Value }
-  /** What a tool answered. `id`: of the call. */
+  /** The result of the tool call with this `id`. */
   | { readonly kind: 'result'; readonly id: string | null; readonly value: Value }
-  /** An image, a sound or a document. `source`: its address, or its bytes in base64; null: they were sent in another way. */
+  /** An image, audio or a document. `source` is its URL or its base64 content, or null if it was sent another way. */
   | { readonly kind: 'file'; readonly type: string; readonly source: string | null }
   | { readonly kind: 'other'; readonly value: Value };
 
@@ -29,141 +29,157 @@ const roles: ReadonlyMap<string, string> = new Map([
   ...['function', 'tool'].map((name) => [name, 'tool'] as const),
 ]);
 
-/** The messages in the value of an attribute; null if it has none. `usual`: the role of a message that names none. */
-export function messagesIn(written: AttributeValue, usual: 'user' | 'assistant'): Message[] | null {
-  const value = valueIn(written);
+/** Parses the messages in an attribute value. Returns null if there are none. */
+export function parseMessages(raw: AttributeValue, defaultRole: 'user' | 'assistant'): Message[] | null {
+  const value = parseEmbeddedJson(raw);
   if (isMap(value)) {
-    const inner = entryOf(value, ['messages', 'generations']);
-    return inner === null ? messagesIn([value], usual) : messagesIn(inner, usual);
+    const inner = findFirstValue(value, ['messages', 'generations']);
+    return inner === null ? parseMessages([value], defaultRole) : parseMessages(inner, defaultRole);
   }
-  if (isList(value) && value.some(isList)) return value.flatMap((inner) => messagesIn(inner, usual) ?? []);
-  if (isList(value) && value.some(isMessage)) return value.filter(isMap).map((one) => messageOf(one, usual));
-  const parts = partsIn(value);
-  return parts.length === 0 ? null : [{ role: usual, parts }];
+  if (isList(value) && value.some(isList)) return value.flatMap((inner) => parseMessages(inner, defaultRole) ?? []);
+  if (isList(value) && value.some(isMessage))
+    return value.filter(isMap).map((message) => parseMessage(message, defaultRole));
+  const parts = parseParts(value);
+  return parts.length === 0 ? null : [{ role: defaultRole, parts }];
 }
 
-/** Whether it is a message, and not a part of one. */
+/** Distinguishes a message from a message part. */
 const isMessage = (value: AttributeValue): boolean =>
   isMap(value) &&
   (['role', 'message', 'kwargs', 'tool_calls'].some((key) => value.has(key)) ||
-    roles.has(textOf(value.get('type')) ?? ''));
+    roles.has(scalarToString(value.get('type')) ?? ''));
 
-function messageOf(written: ValueMap, usual: string): Message {
-  const inner = [written.get('message'), written.get('kwargs')].find(isMap);
-  if (inner !== undefined) return messageOf(inner, usual);
-  const named = textOf(entryOf(written, ['role', 'type'])) ?? usual;
-  const role = roles.get(named) ?? named;
-  const callId = textOf(written.get('tool_call_id') ?? (role === 'tool' ? written.get('id') : null));
-  const content = entryOf(written, ['parts', 'contents', 'content']);
-  const list = valueIn(content);
-  const calls = valueIn(written.get('tool_calls') ?? null);
-  const parts: Part[] = [
+function parseMessage(raw: ValueMap, defaultRole: string): Message {
+  const inner = [raw.get('message'), raw.get('kwargs')].find(isMap);
+  if (inner !== undefined) return parseMessage(inner, defaultRole);
+  const rawRole = scalarToString(findFirstValue(raw, ['role', 'type'])) ?? defaultRole;
+  const role = roles.get(rawRole) ?? rawRole;
+  const callId = scalarToString(raw.get('tool_call_id') ?? (role === 'tool' ? raw.get('id') : null));
+  const content = findFirstValue(raw, ['parts', 'contents', 'content']);
+  const list = parseEmbeddedJson(content);
+  const calls = parseEmbeddedJson(raw.get('tool_calls') ?? null);
+  const parts: MessagePart[] = [
     ...(callId !== null
-      ? [{ kind: 'result' as const, id: callId, value: resultIn(content) }]
+      ? [{ kind: 'result' as const, id: callId, value: parseToolResult(content) }]
       : isList(list) && list.every(isMap)
-        ? list.flatMap(partsIn)
-        : partsIn(content)),
-    ...(isList(calls) ? calls.filter(isMap).map(callIn) : []),
+        ? list.flatMap(parseParts)
+        : parseParts(content)),
+    ...(isList(calls) ? calls.filter(isMap).map(parseToolCall) : []),
   ];
   return { role: parts[0]?.kind === 'result' ? 'tool' : role, parts };
 }
 
-const thoughts = new Set(['reasoning', 'thinking']);
-const files = /^(?:uri|blob|file|document|(?:input_)?(?:image|audio|video|file)(?:_url)?)$/;
-/** Bedrock and Gemini name the kind of a part by its only entry. */
-const calling = ['toolUse', 'functionCall', 'function_call', 'tool_call'];
-const answering = ['toolResult', 'functionResponse', 'function_response'];
+const reasoningTypes = new Set(['reasoning', 'thinking']);
+const fileTypePattern = /^(?:uri|blob|file|document|(?:input_)?(?:image|audio|video|file)(?:_url)?)$/;
+/** Bedrock and Gemini identify the type of a part by its only key. */
+const toolCallKeys = ['toolUse', 'functionCall', 'function_call', 'tool_call'];
+const toolResultKeys = ['toolResult', 'functionResponse', 'function_response'];
 
-function partsIn(part: AttributeValue): Part[] {
-  if (isList(part)) return part.flatMap(partsIn);
+function parseParts(part: AttributeValue): MessagePart[] {
+  if (isList(part)) return part.flatMap(parseParts);
   if (!isMap(part)) {
-    const text = textOf(part);
+    const text = scalarToString(part);
     return text === null || text === '' ? [] : [{ kind: 'text', text }];
   }
   const wrapped = part.get('message_content');
-  if (isMap(wrapped)) return partsIn(wrapped);
-  const type = textOf(part.get('type')) ?? '';
-  if (thoughts.has(type))
-    return [{ kind: 'thinking', text: textOf(entryOf(part, ['content', 'text', 'thinking'])) ?? '' }];
-  const called = entryOf(part, calling);
-  if (isMap(called) || /^tool[-_](?:call|use)$/.test(type) || (part.has('toolName') && part.has('input')))
-    return [callIn(part)];
-  const answered = entryOf(part, answering);
-  if (isMap(answered) || /response|result/.test(type)) {
-    const result = isMap(answered) ? answered : part;
-    const id = textOf(entryOf(result, ['id', 'toolCallId', 'tool_use_id', 'toolUseId']));
-    return [{ kind: 'result', id, value: resultIn(entryOf(result, ['response', 'result', 'output', 'content'])) }];
+  if (isMap(wrapped)) return parseParts(wrapped);
+  const type = scalarToString(part.get('type')) ?? '';
+  if (reasoningTypes.has(type))
+    return [{ kind: 'thinking', text: scalarToString(findFirstValue(part, ['content', 'text', 'thinking'])) ?? '' }];
+  const callEntry = findFirstValue(part, toolCallKeys);
+  if (isMap(callEntry) || /^tool[-_](?:call|use)$/.test(type) || (part.has('toolName') && part.has('input')))
+    return [parseToolCall(part)];
+  const resultEntry = findFirstValue(part, toolResultKeys);
+  if (isMap(resultEntry) || /response|result/.test(type)) {
+    const result = isMap(resultEntry) ? resultEntry : part;
+    const id = scalarToString(findFirstValue(result, ['id', 'toolCallId', 'tool_use_id', 'toolUseId']));
+    return [
+      {
+        kind: 'result',
+        id,
+        value: parseToolResult(findFirstValue(result, ['response', 'result', 'output', 'content'])),
+      },
+    ];
   }
-  if (files.test(type)) {
-    const mediaType = textOf(entryOf(part, ['mime_type', 'mediaType', 'media_type', 'modality'])) ?? type;
-    return [{ kind: 'file', type: mediaType, source: sourceIn(part) }];
+  if (fileTypePattern.test(type)) {
+    const mediaType =
+      scalarToString(findFirstValue(part, ['mime_type', 'mediaType', 'media_type', 'modality'])) ?? type;
+    return [{ kind: 'file', type: mediaType, source: findFileSource(part) }];
   }
-  const text = entryOf(part, ['content', 'text']);
-  return text === null ? [{ kind: 'other', value: part }] : partsIn(text);
+  const text = findFirstValue(part, ['content', 'text']);
+  return text === null ? [{ kind: 'other', value: part }] : parseParts(text);
 }
 
-/** A call of a tool, as a part of a message or in its `tool_calls`. */
-function callIn(written: ValueMap): Part {
-  const inner = entryOf(written, calling);
-  const call = isMap(inner) ? inner : written;
-  const named = call.get('function');
-  const called = isMap(named) ? named : call;
+/** Parses a tool call, from a message part or an element of `tool_calls`. */
+function parseToolCall(raw: ValueMap): MessagePart {
+  const inner = findFirstValue(raw, toolCallKeys);
+  const call = isMap(inner) ? inner : raw;
+  const functionEntry = call.get('function');
+  const invocation = isMap(functionEntry) ? functionEntry : call;
   return {
     kind: 'call',
-    id: textOf(entryOf(call, ['id', 'toolCallId', 'toolUseId'])),
-    name: textOf(entryOf(called, ['name', 'toolName'])) ?? '',
-    args: valueIn(entryOf(called, ['arguments', 'input', 'args'])),
+    id: scalarToString(findFirstValue(call, ['id', 'toolCallId', 'toolUseId'])),
+    name: scalarToString(findFirstValue(invocation, ['name', 'toolName'])) ?? '',
+    args: parseEmbeddedJson(findFirstValue(invocation, ['arguments', 'input', 'args'])),
   };
 }
 
-/** The answer of a tool. If it consists of texts alone, these are joined, because others send them as one. */
-export function resultIn(written: AttributeValue): AttributeValue {
-  // In JSON, a tool that failed has no other answer.
-  if (written === 'null') return null;
-  const value = valueIn(written);
-  // In LangChain, it is a message.
+/** A result that consists only of text parts is concatenated, because other senders record it as one string. */
+export function parseToolResult(raw: AttributeValue): AttributeValue {
+  // A failed tool has no result, which is serialized as JSON null.
+  if (raw === 'null') return null;
+  const value = parseEmbeddedJson(raw);
+  // LangChain wraps the result in a message.
   const message = isMap(value) ? ([value.get('kwargs'), value.get('data')].find(isMap) ?? value) : null;
-  if (message?.has('tool_call_id') === true && message.has('content')) return resultIn(message.get('content') ?? null);
-  // The AI SDK says what the answer is.
-  if (isMap(value) && value.has('value') && value.has('type')) return resultIn(value.get('value') ?? null);
+  if (message?.has('tool_call_id') === true && message.has('content'))
+    return parseToolResult(message.get('content') ?? null);
+  // The AI SDK wraps the result with its type.
+  if (isMap(value) && value.has('value') && value.has('type')) return parseToolResult(value.get('value') ?? null);
   if (!isList(value) || value.length === 0) return value;
-  const texts = value.map((part) => (isMap(part) && part.get('type') === 'text' ? part.get('text') : undefined));
-  return texts.every((text) => typeof text === 'string') ? valueIn(texts.join('\n')) : value;
+  const strings = value.map((part) => (isMap(part) && part.get('type') === 'text' ? part.get('text') : undefined));
+  return strings.every((text) => typeof text === 'string') ? parseEmbeddedJson(strings.join('\n')) : value;
 }
 
-const sources = ['uri', 'url', 'data', 'image', 'image_url', 'source', 'content', 'file', 'file_id'];
+const fileSourceKeys = ['uri', 'url', 'data', 'image', 'image_url', 'source', 'content', 'file', 'file_id'];
 
-function sourceIn(value: AttributeValue): string | null {
-  if (isMap(value)) return sourceIn(entryOf(value, sources));
+function findFileSource(value: AttributeValue): string | null {
+  if (isMap(value)) return findFileSource(findFirstValue(value, fileSourceKeys));
   return typeof value === 'string' ? value : null;
 }
 
-/** Messages that are written as one attribute for each text: `gen_ai.prompt.0.tool_calls.1.name`. null: there are none. */
-export function indexedMessages(attributes: ValueMap, prefix: string, usual: 'user' | 'assistant'): Message[] | null {
+/**
+ * Parses messages that are flattened into attributes, such as `gen_ai.prompt.0.tool_calls.1.name`. Returns null if
+ * there are none.
+ */
+export function parseIndexedMessages(
+  attributes: ValueMap,
+  prefix: string,
+  defaultRole: 'user' | 'assistant',
+): Message[] | null {
   const root: Branch = new Map();
   for (const [key, value] of attributes) {
     if (!key.startsWith(`${prefix}.`)) continue;
     const path = key.slice(prefix.length + 1).split('.');
-    let at = root;
-    for (const step of path.slice(0, -1).slice(0, pathMax)) {
-      const known = at.get(step);
-      const next: Branch = known instanceof Map ? known : new Map();
-      if (next !== known) at.set(step, next);
-      at = next;
+    let node = root;
+    for (const segment of path.slice(0, -1).slice(0, maxPathSegments)) {
+      const existing = node.get(segment);
+      const next: Branch = existing instanceof Map ? existing : new Map();
+      if (next !== existing) node.set(segment, next);
+      node = next;
     }
-    at.set(path.at(-1) ?? '', value);
+    node.set(path.at(-1) ?? '', value);
   }
-  return root.size === 0 ? null : messagesIn(listed(root), usual);
+  return root.size === 0 ? null : parseMessages(convertIndexedMaps(root), defaultRole);
 }
-/** A longer name is not one of a message. */
-const pathMax = 20;
+/** No key of a real message has more segments. */
+const maxPathSegments = 20;
 
 type Branch = Map<string, AttributeValue>;
 
-/** Maps whose keys are all numbers are lists. */
-function listed(value: AttributeValue): AttributeValue {
+/** Recursively converts maps whose keys are all numbers into lists. */
+function convertIndexedMaps(value: AttributeValue): AttributeValue {
   if (!isMap(value)) return value;
-  const entries = [...value].map(([key, inner]) => [key, listed(inner)] as const);
+  const entries = [...value].map(([key, inner]) => [key, convertIndexedMaps(inner)] as const);
   if (!entries.every(([key]) => /^\d+$/.test(key))) return new Map(entries);
   return entries.toSorted(([a], [b]) => Number(a) - Number(b)).map(([, inner]) => inner);
 }

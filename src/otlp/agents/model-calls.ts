@@ -6,120 +6,126 @@
  *   - Two instrumentations report the call side by side. The spans overlap in time, and have the same response ID or token counts.
  *   - An agent or a chain reports the total of the calls below it. Only the part that those calls do not explain counts.
  */
-import type { BilledTokens, CallFacts, Tokens } from './call.ts';
+import type { BilledTokens, CallMetadata, Tokens } from './call.ts';
 
 export interface ReportingSpan {
   readonly name: string;
   readonly startNs: bigint;
   readonly endNs: bigint;
-  /** In the tree of the trace. */
+  /** The depth of the span in the trace tree. */
   readonly depth: number;
-  /** Null for a span that is not about GenAI. */
-  readonly facts: CallFacts | null;
+  /** Null if this is not a GenAI span. */
+  readonly metadata: CallMetadata | null;
 }
 
-/** What determines the price of a call. */
-export interface BilledCall extends Pick<CallFacts, 'model' | 'provider' | 'serviceTier' | 'tokens' | 'cost'> {
+/** The fields that determine the price of a call. */
+export interface BilledCall extends Pick<CallMetadata, 'model' | 'provider' | 'serviceTier' | 'tokens' | 'cost'> {
   /** The tokens come from a total, so they may belong to several calls. */
   readonly isTotal: boolean;
 }
 
-export interface ModelCall<Span> extends BilledCall, Pick<CallFacts, 'responseId'> {
+export interface ModelCall<Span> extends BilledCall, Pick<CallMetadata, 'responseId'> {
   /** The spans that report the call. The first is the one nearest to the provider. */
   readonly spans: readonly [Span, ...Span[]];
 }
 
-type Draft<Span> = { -readonly [Key in keyof ModelCall<Span>]: ModelCall<Span>[Key] };
+type MutableCall<Span> = { -readonly [Key in keyof ModelCall<Span>]: ModelCall<Span>[Key] };
 
-/** What the spans of a subtree have reported. */
+/** The totals that the spans of a subtree have reported. */
 interface Subtree<Span> {
   tokens: BilledTokens;
-  /** The same, without what is below a tool or an agent: a model's span can enclose these, but does not report their tokens. */
+  /**
+   * Like `tokens`, but excluding spans under a tool or an agent. A model span can enclose such spans, but does not
+   * report their tokens.
+   */
   directTokens: BilledTokens;
-  lastDirect: Draft<Span> | null;
+  lastDirect: MutableCall<Span> | null;
   /** One call of the subtree. Null if it has none. */
-  example: Draft<Span> | null;
+  example: MutableCall<Span> | null;
   hasSeveralModels: boolean;
 }
 
 const noTokens: BilledTokens = { read: 0, cached: 0, cacheWritten: 0, written: 0 };
 /** Bounds the search for a duplicate among calls with equal token counts or IDs. */
-const candidatesMax = 64;
+const maxCandidates = 64;
 
 export const hasTokens = ({ read, written }: Tokens): boolean => read + written > 0;
 
 export const sumTokens = (calls: readonly Pick<BilledCall, 'tokens'>[]): Tokens => {
-  const { read, cached, written } = calls.reduce((sum, { tokens }) => add(sum, tokens), noTokens);
+  const { read, cached, written } = calls.reduce((sum, { tokens }) => addTokens(sum, tokens), noTokens);
   return { read, cached, written };
 };
 
-/** `spans` are in the depth-first order of `walkTree`. */
+/** `spans` must be in the depth-first order of `walkTree`. */
 export function findModelCalls<Span extends ReportingSpan>(spans: readonly Span[]): readonly ModelCall<Span>[] {
-  const calls: Draft<Span>[] = [];
-  /** By depth: the subtrees whose parent has not been reached yet. */
+  const calls: MutableCall<Span>[] = [];
+  /** The subtrees whose parent has not been reached yet, indexed by depth. */
   const pending: Subtree<Span>[] = [];
   for (const span of spans.toReversed()) {
-    const below = pending.splice(span.depth + 1).reduce(join, emptySubtree());
-    if (span.facts !== null) calls.push(...account(span, span.facts, below));
-    while (pending.length <= span.depth) pending.push(emptySubtree());
-    join(pending[span.depth] as Subtree<Span>, below);
+    const subtree = pending.splice(span.depth + 1).reduce(mergeSubtrees, createSubtree());
+    if (span.metadata !== null) calls.push(...accountForSpan(span, span.metadata, subtree));
+    while (pending.length <= span.depth) pending.push(createSubtree());
+    mergeSubtrees(pending[span.depth] as Subtree<Span>, subtree);
   }
   return mergeDuplicates(calls.toReversed());
 }
 
-/** Adds the span to the subtree below it, and returns the call that it adds, if any. */
-function account<Span extends ReportingSpan>(
+/** Adds the span to `subtree`, which covers its descendants. Returns the new call that the span represents, if any. */
+function accountForSpan<Span extends ReportingSpan>(
   span: Span,
-  facts: CallFacts,
-  below: Subtree<Span>,
-): readonly Draft<Span>[] {
-  const { kind, provider, serviceTier, responseId } = facts;
+  metadata: CallMetadata,
+  subtree: Subtree<Span>,
+): readonly MutableCall<Span>[] {
+  const { kind, provider, serviceTier, responseId } = metadata;
   const isModel = kind === 'model';
-  const inner = isModel ? below.lastDirect : null;
-  const reported = below.example !== null && hasRunningTotal(facts) ? noTokens : facts.tokens;
-  let tokens = subtract(reported, isModel ? below.directTokens : below.tokens);
-  const added: Draft<Span>[] = [];
-  if (inner !== null) merge(inner, { ...facts, tokens, spans: [span] });
+  const inner = isModel ? subtree.lastDirect : null;
+  const reported = subtree.example !== null && hasRunningTotal(metadata) ? noTokens : metadata.tokens;
+  let tokens = subtractTokens(reported, isModel ? subtree.directTokens : subtree.tokens);
+  const added: MutableCall<Span>[] = [];
+  if (inner !== null) mergeCalls(inner, { ...metadata, tokens, spans: [span] });
   else {
     tokens = clampCache(tokens);
-    const isLeaf = isModel || below.example === null;
-    const model = facts.model ?? (below.hasSeveralModels ? null : (below.example?.model ?? null));
-    const isTotal = kind === 'agent' || (!isModel && facts.model === null);
-    const call: Draft<Span> = {
+    const isLeaf = isModel || subtree.example === null;
+    const model = metadata.model ?? (subtree.hasSeveralModels ? null : (subtree.example?.model ?? null));
+    const isTotal = kind === 'agent' || (!isModel && metadata.model === null);
+    const call: MutableCall<Span> = {
       model,
       provider,
       serviceTier,
       responseId,
       tokens,
-      cost: isLeaf ? facts.cost : null,
+      cost: isLeaf ? metadata.cost : null,
       isTotal,
       spans: [span],
     };
     if (isModel || hasTokens(tokens)) added.push(call);
   }
   const [call = null] = added;
-  join(below, { tokens, directTokens: tokens, lastDirect: call, example: call, hasSeveralModels: false });
-  if (kind === 'agent' || kind === 'tool') [below.directTokens, below.lastDirect] = [noTokens, null];
+  mergeSubtrees(subtree, { tokens, directTokens: tokens, lastDirect: call, example: call, hasSeveralModels: false });
+  if (kind === 'agent' || kind === 'tool') [subtree.directTokens, subtree.lastDirect] = [noTokens, null];
   return added;
 }
 
 /** The span of a Strands agent reports the tokens of all its invocations so far, including those in earlier traces. */
-const hasRunningTotal = ({ kind, provider }: CallFacts): boolean => kind === 'agent' && provider === 'strands-agents';
+const hasRunningTotal = ({ kind, provider }: CallMetadata): boolean =>
+  kind === 'agent' && provider === 'strands-agents';
 
-/** `other.tokens` are those that `call` lacks. */
-function merge<Span>(call: Draft<Span>, other: Omit<ModelCall<Span>, 'isTotal'>): void {
-  call.tokens = clampCache(add(call.tokens, other.tokens));
+/** `other.tokens` must contain only the tokens that `call` lacks. */
+function mergeCalls<Span>(call: MutableCall<Span>, other: Omit<ModelCall<Span>, 'isTotal'>): void {
+  call.tokens = clampCache(addTokens(call.tokens, other.tokens));
   call.model ??= other.model;
   call.provider ??= other.provider;
   call.serviceTier ??= other.serviceTier;
   call.responseId ??= other.responseId;
   call.cost ??= other.cost;
-  // Damaged data can nest a call thousands of times.
-  if (call.spans.length < candidatesMax) call.spans = [...call.spans, ...other.spans];
+  // Invalid data can nest a call thousands of times.
+  if (call.spans.length < maxCandidates) call.spans = [...call.spans, ...other.spans];
 }
 
-function mergeDuplicates<Span extends ReportingSpan>(calls: readonly Draft<Span>[]): readonly Draft<Span>[] {
-  const byKey = new Map<string, Draft<Span>[]>();
+function mergeDuplicates<Span extends ReportingSpan>(
+  calls: readonly MutableCall<Span>[],
+): readonly MutableCall<Span>[] {
+  const byKey = new Map<string, MutableCall<Span>[]>();
   return calls.filter((call) => {
     if (call.isTotal) return true;
     const { responseId, tokens } = call;
@@ -127,10 +133,10 @@ function mergeDuplicates<Span extends ReportingSpan>(calls: readonly Draft<Span>
       ...(responseId === null ? [] : [`id ${responseId}`]),
       ...(hasTokens(tokens) ? [`${tokens.read} ${tokens.written}`] : []),
     ];
-    const same = keys.flatMap((key) => byKey.get(key) ?? []).find((other) => isSameCall(other, call));
-    if (same !== undefined) merge(same, { ...call, tokens: subtract(tokens, same.tokens) });
-    else for (const key of keys) byKey.set(key, [call, ...(byKey.get(key) ?? []).slice(0, candidatesMax)]);
-    return same === undefined;
+    const duplicate = keys.flatMap((key) => byKey.get(key) ?? []).find((other) => isSameCall(other, call));
+    if (duplicate !== undefined) mergeCalls(duplicate, { ...call, tokens: subtractTokens(tokens, duplicate.tokens) });
+    else for (const key of keys) byKey.set(key, [call, ...(byKey.get(key) ?? []).slice(0, maxCandidates)]);
+    return duplicate === undefined;
   });
 }
 
@@ -139,20 +145,20 @@ export const overlaps = (a: Pick<ReportingSpan, 'startNs' | 'endNs'>, b: typeof 
 
 /** A cache or a mock can repeat a response ID, so the times must agree too. Parallel calls by one library have the same span name. */
 function isSameCall(a: ModelCall<ReportingSpan>, b: ModelCall<ReportingSpan>): boolean {
-  const [[one], [other]] = [a.spans, b.spans];
-  if (a.spans.some(({ name }) => name === other.name) || !overlaps(one, other)) return false;
+  const [[spanA], [spanB]] = [a.spans, b.spans];
+  if (a.spans.some(({ name }) => name === spanB.name) || !overlaps(spanA, spanB)) return false;
   if (a.responseId !== null && b.responseId !== null) return a.responseId === b.responseId;
   const encloses = (outer: ReportingSpan, inner: ReportingSpan): boolean =>
     outer.startNs <= inner.startNs && inner.endNs <= outer.endNs;
-  const [left, right] = [a.model ?? '', b.model ?? ''];
+  const [modelA, modelB] = [a.model ?? '', b.model ?? ''];
   return (
     a.tokens.written > 0 &&
-    (encloses(one, other) || encloses(other, one)) &&
-    (left.includes(right) || right.includes(left))
+    (encloses(spanA, spanB) || encloses(spanB, spanA)) &&
+    (modelA.includes(modelB) || modelB.includes(modelA))
   );
 }
 
-const emptySubtree = <Span>(): Subtree<Span> => ({
+const createSubtree = <Span>(): Subtree<Span> => ({
   tokens: noTokens,
   directTokens: noTokens,
   lastDirect: null,
@@ -161,9 +167,9 @@ const emptySubtree = <Span>(): Subtree<Span> => ({
 });
 
 /** Adds `other` to `tree`. Subtrees arrive in reverse order, so the first direct call seen is the last one made. */
-function join<Span>(tree: Subtree<Span>, other: Subtree<Span>): Subtree<Span> {
-  tree.tokens = add(tree.tokens, other.tokens);
-  tree.directTokens = add(tree.directTokens, other.directTokens);
+function mergeSubtrees<Span>(tree: Subtree<Span>, other: Subtree<Span>): Subtree<Span> {
+  tree.tokens = addTokens(tree.tokens, other.tokens);
+  tree.directTokens = addTokens(tree.directTokens, other.directTokens);
   tree.lastDirect ??= other.lastDirect;
   tree.example ??= other.example;
   tree.hasSeveralModels ||=
@@ -182,10 +188,10 @@ const combine =
           cacheWritten: operation(a.cacheWritten, b.cacheWritten),
           written: operation(a.written, b.written),
         };
-const add = combine((a, b) => a + b);
-const subtract = combine((a, b) => Math.max(0, a - b));
+const addTokens = combine((a, b) => a + b);
+const subtractTokens = combine((a, b) => Math.max(0, a - b));
 
-/** The cache counts are a part of the input. */
+/** Cached tokens are a subset of the input tokens. */
 function clampCache(tokens: BilledTokens): BilledTokens {
   const cached = Math.min(tokens.cached, tokens.read);
   return { ...tokens, cached, cacheWritten: Math.min(tokens.cacheWritten, tokens.read - cached) };

@@ -1,6 +1,6 @@
 /**
- * A trace as a turn of a conversation, in texts and numbers alone, so it can be sent as JSON or between the threads of a browser.
- * Times are ns as decimal digits. Maps and lists are written as JSON, with all digits of their numbers.
+ * A trace as one turn of a conversation, in a form that can be sent as JSON or between browser threads. Times are
+ * nanoseconds as decimal strings. Maps and lists are JSON strings, in which integers keep all their digits.
  */
 import type { FoundTrace } from '../../common/http-answers.ts';
 import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
@@ -8,36 +8,36 @@ import { computeDurationNs, hasFailed, describeFailure } from '../span-outcome.t
 import { formatValueAsJson } from '../format-value.ts';
 import type { ToolUse } from './call.ts';
 import type { Step, TracedSpan, TraceSteps } from './conversation.ts';
-import type { Message, Part } from './messages.ts';
+import type { Message, MessagePart } from './messages.ts';
 
-/** null: there is no value. */
-type Text = string | null;
+/** Null if there is no value. */
+type SerializedValue = string | null;
 
 export interface Turn extends Omit<TraceSteps, 'steps'> {
-  /** Empty: the trace has no call of a model or a tool. */
+  /** Empty if the trace has no model or tool call. */
   readonly steps: readonly TurnStep[];
 }
 
-/** The answer of `GET /api/v1/turns`: traces as turns of a conversation, the oldest first. */
-export interface TurnsAnswer {
+/** The response of `GET /api/v1/turns`, oldest turn first. */
+export interface TurnsResponse {
   readonly turns: readonly (FoundTrace & Turn)[];
-  /** `after` of the next request; null: there are no more. */
+  /** The `after` parameter for the next page. Null on the last page. */
   readonly next: string | null;
-  /** The time was up before the oldest traces were surely found. */
+  /** True if the search timed out, so the oldest traces may be missing. */
   readonly truncated: boolean;
 }
 
 export interface TurnStep extends Omit<Step, 'said' | 'tool' | 'failedBelow'> {
   readonly startNs: string;
   readonly durationNs: string;
-  /** Why the span failed; null: it did not. */
+  /** The failure message. Null if the span succeeded. */
   readonly error: string | null;
-  readonly said: readonly Message<Text>[];
-  readonly tool: ToolUse<Text> | null;
+  readonly said: readonly Message<SerializedValue>[];
+  readonly tool: ToolUse<SerializedValue> | null;
   readonly failedBelow: FailedCall | null;
 }
 
-/** A span in which a failure below a tool began. */
+/** The span in which a failure under a tool call originated. */
 export interface FailedCall {
   readonly spanId: string;
   readonly service: string;
@@ -47,41 +47,41 @@ export interface FailedCall {
 
 export type TurnSpan = TracedSpan & { readonly resource: Pick<DecodedSpan['resource'], 'serviceName'> };
 
-/** `spans`: those that the steps were made of. Each step can be long, so they come one by one. */
-export function* turnSteps(spans: readonly TurnSpan[], steps: readonly Step[]): Generator<TurnStep, void, void> {
+/** `spans` are the spans from which `steps` were read. Converts lazily, because each step can be large. */
+export function* toTurnSteps(spans: readonly TurnSpan[], steps: readonly Step[]): Generator<TurnStep, void, void> {
   const byId = new Map(spans.map((span) => [span.spanId, span]));
   for (const step of steps) {
     const span = byId.get(step.spanId);
-    if (span !== undefined) yield stepOf(step, span, byId.get(step.failedBelow ?? ''));
+    if (span !== undefined) yield toTurnStep(step, span, byId.get(step.failedBelow ?? ''));
   }
 }
 
-function stepOf({ said, tool, ...step }: Step, span: TurnSpan, failed: TurnSpan | undefined): TurnStep {
+function toTurnStep({ said: messages, tool, ...step }: Step, span: TurnSpan, failed: TurnSpan | undefined): TurnStep {
   return {
     ...step,
     startNs: String(span.startTimeUnixNano),
     durationNs: String(computeDurationNs(span)),
     error: hasFailed(span) ? describeFailure(span) : null,
-    said: inTexts(said),
-    tool: tool && { ...tool, args: textOf(tool.args), result: textOf(tool.result) },
-    failedBelow: failed === undefined ? null : failedCall(failed),
+    said: serializeMessages(messages),
+    tool: tool && { ...tool, args: serializeValue(tool.args), result: serializeValue(tool.result) },
+    failedBelow: failed === undefined ? null : toFailedCall(failed),
   };
 }
 
-export const inTexts = (messages: readonly Message[]): Message<Text>[] =>
-  messages.map(({ role, parts }) => ({ role, parts: parts.map(partOf) }));
+export const serializeMessages = (messages: readonly Message[]): Message<SerializedValue>[] =>
+  messages.map(({ role, parts }) => ({ role, parts: parts.map(serializePart) }));
 
-const failedCall = (span: TurnSpan): FailedCall => ({
+const toFailedCall = (span: TurnSpan): FailedCall => ({
   spanId: span.spanId,
   service: span.resource.serviceName,
   name: span.name,
   error: describeFailure(span),
 });
 
-function partOf(part: Part): Part<Text> {
-  if (part.kind === 'call') return { ...part, args: textOf(part.args) };
-  return part.kind === 'result' || part.kind === 'other' ? { ...part, value: textOf(part.value) } : part;
+function serializePart(part: MessagePart): MessagePart<SerializedValue> {
+  if (part.kind === 'call') return { ...part, args: serializeValue(part.args) };
+  return part.kind === 'result' || part.kind === 'other' ? { ...part, value: serializeValue(part.value) } : part;
 }
 
-const textOf = (value: AttributeValue): Text =>
+const serializeValue = (value: AttributeValue): SerializedValue =>
   value === null || typeof value === 'string' ? value : formatValueAsJson(value);

@@ -1,9 +1,8 @@
 /**
- * Remembers where each field of the current message was written, so that keys may come in any order and more than once.
- * Outer messages keep their segments in the same stack, below those of the current one.
+ * Tracks the byte range (segment) that each field of the current message occupies in the output, so that JSON keys may
+ * come in any order and more than once. The segments of enclosing messages are lower on the same stack.
  *
- * Always holds: the segments of a message follow one another without a gap, and the last one ends at the end of the
- * written bytes.
+ * Invariant: the segments of a message are contiguous, and the last one extends to the end of the output.
  */
 import type { WireWriter } from '../wire-writer.ts';
 
@@ -11,49 +10,49 @@ export class FieldSegments {
   readonly #writer: WireWriter;
   readonly #numbers: number[] = [];
   readonly #starts: number[] = [];
-  /** The number of segments of all open messages. The next message to be opened uses it as its `mark`. */
+  /** The number of segments of all open messages. A message records this value as its `mark` when it is opened. */
   count = 0;
 
   constructor(writer: WireWriter) {
     this.#writer = writer;
   }
 
-  /** Begins the segment of field `number`. */
-  begin(number: number): void {
-    this.#numbers[this.count] = number;
+  /** Starts a segment at the current end of the output. */
+  start(fieldNumber: number): void {
+    this.#numbers[this.count] = fieldNumber;
     this.#starts[this.count] = this.#writer.length;
     this.count += 1;
   }
 
   /**
-   * Removes the segment of field `number`, which is one of those from `mark` on, and its bytes. They are removed at
-   * once, so that a key that is repeated without end takes no memory. The bytes after the segment are moved, but only
-   * once for each field before them.
+   * Removes the segment of a field, which must be at or above `mark`, along with its bytes. Removing them immediately
+   * means that an endlessly repeated key uses no extra memory. The following bytes are shifted, but at most once for
+   * each field that precedes them.
    */
-  remove(mark: number, number: number): void {
+  remove(mark: number, fieldNumber: number): void {
     let index = mark;
-    while (this.#numbers[index] !== number) index += 1;
-    const start = this.#startOf(index);
-    const size = this.#startOf(index + 1) - start;
+    while (this.#numbers[index] !== fieldNumber) index += 1;
+    const start = this.#getStart(index);
+    const size = this.#getStart(index + 1) - start;
     for (; index + 1 < this.count; index += 1) {
       this.#numbers[index] = this.#numbers[index + 1] as number;
-      this.#starts[index] = this.#startOf(index + 1) - size;
+      this.#starts[index] = this.#getStart(index + 1) - size;
     }
     this.count -= 1;
     this.#writer.remove(start, start + size);
   }
 
-  /** Sorts the segments from `mark` on by field number. */
+  /** Sorts the segments at and above `mark` by field number. */
   sort(mark: number): void {
     const order = Array.from({ length: this.count - mark }, (_, index) => mark + index);
     order.sort((a, b) => (this.#numbers[a] as number) - (this.#numbers[b] as number));
     const firstMoved = order.findIndex((segment, index) => segment !== mark + index);
     if (firstMoved < 0) return;
-    const pieces = order.slice(firstMoved).flatMap((segment) => [this.#startOf(segment), this.#startOf(segment + 1)]);
-    this.#writer.rearrange(this.#startOf(mark + firstMoved), pieces);
+    const pieces = order.slice(firstMoved).flatMap((segment) => [this.#getStart(segment), this.#getStart(segment + 1)]);
+    this.#writer.rearrange(this.#getStart(mark + firstMoved), pieces);
   }
 
-  #startOf(index: number): number {
+  #getStart(index: number): number {
     return index < this.count ? (this.#starts[index] as number) : this.#writer.length;
   }
 }

@@ -1,108 +1,110 @@
 /**
- * Converts stored traces to OTLP JSON text, only if a client asks for JSON. Every field that the schema knows keeps its
- * exact value: 64-bit integers become decimal strings, and NaN and the infinities become strings, too.
+ * Converts stored traces to OTLP JSON, for clients that request it. Every field in the schema keeps its exact value:
+ * 64-bit integers, NaN and the infinities are written as strings.
  */
 import { resourceSpans, scopeSpans, span } from '../schema.ts';
 import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject } from '../read-object.ts';
 import { WireReader } from '../wire.ts';
 
-/** The OTLP JSON text of TracesData bytes. Throws WireError when they are damaged. */
+/** Converts a TracesData message to OTLP JSON. Throws WireError if it is malformed. */
 export function tracesToJson(traces: Uint8Array): string {
-  return [...encodingJson(traces)].join('');
+  return [...streamTracesJson(traces)].join('');
 }
 
 const resourceSpansTag = makeMessageTag(1);
 const childTag = makeMessageTag(2);
 
 /**
- * The same text in pieces, one for each span. A trace may have 100,000 spans, so the work must be able to pause, and
- * the whole text need not be in memory at once.
+ * Like `tracesToJson`, but yields one chunk per span. A trace may have 100,000 spans, so the caller must be able to
+ * pause, and should not have to hold the whole output in memory.
  */
-export function* encodingJson(traces: Uint8Array): Generator<string, void, void> {
-  const text = new TracesText();
-  yield* text.adding(traces);
-  yield text.end();
+export function* streamTracesJson(traces: Uint8Array): Generator<string, void, void> {
+  const encoder = new TracesJsonEncoder();
+  yield* encoder.encode(traces);
+  yield encoder.finish();
 }
 
-/** The text of several TracesData messages as one. */
-export class TracesText {
-  readonly #text = new JsonText();
+/** Encodes several TracesData messages as one JSON document. */
+export class TracesJsonEncoder {
+  readonly #builder = new JsonBuilder();
 
   constructor() {
-    this.#text.open({}, 'resourceSpans');
+    this.#builder.open({}, 'resourceSpans');
   }
 
-  *adding(traces: Uint8Array): Generator<string, void, void> {
-    const text = this.#text;
+  *encode(traces: Uint8Array): Generator<string, void, void> {
+    const builder = this.#builder;
     for (const resource of iterateNestedMessages(new WireReader(traces), resourceSpansTag)) {
-      text.open(readObject(resourceSpans, copyOf(resource), childTag), 'scopeSpans');
+      builder.open(readObject(resourceSpans, cloneReader(resource), childTag), 'scopeSpans');
       for (const scope of iterateNestedMessages(resource, childTag)) {
-        text.open(readObject(scopeSpans, copyOf(scope), childTag), 'spans');
+        builder.open(readObject(scopeSpans, cloneReader(scope), childTag), 'spans');
         for (const range of iterateNestedMessages(scope, childTag)) {
-          text.item(readObject(span, range));
-          yield text.take();
+          builder.addItem(readObject(span, range));
+          yield builder.flush();
         }
-        text.close();
+        builder.close();
       }
-      text.close();
+      builder.close();
     }
   }
 
-  /** The last piece. */
-  end(): string {
-    this.#text.close();
-    return this.#text.take();
+  /** Returns the final chunk. */
+  finish(): string {
+    this.#builder.close();
+    return this.#builder.flush();
   }
 }
 
-/** Joins the pieces of a text, as a job that can pause after each piece (Executor.run). */
-export function* joining(pieces: Iterable<string>): Generator<void, string, void> {
+/** Concatenates chunks, yielding after each one. */
+export function* concatChunks(chunks: Iterable<string>): Generator<void, string, void> {
   let text = '';
-  for (const piece of pieces) {
-    text += piece;
+  for (const chunk of chunks) {
+    text += chunk;
     yield;
   }
   return text;
 }
 
-/** A second reader, because each message is read twice: once for its own fields, once for its children. */
-function copyOf({ bytes, offset, end }: WireReader): WireReader {
+/** Each message is read twice: once for its own fields, and once for its children. */
+function cloneReader({ bytes, offset, end }: WireReader): WireReader {
   return new WireReader(bytes, offset, end);
 }
 
-/** Builds JSON text from objects that end in a list. An empty list is left out. */
-class JsonText {
-  /** The text that was written and not taken yet. */
+/** Incrementally builds nested JSON objects whose last property is a list. An empty list is omitted. */
+class JsonBuilder {
+  /** Output that has not been flushed yet. */
   #text = '';
-  /** For each open object, the text before its next item: the beginning of the list, or a comma. */
-  readonly #before: { separator: string; hasItems: boolean }[] = [];
+  /** For each open object, what to write before its next item: the opening of the list, or a comma. */
+  readonly #openLists: { separator: string; hasItems: boolean }[] = [];
 
-  /** Opens an object with the fields of `object` and then the list `listName`, as the next item of the list around it. */
+  /**
+   * Opens the next item of the enclosing list: an object with the fields of `object`, followed by the list `listName`.
+   */
   open(object: JsonObject, listName: string): void {
-    this.#separate();
+    this.#writeSeparator();
     const text = JSON.stringify(object).slice(0, -1);
     this.#text += text;
-    this.#before.push({ separator: `${text === '{' ? '' : ','}"${listName}":[`, hasItems: false });
+    this.#openLists.push({ separator: `${text === '{' ? '' : ','}"${listName}":[`, hasItems: false });
   }
 
-  item(object: JsonObject): void {
-    this.#separate();
+  addItem(object: JsonObject): void {
+    this.#writeSeparator();
     this.#text += JSON.stringify(object);
   }
 
   close(): void {
-    this.#text += this.#before.pop()?.hasItems ? ']}' : '}';
+    this.#text += this.#openLists.pop()?.hasItems ? ']}' : '}';
   }
 
-  /** Returns the text that was written since the last call. */
-  take(): string {
+  /** Returns the output written since the previous call. */
+  flush(): string {
     const text = this.#text;
     this.#text = '';
     return text;
   }
 
-  #separate(): void {
-    const list = this.#before.at(-1);
+  #writeSeparator(): void {
+    const list = this.#openLists.at(-1);
     if (!list) return;
     this.#text += list.separator;
     list.separator = ',';

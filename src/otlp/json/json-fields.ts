@@ -1,7 +1,7 @@
 /**
- * The names of the schema as bytes, so that the keys of OTLP JSON can be looked up without making a string for each.
- * Most writers always put keys in the same order. So each field remembers which field came after it the last time, and
- * one comparison confirms this guess.
+ * The field names of the schema as bytes, so that OTLP JSON keys can be matched without allocating strings. Most
+ * encoders write keys in a fixed order, so each field remembers its last successor, and a single comparison confirms
+ * the prediction.
  */
 import { bug } from '../../common/errors.ts';
 import { type FieldSchema, type MessageSchema, getWireType } from '../schema.ts';
@@ -10,69 +10,72 @@ import { makeTag } from '../wire.ts';
 export interface JsonField {
   readonly schema: FieldSchema;
   readonly number: number;
-  /** One bit, which no other field of the message has. */
+  /** The field's bit in a presence mask. Unique within the message. */
   readonly bit: number;
   readonly tag: number;
-  /** The name in its quotes. */
+  /** The name, including its double quotes. */
   readonly quotedName: Buffer;
-  /** The message that the field holds; null for other types. */
+  /** The nested message. Null for scalar fields. */
   readonly message: JsonMessage | null;
-  /** The field that came after this one the last time. */
-  follower: JsonField | null;
+  /** The field that followed this one most recently. */
+  predictedNext: JsonField | null;
 }
 
 export interface JsonMessage {
   readonly schema: MessageSchema;
   readonly fields: readonly JsonField[];
-  /** The field that came first in the last message of this type. */
-  first: JsonField | null;
+  /** The field that came first in the most recent message of this type. */
+  predictedFirst: JsonField | null;
 }
 
-/** No name in the schema is longer, in lowerCamelCase or snake_case. So a longer key needs no comparison. */
-export const nameBytesMax = 30;
+/** No name in the schema is longer, in lowerCamelCase or snake_case, so a longer key is unknown. */
+export const maxFieldNameBytes = 30;
 
 const messages = new Map<MessageSchema, JsonMessage>();
 
-/** The table of `schema`, made once. */
-export function jsonMessageOf(schema: MessageSchema): JsonMessage {
-  const known = messages.get(schema);
-  if (known) return known;
+/** Returns the field table of `schema`, which is built on first use. */
+export function getJsonMessage(schema: MessageSchema): JsonMessage {
+  const cached = messages.get(schema);
+  if (cached) return cached;
   const fields: JsonField[] = [];
-  const message: JsonMessage = { schema, fields, first: null };
+  const message: JsonMessage = { schema, fields, predictedFirst: null };
   messages.set(schema, message);
   for (const field of [...schema.fields, ...schema.legacyFields]) {
-    const entry = jsonFieldOf(field);
+    const entry = createJsonField(field);
     fields.push(entry);
-    // C++ wrote trace_id for traceId until 2023, and so do programs that use the protobuf schema. The Collector reads both.
+    // The C++ SDK wrote trace_id for traceId until 2023, as generic protobuf encoders still do. The Collector accepts
+    // both.
     const snakeName = field.name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-    if (snakeName.length > nameBytesMax) throw bug(`The field ${field.name} does not fit into the table of JSON names`);
+    if (snakeName.length > maxFieldNameBytes)
+      throw bug(`The field ${field.name} does not fit into the table of JSON names`);
     if (snakeName !== field.name) fields.push({ ...entry, quotedName: Buffer.from(`"${snakeName}"`) });
   }
   return message;
 }
 
-function jsonFieldOf(field: FieldSchema): JsonField {
+function createJsonField(field: FieldSchema): JsonField {
   return {
     schema: field,
     number: field.number,
-    // Field numbers of one message differ in their last five bits: most are below 32, and the old 1000 becomes 8.
+    // The field numbers of a message differ in their low five bits: most are below 32, and the legacy field 1000 maps
+    // to 8.
     bit: 1 << (field.number & 31),
     tag: makeTag(field.number, getWireType(field)),
     quotedName: Buffer.from(`"${field.name}"`),
-    message: field.message && jsonMessageOf(field.message),
-    follower: null,
+    message: field.message && getJsonMessage(field.message),
+    predictedNext: null,
   };
 }
 
-/** The field of the name text[start, end), or null. */
-export function fieldNamed({ fields }: JsonMessage, text: Buffer, start: number, end: number): JsonField | null {
-  for (const field of fields) if (isQuoted(field.quotedName, text, start, end)) return field;
+/** Returns the field named by text[start, end), or null. */
+export function findJsonField({ fields }: JsonMessage, text: Buffer, start: number, end: number): JsonField | null {
+  for (const field of fields) if (matchesName(field.quotedName, text, start, end)) return field;
   return null;
 }
 
-function isQuoted(quoted: Buffer, text: Buffer, start: number, end: number): boolean {
+function matchesName(quoted: Buffer, text: Buffer, start: number, end: number): boolean {
   if (quoted.length - 2 !== end - start) return false;
-  // Compares backwards: names of the same length differ at the end as often as at the beginning.
+  // Compare backward: names of the same length differ at the end as often as at the start.
   for (let index = quoted.length - 2; index > 0; index -= 1)
     if (quoted[index] !== text[start + index - 1]) return false;
   return true;

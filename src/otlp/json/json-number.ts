@@ -1,6 +1,6 @@
 /**
- * Reads decimal numbers in ASCII, as JSON spells them, and rarely makes a string for it. Integers are exact, as two
- * halves of 64 bits. Doubles are rounded as JavaScript rounds them.
+ * Parses JSON numbers from bytes, usually without allocating a string. Integers are exact, as the two halves of a
+ * 64-bit value. Doubles are rounded as in JavaScript.
  */
 
 const minus = 0x2d;
@@ -8,68 +8,70 @@ const plus = 0x2b;
 const dot = 0x2e;
 const zero = 0x30;
 const lowerE = 0x65;
-/** Turns an ASCII letter into its lower case. */
+/** Setting this bit converts an ASCII letter to lowercase. */
 const lowerCaseBit = 0x20;
 
 const twoTo32 = 2 ** 32;
-/** The most digits that an integer may have, leading zeros included. The largest 64-bit integers need this many. */
-const integerDigitsMax = 20;
+/** Maximum number of digits in an integer, including leading zeros. The largest 64-bit integers have 20. */
+const maxIntegerDigits = 20;
 /** Integers with at most this many digits are exact as a Number. */
-const exactDigitsMax = 15;
-/** A longer integer is read in two parts. The second has `lowDigits` digits; `lowFactor` is 10 ** `lowDigits`. */
+const maxExactDigits = 15;
+/** A longer integer is parsed in two parts. The second has `lowDigits` digits, and `lowFactor` is 10 ** `lowDigits`. */
 const lowDigits = 9;
 const lowFactor = 1e9;
-/** Powers of ten that a Number holds exactly, as far as they are needed here. */
-const powersOfTen = Array.from({ length: exactDigitsMax + 1 }, (_, exponent) => 10 ** exponent);
+/** Powers of ten that are exact as a Number. */
+const powersOfTen = Array.from({ length: maxExactDigits + 1 }, (_, exponent) => 10 ** exponent);
 
 function isDigit(byte: number | undefined): boolean {
   return byte !== undefined && byte >= zero && byte < zero + 10;
 }
 
-/** Where the JSON number at `start` ends, which is at most `end`; -1 if there is no number. */
-export function numberEnd(bytes: Uint8Array, start: number, end: number): number {
-  let at = start;
-  if (at < end && bytes[at] === minus) at += 1;
-  const whole = digitsEnd(bytes, at, end);
-  if (whole === at || (bytes[at] === zero && whole > at + 1)) return -1;
-  at = whole;
-  if (at < end && bytes[at] === dot) {
-    const fraction = digitsEnd(bytes, at + 1, end);
-    if (fraction === at + 1) return -1;
-    at = fraction;
+/**
+ * Returns the end offset of the JSON number at `start`, which is at most `end`. Returns -1 if there is no valid number.
+ */
+export function findNumberEnd(bytes: Uint8Array, start: number, end: number): number {
+  let offset = start;
+  if (offset < end && bytes[offset] === minus) offset += 1;
+  const integerEnd = skipDigits(bytes, offset, end);
+  if (integerEnd === offset || (bytes[offset] === zero && integerEnd > offset + 1)) return -1;
+  offset = integerEnd;
+  if (offset < end && bytes[offset] === dot) {
+    const fractionEnd = skipDigits(bytes, offset + 1, end);
+    if (fractionEnd === offset + 1) return -1;
+    offset = fractionEnd;
   }
-  if (at < end && ((bytes[at] as number) | lowerCaseBit) === lowerE) {
-    at += 1;
-    if (at < end && (bytes[at] === minus || bytes[at] === plus)) at += 1;
-    const exponent = digitsEnd(bytes, at, end);
-    if (exponent === at) return -1;
-    at = exponent;
+  if (offset < end && ((bytes[offset] as number) | lowerCaseBit) === lowerE) {
+    offset += 1;
+    if (offset < end && (bytes[offset] === minus || bytes[offset] === plus)) offset += 1;
+    const exponentEnd = skipDigits(bytes, offset, end);
+    if (exponentEnd === offset) return -1;
+    offset = exponentEnd;
   }
-  return at;
+  return offset;
 }
 
-function digitsEnd(bytes: Uint8Array, start: number, end: number): number {
-  let at = start;
-  while (at < end && isDigit(bytes[at])) at += 1;
-  return at;
+function skipDigits(bytes: Uint8Array, start: number, end: number): number {
+  let offset = start;
+  while (offset < end && isDigit(bytes[offset])) offset += 1;
+  return offset;
 }
 
-/** The double in bytes[start, end), which must be a JSON number. Infinity if the number is too large for a double. */
-export function doubleOf(bytes: Buffer, start: number, end: number): number {
+/** Parses bytes[start, end), which must be a JSON number. Returns an infinity on overflow. */
+export function parseDouble(bytes: Buffer, start: number, end: number): number {
   const isNegative = bytes[start] === minus;
   const first = isNegative ? start + 1 : start;
-  // With few digits, the digits and the power of ten are both exact. Only the division rounds, and correctly.
-  if (end - first <= exactDigitsMax) {
+  // Clinger's fast path: the digits and the power of ten are both exact, so a single division rounds correctly.
+  if (end - first <= maxExactDigits) {
     let value = 0;
     let fractionStart = end;
-    let at = first;
-    for (; at < end; at += 1) {
-      const byte = bytes[at] as number;
-      if (byte === dot) fractionStart = at + 1;
+    let offset = first;
+    for (; offset < end; offset += 1) {
+      const byte = bytes[offset] as number;
+      if (byte === dot) fractionStart = offset + 1;
       else if (isDigit(byte)) value = value * 10 + (byte - zero);
       else break;
     }
-    if (at === end) {
+    if (offset === end) {
       value /= powersOfTen[end - fractionStart] as number;
       return isNegative ? -value : value;
     }
@@ -78,7 +80,7 @@ export function doubleOf(bytes: Buffer, start: number, end: number): number {
 }
 
 /**
- * The last integer that was read: a sign, and a magnitude of high * 2^32 + low. If the magnitude does not fit into 64
+ * A reusable integer parser. The result is a sign and the magnitude high * 2^32 + low. If the magnitude overflows 64
  * bits, `high` is 2^32 or more.
  */
 export class DecimalInteger {
@@ -86,16 +88,16 @@ export class DecimalInteger {
   high = 0;
   low = 0;
 
-  /** Reads bytes[start, end) if they are an optional minus and 1 to 20 digits. Returns whether they are. */
+  /** Parses an optional minus sign and 1 to 20 digits. Returns false if bytes[start, end) has any other form. */
   readDigits(bytes: Uint8Array, start: number, end: number): boolean {
     const isNegative = start < end && bytes[start] === minus;
     const first = isNegative ? start + 1 : start;
     const count = end - first;
-    if (count < 1 || count > integerDigitsMax) return false;
+    if (count < 1 || count > maxIntegerDigits) return false;
     let value = 0;
-    const split = count > exactDigitsMax ? end - lowDigits : end;
-    for (let at = first; at < split; at += 1) {
-      const byte = bytes[at];
+    const split = count > maxExactDigits ? end - lowDigits : end;
+    for (let offset = first; offset < split; offset += 1) {
+      const byte = bytes[offset];
       if (!isDigit(byte)) return false;
       value = value * 10 + ((byte as number) - zero);
     }
@@ -105,18 +107,18 @@ export class DecimalInteger {
       this.low = value >>> 0;
       return true;
     }
-    let rest = 0;
-    for (let at = split; at < end; at += 1) {
-      const byte = bytes[at];
+    let trailing = 0;
+    for (let offset = split; offset < end; offset += 1) {
+      const byte = bytes[offset];
       if (!isDigit(byte)) return false;
-      rest = rest * 10 + ((byte as number) - zero);
+      trailing = trailing * 10 + ((byte as number) - zero);
     }
-    this.#join(value, rest);
+    this.#setMagnitude(value, trailing);
     return true;
   }
 
   /**
-   * Reads the JSON number in bytes[start, end). Returns whether it is an integer of at most 20 digits, as 1.20e1 is.
+   * Parses the JSON number in bytes[start, end). Returns whether it is an integer of at most 20 digits, such as 1.20e1.
    */
   readNumber(bytes: Uint8Array, start: number, end: number): boolean {
     if (this.readDigits(bytes, start, end)) return true;
@@ -124,7 +126,7 @@ export class DecimalInteger {
     while (mantissaEnd < end && ((bytes[mantissaEnd] as number) | lowerCaseBit) !== lowerE) mantissaEnd += 1;
     let point = start;
     while (point < mantissaEnd && bytes[point] !== dot) point += 1;
-    // The significant digits are in bytes[first, last], perhaps with the point among them.
+    // The significant digits are bytes[first, last], which may include the decimal point.
     let first = start;
     while (first < mantissaEnd && !isSignificant(bytes[first])) first += 1;
     let last = mantissaEnd - 1;
@@ -134,10 +136,11 @@ export class DecimalInteger {
     this.low = 0;
     if (first === mantissaEnd) return true;
     const digits = last - first + (first < point && point < last ? 0 : 1);
-    const zeros = (last < point ? point - 1 - last : point - last) + exponentOf(bytes, mantissaEnd + 1, end);
-    if (zeros < 0 || digits + zeros > integerDigitsMax) return false;
-    for (let at = first; at <= last; at += 1) if (at !== point) this.#append((bytes[at] as number) - zero);
-    for (let left = zeros; left > 0; left -= 1) this.#append(0);
+    const zeros = (last < point ? point - 1 - last : point - last) + parseExponent(bytes, mantissaEnd + 1, end);
+    if (zeros < 0 || digits + zeros > maxIntegerDigits) return false;
+    for (let offset = first; offset <= last; offset += 1)
+      if (offset !== point) this.#appendDigit((bytes[offset] as number) - zero);
+    for (let remaining = zeros; remaining > 0; remaining -= 1) this.#appendDigit(0);
     return true;
   }
 
@@ -145,7 +148,7 @@ export class DecimalInteger {
     return this.high === 0 && this.low === 0;
   }
 
-  /** Converts the integer from sign and magnitude to two's complement of 64 bits. */
+  /** Converts from sign and magnitude to 64-bit two's complement, in place. */
   toTwosComplement(): void {
     if (!this.isNegative || this.isZero) return;
     this.high = (~this.high + (this.low === 0 ? 1 : 0)) >>> 0;
@@ -153,7 +156,7 @@ export class DecimalInteger {
   }
 
   /** Sets the magnitude from up to 11 leading digits and the nine digits after them. Every product stays below 2^53. */
-  #join(leading: number, trailing: number): void {
+  #setMagnitude(leading: number, trailing: number): void {
     const leadingHigh = Math.floor(leading / 2 ** 18);
     const upper = leadingHigh * lowFactor;
     const lower = (leading - leadingHigh * 2 ** 18) * lowFactor + trailing;
@@ -163,23 +166,26 @@ export class DecimalInteger {
     this.low = low >>> 0;
   }
 
-  #append(digit: number): void {
+  #appendDigit(digit: number): void {
     const low = this.low * 10 + digit;
     this.high = this.high * 10 + Math.floor(low / twoTo32);
     this.low = low >>> 0;
   }
 }
 
-/** A digit other than zero. */
+/** Whether the byte is a nonzero digit. */
 function isSignificant(byte: number | undefined): boolean {
   return byte !== zero && isDigit(byte);
 }
 
-/** The exponent in bytes[start, end), after its letter; 0 if there is none. Exponents are capped at 2^40. */
-function exponentOf(bytes: Uint8Array, start: number, end: number): number {
+/**
+ * Parses the exponent in bytes[start, end), which excludes the letter. Returns 0 if the range is empty. Saturates at
+ * 2^40.
+ */
+function parseExponent(bytes: Uint8Array, start: number, end: number): number {
   let value = 0;
-  for (let at = start; at < end; at += 1) {
-    const byte = bytes[at];
+  for (let offset = start; offset < end; offset += 1) {
+    const byte = bytes[offset];
     if (isDigit(byte)) value = Math.min(value * 10 + ((byte as number) - zero), 2 ** 40);
   }
   return bytes[start] === minus ? -value : value;

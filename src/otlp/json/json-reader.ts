@@ -1,17 +1,17 @@
 /**
- * A cursor over the UTF-8 bytes of a JSON text (RFC 8259, as strict as JSON.parse). It reads one token at a time and
- * builds no objects. The caller decides what a value means. Values that the caller does not need are skipped at any
- * depth, which takes one bit of memory per level.
+ * A pull parser over UTF-8 JSON (RFC 8259, as strict as JSON.parse). It reads one token at a time and builds no
+ * objects; the caller interprets the values. Unneeded values can be skipped at any depth, using one bit of memory per
+ * level.
  *
- * Always holds: 0 <= at <= bytes.length. All bytes are valid UTF-8, so strings are not checked for it again.
+ * Invariants: 0 <= offset <= bytes.length. The input is validated as UTF-8 up front, so strings are not checked again.
  */
 import { isUtf8 } from 'node:buffer';
-import { numberEnd } from './json-number.ts';
+import { findNumberEnd } from './json-number.ts';
 
-/** The text is not the expected JSON. The sentence names the faulty field, or says that the text is not JSON. */
+/** Thrown for a syntax error or for JSON of the wrong shape, in which case the message names the invalid field. */
 export class JsonError extends Error {
   override readonly name = 'JsonError';
-  /** The path of the faulty field; null if the whole text is faulty. */
+  /** The path of the invalid field. Null if the error concerns the whole document. */
   readonly field: string | null;
 
   constructor(message: string, field: string | null = null) {
@@ -20,7 +20,7 @@ export class JsonError extends Error {
   }
 }
 
-/** The ASCII of JSON, as `peek` returns it. */
+/** The byte values of JSON syntax, as returned by `peek`. */
 export const ascii = {
   quote: 0x22,
   comma: 0x2c,
@@ -46,18 +46,18 @@ const byteOrderMark = Buffer.from('\ufeff');
 const trueBytes = Buffer.from('true');
 const falseBytes = Buffer.from('false');
 const nullBytes = Buffer.from('null');
-/** The size of an escape: two bytes, for example `\n`, or six bytes with `u`, for example `\u0041`. */
+/** The size of an escape sequence: two bytes for one like `\n`, and six for one like `\u0041`. */
 const shortEscapeBytes = 2;
 const longEscapeBytes = 6;
 
-/** The character that the letter after a backslash stands for; 0 if there is no such escape. */
+/** Maps the letter after a backslash to the character that it encodes, or to 0 for an invalid escape. */
 const shortEscapes = new Uint8Array(256);
 for (const [letter, character] of ['""', '\\\\', '//', 'b\b', 'f\f', 'n\n', 'r\r', 't\t'])
   shortEscapes[(letter as string).charCodeAt(0)] = (character as string).charCodeAt(0);
 
-/** The value of a hex digit of either case; `noValue` for every other byte. */
-export const noValue = 0xff;
-export const hexValues = new Uint8Array(256).fill(noValue);
+/** The entry of a digit table, such as `hexValues`, for a byte that is not a digit. */
+export const invalidDigit = 0xff;
+export const hexValues = new Uint8Array(256).fill(invalidDigit);
 for (const [value, digit] of [...'0123456789abcdef'].entries()) {
   hexValues[digit.charCodeAt(0)] = value;
   hexValues[digit.toUpperCase().charCodeAt(0)] = value;
@@ -65,102 +65,107 @@ for (const [value, digit] of [...'0123456789abcdef'].entries()) {
 
 export class JsonReader {
   readonly #bytes: Buffer;
-  #at = 0;
+  #offset = 0;
   /**
-   * The string that `readString` took, escapes resolved, or the number that `readNumber` took: text[textStart, textEnd).
-   * Valid until the next string or number is read.
+   * The last token is text[textStart, textEnd): an unescaped string from `readString`, or a literal from `readNumber`.
+   * It is valid until the next string or number is read.
    */
   text = noBytes;
   textStart = 0;
   textEnd = 0;
-  /** A buffer for strings whose escapes are resolved. */
+  /** Holds unescaped strings. */
   #scratch = noBytes;
-  /** While a value is skipped: one bit for each container around the current one, set if it is an object. */
+  /** The bit stack of `skipValue`: one bit per enclosing container, set if it is an object. */
   #outerIsObject = new Uint8Array(16);
 
   /** @throws JsonError when the bytes are not UTF-8. */
   constructor(bytes: Uint8Array) {
     if (!isUtf8(bytes)) throw new JsonError('the request body is not UTF-8');
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    if (this.#startsWith(byteOrderMark)) this.#at = byteOrderMark.length;
+    if (this.#startsWith(byteOrderMark)) this.#offset = byteOrderMark.length;
   }
 
-  /** The first byte of the next token, which stays unread; 0 at the end of the text. */
+  /**
+   * Skips whitespace and returns the first byte of the next token without consuming it. Returns 0 at the end of the
+   * input.
+   */
   peek(): number {
     const bytes = this.#bytes;
-    for (let at = this.#at; at < bytes.length; at += 1) {
-      const byte = bytes[at] as number;
+    for (let offset = this.#offset; offset < bytes.length; offset += 1) {
+      const byte = bytes[offset] as number;
       if (byte > space || !isWhitespace(byte)) {
-        this.#at = at;
+        this.#offset = offset;
         return byte;
       }
     }
-    this.#at = bytes.length;
+    this.#offset = bytes.length;
     return 0;
   }
 
-  /** Enters the object or array at the cursor, which ends with `close`. Returns whether anything is in it. */
+  /** Enters the object or array at the cursor, whose closing byte is `close`. Returns false if it is empty. */
   open(close: number): boolean {
-    this.#at += 1;
+    this.#offset += 1;
     if (this.peek() !== close) return true;
-    this.#at += 1;
+    this.#offset += 1;
     return false;
   }
 
-  /** Moves past the comma or the `close` behind a member or element. Returns whether another one follows. */
+  /** Consumes the comma or the closing byte after a member or element. Returns whether another one follows. */
   next(close: number): boolean {
     const byte = this.peek();
-    if (byte !== ascii.comma && byte !== close) throw this.#unexpected(`"," or "${String.fromCharCode(close)}"`);
-    this.#at += 1;
+    if (byte !== ascii.comma && byte !== close) throw this.#createSyntaxError(`"," or "${String.fromCharCode(close)}"`);
+    this.#offset += 1;
     return byte === ascii.comma;
   }
 
-  /** Skips the next bytes if they are `expected`. Returns whether they are. */
-  take(expected: Buffer): boolean {
+  /** Consumes the next bytes if they equal `expected`, and returns whether they did. */
+  consume(expected: Buffer): boolean {
     if (!this.#startsWith(expected)) return false;
-    this.#at += expected.length;
+    this.#offset += expected.length;
     return true;
   }
 
-  takeNull(): boolean {
+  consumeNull(): boolean {
     if (this.peek() !== ascii.n) return false;
-    this.#takeWord(nullBytes);
+    this.#expectKeyword(nullBytes);
     return true;
   }
 
-  /** The boolean at the cursor, whose first letter the caller has seen. */
+  /** The caller must have peeked at the first letter. */
   readBoolean(): boolean {
     const isTrue = this.peek() === ascii.t;
-    this.#takeWord(isTrue ? trueBytes : falseBytes);
+    this.#expectKeyword(isTrue ? trueBytes : falseBytes);
     return isTrue;
   }
 
-  takeColon(): void {
-    if (this.peek() !== ascii.colon) throw this.#unexpected('":"');
-    this.#at += 1;
+  expectColon(): void {
+    if (this.peek() !== ascii.colon) throw this.#createSyntaxError('":"');
+    this.#offset += 1;
   }
 
-  /** Reads a key into `text`. A key with escapes that is surely longer than `bytesMax` becomes empty: it is unknown. */
-  readKey(bytesMax: number): void {
-    if (this.peek() !== ascii.quote) throw this.#unexpected('a key in double quotes');
-    this.#readString(bytesMax);
+  /**
+   * Reads a key into `text`. An escaped key that must be longer than `maxBytes` is read as '', which matches no field.
+   */
+  readKey(maxBytes: number): void {
+    if (this.peek() !== ascii.quote) throw this.#createSyntaxError('a key in double quotes');
+    this.#readString(maxBytes);
   }
 
-  /** Reads the string at the cursor, whose quote the caller has seen, into `text`. A lone surrogate becomes U+FFFD. */
+  /** Reads a string into `text`. The caller must have peeked at the opening quote. A lone surrogate becomes U+FFFD. */
   readString(): void {
     this.#readString(Infinity);
   }
 
-  /** Reads the number at the cursor, whose first byte the caller has seen, into `text`: its literal. */
+  /** Reads a number literal into `text`. The caller must have peeked at its first byte. */
   readNumber(): void {
-    const start = this.#at;
+    const start = this.#offset;
     this.#skipNumber();
     this.text = this.#bytes;
     this.textStart = start;
-    this.textEnd = this.#at;
+    this.textEnd = this.#offset;
   }
 
-  /** Skips a value of any kind, and checks that it is valid JSON. */
+  /** Skips a value of any type, validating its syntax. */
   skipValue(): void {
     let depth = 0;
     let close: number = ascii.closeBracket;
@@ -170,7 +175,7 @@ export class JsonReader {
         this.#pushLevel(depth, close === ascii.closeBrace);
         depth += 1;
         close = byte === ascii.openBrace ? ascii.closeBrace : ascii.closeBracket;
-        this.#at += 1;
+        this.#offset += 1;
         if (this.peek() !== close) {
           if (close === ascii.closeBrace) this.#skipKey();
           continue;
@@ -185,9 +190,9 @@ export class JsonReader {
     }
   }
 
-  /** @throws JsonError when anything follows. */
+  /** @throws JsonError if anything but whitespace remains. */
   finish(): void {
-    if (this.peek() !== 0 || this.#at < this.#bytes.length) throw this.#unexpected('the end');
+    if (this.peek() !== 0 || this.#offset < this.#bytes.length) throw this.#createSyntaxError('the end');
   }
 
   #pushLevel(depth: number, isObject: boolean): void {
@@ -198,8 +203,8 @@ export class JsonReader {
       this.#outerIsObject = larger;
     }
     const bit = 1 << (depth & 7);
-    const others = (this.#outerIsObject[index] as number) & ~bit;
-    this.#outerIsObject[index] = isObject ? others | bit : others;
+    const otherBits = (this.#outerIsObject[index] as number) & ~bit;
+    this.#outerIsObject[index] = isObject ? otherBits | bit : otherBits;
   }
 
   #isObjectAt(depth: number): boolean {
@@ -207,9 +212,9 @@ export class JsonReader {
   }
 
   #skipKey(): void {
-    if (this.peek() !== ascii.quote) throw this.#unexpected('a key in double quotes');
+    if (this.peek() !== ascii.quote) throw this.#createSyntaxError('a key in double quotes');
     this.#skipString();
-    this.takeColon();
+    this.expectColon();
   }
 
   #skipScalar(byte: number): void {
@@ -217,106 +222,106 @@ export class JsonReader {
       case ascii.quote:
         return this.#skipString();
       case ascii.t:
-        return this.#takeWord(trueBytes);
+        return this.#expectKeyword(trueBytes);
       case ascii.f:
-        return this.#takeWord(falseBytes);
+        return this.#expectKeyword(falseBytes);
       case ascii.n:
-        return this.#takeWord(nullBytes);
+        return this.#expectKeyword(nullBytes);
       default:
         return this.#skipNumber();
     }
   }
 
   #skipNumber(): void {
-    const end = numberEnd(this.#bytes, this.#at, this.#bytes.length);
-    if (end < 0) throw this.#unexpected('a value');
-    this.#at = end;
+    const end = findNumberEnd(this.#bytes, this.#offset, this.#bytes.length);
+    if (end < 0) throw this.#createSyntaxError('a value');
+    this.#offset = end;
   }
 
   #skipString(): void {
-    this.#at = this.#endOfString(this.#at + 1) + 1;
+    this.#offset = this.#findClosingQuote(this.#offset + 1) + 1;
   }
 
-  #readString(unescapedBytesMax: number): void {
+  #readString(maxUnescapedBytes: number): void {
     const bytes = this.#bytes;
-    const start = this.#at + 1;
-    let at = start;
-    while (at < bytes.length) {
-      const byte = bytes[at] as number;
+    const start = this.#offset + 1;
+    let offset = start;
+    while (offset < bytes.length) {
+      const byte = bytes[offset] as number;
       if (byte === ascii.quote) {
         this.text = bytes;
         this.textStart = start;
-        this.textEnd = at;
-        this.#at = at + 1;
+        this.textEnd = offset;
+        this.#offset = offset + 1;
         return;
       }
       if (byte === ascii.backslash || byte < space) break;
-      at += 1;
+      offset += 1;
     }
-    const end = this.#endOfString(at);
-    this.#at = end + 1;
-    if (end - start > unescapedBytesMax * longEscapeBytes) this.textEnd = this.textStart;
+    const end = this.#findClosingQuote(offset);
+    this.#offset = end + 1;
+    if (end - start > maxUnescapedBytes * longEscapeBytes) this.textEnd = this.textStart;
     else this.#unescape(start, end);
   }
 
-  /** Checks the rest of a string, from `from` on, and returns the position of its closing quote. */
-  #endOfString(from: number): number {
+  /** Validates the rest of a string, starting at `from`, and returns the offset of its closing quote. */
+  #findClosingQuote(from: number): number {
     const bytes = this.#bytes;
-    for (let at = from; at < bytes.length;) {
-      const byte = bytes[at] as number;
-      if (byte === ascii.quote) return at;
-      if (byte === ascii.backslash) at += this.#escapeBytes(at);
+    for (let offset = from; offset < bytes.length;) {
+      const byte = bytes[offset] as number;
+      if (byte === ascii.quote) return offset;
+      if (byte === ascii.backslash) offset += this.#measureEscape(offset);
       else if (byte < space) {
-        this.#at = at;
-        throw this.#unexpected('a control character as an escape');
-      } else at += 1;
+        this.#offset = offset;
+        throw this.#createSyntaxError('a control character as an escape');
+      } else offset += 1;
     }
-    this.#at = bytes.length;
-    throw this.#unexpected('the end of a string');
+    this.#offset = bytes.length;
+    throw this.#createSyntaxError('the end of a string');
   }
 
-  #escapeBytes(at: number): number {
+  #measureEscape(offset: number): number {
     const bytes = this.#bytes;
-    const letter = bytes[at + 1] ?? 0;
+    const letter = bytes[offset + 1] ?? 0;
     if (shortEscapes[letter] !== 0) return shortEscapeBytes;
     if (letter === ascii.u) {
       let digits = 0;
-      while (digits < 4 && hexValues[bytes[at + shortEscapeBytes + digits] ?? 0] !== noValue) digits += 1;
+      while (digits < 4 && hexValues[bytes[offset + shortEscapeBytes + digits] ?? 0] !== invalidDigit) digits += 1;
       if (digits === 4) return longEscapeBytes;
     }
-    this.#at = at;
-    throw this.#unexpected('an escape that JSON has');
+    this.#offset = offset;
+    throw this.#createSyntaxError('an escape that JSON has');
   }
 
-  /** Resolves the escapes of a string that was already checked. The result is never longer than the string. */
+  /** Unescapes a validated string into the scratch buffer. The result is never longer than the input. */
   #unescape(start: number, end: number): void {
     const bytes = this.#bytes;
     if (this.#scratch.length < end - start)
       this.#scratch = Buffer.allocUnsafe(Math.max(end - start, 2 * this.#scratch.length));
     const scratch = this.#scratch;
     let length = 0;
-    for (let at = start; at < end;) {
-      const byte = bytes[at] as number;
+    for (let offset = start; offset < end;) {
+      const byte = bytes[offset] as number;
       if (byte !== ascii.backslash) {
         scratch[length] = byte;
         length += 1;
-        at += 1;
+        offset += 1;
         continue;
       }
-      const letter = bytes[at + 1] as number;
+      const letter = bytes[offset + 1] as number;
       if (letter !== ascii.u) {
         scratch[length] = shortEscapes[letter] as number;
         length += 1;
-        at += shortEscapeBytes;
+        offset += shortEscapeBytes;
         continue;
       }
-      let codePoint = this.#codeUnit(at);
-      at += longEscapeBytes;
-      if (isHighSurrogate(codePoint) && bytes[at] === ascii.backslash && bytes[at + 1] === ascii.u) {
-        const low = this.#codeUnit(at);
+      let codePoint = this.#readCodeUnit(offset);
+      offset += longEscapeBytes;
+      if (isHighSurrogate(codePoint) && bytes[offset] === ascii.backslash && bytes[offset + 1] === ascii.u) {
+        const low = this.#readCodeUnit(offset);
         if (isLowSurrogate(low)) {
           codePoint = 0x1_0000 + ((codePoint - 0xd800) << 10) + (low - 0xdc00);
-          at += longEscapeBytes;
+          offset += longEscapeBytes;
         }
       }
       length = putUtf8(scratch, length, codePoint);
@@ -326,29 +331,29 @@ export class JsonReader {
     this.textEnd = length;
   }
 
-  /** The UTF-16 code unit of the escape `\uXXXX` at `at`. */
-  #codeUnit(at: number): number {
+  /** Returns the UTF-16 code unit of the escape `\uXXXX` at `offset`. */
+  #readCodeUnit(offset: number): number {
     let value = 0;
-    for (let index = at + shortEscapeBytes; index < at + longEscapeBytes; index += 1)
+    for (let index = offset + shortEscapeBytes; index < offset + longEscapeBytes; index += 1)
       value = value * 16 + (hexValues[this.#bytes[index] as number] as number);
     return value;
   }
 
   #startsWith(expected: Buffer): boolean {
     const bytes = this.#bytes;
-    const start = this.#at;
+    const start = this.#offset;
     if (start + expected.length > bytes.length) return false;
     for (let index = 0; index < expected.length; index += 1) if (bytes[start + index] !== expected[index]) return false;
     return true;
   }
 
-  #takeWord(word: Buffer): void {
-    if (!this.take(word)) throw this.#unexpected('a value');
+  #expectKeyword(keyword: Buffer): void {
+    if (!this.consume(keyword)) throw this.#createSyntaxError('a value');
   }
 
-  #unexpected(expected: string): JsonError {
-    const where = this.#at < this.#bytes.length ? `at byte ${this.#at}` : 'where the body ends';
-    return new JsonError(`the request body is not JSON: ${expected} is missing ${where}`);
+  #createSyntaxError(expected: string): JsonError {
+    const location = this.#offset < this.#bytes.length ? `at byte ${this.#offset}` : 'where the body ends';
+    return new JsonError(`the request body is not JSON: ${expected} is missing ${location}`);
   }
 }
 
@@ -363,19 +368,19 @@ function isLowSurrogate(codeUnit: number): boolean {
   return codeUnit >= 0xdc00 && codeUnit < 0xe000;
 }
 
-/** Writes a code point in UTF-8 at `at` and returns where it ends. A surrogate has no UTF-8 and becomes U+FFFD. */
-function putUtf8(target: Uint8Array, at: number, codePoint: number): number {
+/** Writes a code point as UTF-8 and returns the offset after it. A surrogate cannot be encoded and becomes U+FFFD. */
+function putUtf8(target: Uint8Array, offset: number, codePoint: number): number {
   const point = isHighSurrogate(codePoint) || isLowSurrogate(codePoint) ? 0xfffd : codePoint;
   if (point < 0x80) {
-    target[at] = point;
-    return at + 1;
+    target[offset] = point;
+    return offset + 1;
   }
   const size = point < 0x800 ? 2 : point < 0x1_0000 ? 3 : 4;
-  let rest = point;
-  for (let index = at + size - 1; index > at; index -= 1) {
-    target[index] = 0x80 | (rest & 0x3f);
-    rest >>>= 6;
+  let remaining = point;
+  for (let index = offset + size - 1; index > offset; index -= 1) {
+    target[index] = 0x80 | (remaining & 0x3f);
+    remaining >>>= 6;
   }
-  target[at] = ((0xf00 >>> size) & 0xff) | rest;
-  return at + size;
+  target[offset] = ((0xf00 >>> size) & 0xff) | remaining;
+  return offset + size;
 }

@@ -1,15 +1,14 @@
 /**
- * Finds what looks like a number of a payment card in text, and masks its digits.
+ * Finds likely payment card numbers in text and masks their digits.
  *
- * A card number has 13 to 19 digits, the first one from 2 to 9, and a correct check digit (Luhn). It is written in one piece,
- * or in groups of three digits or more with a space or a dash between them. Times in ms, us or ns begin with 1, so they are
- * not taken for cards. Of other numbers as long, every tenth has a correct check digit.
+ * A card number has 13 to 19 digits, starts with 2 to 9, and passes the Luhn check. It is either contiguous or written
+ * in groups of at least three digits, separated by a space or a dash. Unix timestamps in ms, us or ns start with 1, so
+ * they never match. One in ten other numbers of this length is a false positive.
  */
 
-const digitsMin = 13;
-const digitsMax = 19;
-/** Of a trace id. */
-const idDigits = 32;
+const minDigits = 13;
+const maxDigits = 19;
+const traceIdDigits = 32;
 const zero = 0x30;
 const two = 0x32;
 const nine = 0x39;
@@ -21,44 +20,49 @@ const isDigit = (byte: number | undefined): boolean => byte !== undefined && byt
 const isSeparator = (byte: number | undefined): boolean => byte === 0x20 || byte === 0x2d;
 
 /**
- * Whether bytes[start, end) can hold a card number: true if there are 13 digits with single separators between them. This runs
- * over every span. One of any two adjacent bytes of a card number is a digit, so it is enough to look at some pairs.
+ * A fast prefilter that runs on every span: true if bytes[start, end) has a run of 13 digits, allowing single
+ * separators. One of any two adjacent bytes of a card number is a digit, so it is enough to probe one pair every 12
+ * bytes.
  */
-export function mayHoldCard(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let at = start + digitsMin - 2; at < end; at += digitsMin - 1) {
-    if (!isDigit(bytes[at]) && !isDigit(bytes[at - 1])) continue;
+export function mayContainCardNumber(bytes: Uint8Array, start: number, end: number): boolean {
+  for (let offset = start + minDigits - 2; offset < end; offset += minDigits - 1) {
+    if (!isDigit(bytes[offset]) && !isDigit(bytes[offset - 1])) continue;
     let digits = 0;
-    let first = at;
-    while (first > start && continues(bytes, first - 1)) first -= 1;
-    for (at = first; at < end && continues(bytes, at); at += 1) if (isDigit(bytes[at])) digits += 1;
-    if (digits >= digitsMin) return true;
+    let first = offset;
+    while (first > start && isInDigitRun(bytes, first - 1)) first -= 1;
+    for (offset = first; offset < end && isInDigitRun(bytes, offset); offset += 1)
+      if (isDigit(bytes[offset])) digits += 1;
+    if (digits >= minDigits) return true;
   }
   return false;
 }
 
-/** Whether the byte is a digit, or stands between two. */
-const continues = (bytes: Uint8Array, at: number): boolean =>
-  isDigit(bytes[at]) || (isSeparator(bytes[at]) && isDigit(bytes[at - 1]) && isDigit(bytes[at + 1]));
+/** Whether the byte is a digit, or a separator between two digits. */
+const isInDigitRun = (bytes: Uint8Array, offset: number): boolean =>
+  isDigit(bytes[offset]) || (isSeparator(bytes[offset]) && isDigit(bytes[offset - 1]) && isDigit(bytes[offset + 1]));
 
-const grouped = /(?<!\d)\d{3,}(?:[ -]\d{3,})*(?!\d)/g;
+const digitGroupsPattern = /(?<!\d)\d{3,}(?:[ -]\d{3,})*(?!\d)/g;
 
-/** The text with `*` for each digit of a card number, and how many there were; null if there are none. */
-export function withoutCards(text: Uint8Array): { readonly text: Uint8Array; readonly cards: number } | null {
-  // In latin1, a character is a byte.
+/**
+ * Returns the text with each digit of a card number replaced by `*`, and the number of cards. Returns null if there are
+ * none.
+ */
+export function maskCardNumbers(text: Uint8Array): { readonly text: Uint8Array; readonly cards: number } | null {
+  // In Latin-1, string indexes equal byte offsets.
   const latin1 = Buffer.from(text.buffer, text.byteOffset, text.length).toString('latin1');
   let masked: Uint8Array | null = null;
   let cards = 0;
-  for (const { 0: run, index } of latin1.matchAll(grouped)) {
+  for (const { 0: run, index } of latin1.matchAll(digitGroupsPattern)) {
     const runEnd = index + run.length;
-    // Other groups may come before and after a card number, for example the date of expiry.
+    // Other digit groups, such as the expiry date, may precede or follow a card number.
     for (let from = index; from < runEnd; from += 1) {
-      const to = cardEnd(text, from, runEnd);
-      if (to !== null && !isInId(text, from, to)) {
+      const to = findCardEnd(text, from, runEnd);
+      if (to !== null && !isInsideHexId(text, from, to)) {
         masked ??= Uint8Array.from(text);
         cards += 1;
-        for (let at = from; at < to; at += 1) if (isDigit(masked[at])) masked[at] = 0x2a;
+        for (let offset = from; offset < to; offset += 1) if (isDigit(masked[offset])) masked[offset] = 0x2a;
       }
-      // The next group begins after the next separator.
+      // Skip to the next group.
       from = to ?? from;
       while (from < runEnd && isDigit(text[from])) from += 1;
     }
@@ -66,37 +70,39 @@ export function withoutCards(text: Uint8Array): { readonly text: Uint8Array; rea
   return masked && { text: masked, cards };
 }
 
-/** Where the card number ends that begins at `from`; null if none does. */
-function cardEnd(text: Uint8Array, from: number, runEnd: number): number | null {
+/** Returns the end offset of the card number that starts at `from`, or null if none does. */
+function findCardEnd(text: Uint8Array, from: number, runEnd: number): number | null {
   if ((text[from] as number) < two) return null;
   let digits = 0;
-  // The check of Luhn: every second digit from the right counts twice. So both sums are kept until the end is known.
+  // The Luhn check doubles every second digit from the right. The end is not known yet, so track the sums for both
+  // parities.
   let sum = 0;
   let otherSum = 0;
-  for (let at = from; at < runEnd; at += 1) {
-    const digit = (text[at] as number) - zero;
+  for (let offset = from; offset < runEnd; offset += 1) {
+    const digit = (text[offset] as number) - zero;
     if (digit >= 0) {
-      if (digits === digitsMax) return null;
-      const withTwice = sum + (digit > 4 ? 2 * digit - 9 : 2 * digit);
+      if (digits === maxDigits) return null;
+      const withDoubled = sum + (digit > 4 ? 2 * digit - 9 : 2 * digit);
       sum = otherSum + digit;
-      otherSum = withTwice;
+      otherSum = withDoubled;
       digits += 1;
-    } else if (digits >= digitsMin && sum % 10 === 0) return at;
+    } else if (digits >= minDigits && sum % 10 === 0) return offset;
   }
-  return digits >= digitsMin && sum % 10 === 0 ? runEnd : null;
+  return digits >= minDigits && sum % 10 === 0 ? runEnd : null;
 }
 
-/** Whether the digits are a part of a hexadecimal id of 128 bits or more, such as a trace id. */
-function isInId(text: Uint8Array, from: number, to: number): boolean {
+/** Whether the digits are part of a hex ID of at least 128 bits, such as a trace ID. */
+function isInsideHexId(text: Uint8Array, from: number, to: number): boolean {
   let first = from;
   let end = to;
-  while (from - first < idDigits && isWord(text[first - 1])) first -= 1;
-  while (end - to < idDigits && isWord(text[end])) end += 1;
-  if (end - first < idDigits) return false;
-  for (let at = first; at < end; at += 1) if ((at < from || at >= to) && !isWord(text[at], letterF)) return false;
+  while (from - first < traceIdDigits && isAlphanumeric(text[first - 1])) first -= 1;
+  while (end - to < traceIdDigits && isAlphanumeric(text[end])) end += 1;
+  if (end - first < traceIdDigits) return false;
+  for (let offset = first; offset < end; offset += 1)
+    if ((offset < from || offset >= to) && !isAlphanumeric(text[offset], letterF)) return false;
   return true;
 }
 
-/** Whether it is a digit, or a letter up to `last`. */
-const isWord = (byte: number | undefined, last = letterZ): boolean =>
-  isDigit(byte) || (byte !== undefined && (byte | 0x20) >= letterA && (byte | 0x20) <= last);
+/** Whether the byte is a digit, or a letter of either case up to `lastLetter`. */
+const isAlphanumeric = (byte: number | undefined, lastLetter = letterZ): boolean =>
+  isDigit(byte) || (byte !== undefined && (byte | 0x20) >= letterA && (byte | 0x20) <= lastLetter);

@@ -2,7 +2,7 @@
  * Decides which attributes and names of a GenAI span are metadata. Both the name and the shape of the value must qualify, so a
  * document under an allowlisted name is removed too.
  */
-import { factNames } from '../agents/names.ts';
+import { genAiKeys } from '../agents/genai-keys.ts';
 import { AttributeNames } from '../attribute-names.ts';
 import { decodeLatin1, readFields } from '../encoded-fields.ts';
 import { isGenAiName } from './genai-detection.ts';
@@ -10,7 +10,7 @@ import {
   contentNames,
   evaluationLabelPattern,
   identifierNames,
-  keptEventNames,
+  allowedEventNames,
   labelNames,
   numericNames,
 } from './genai-names.ts';
@@ -18,50 +18,51 @@ import { arrayTag, boolTag, doubleTag, elementTag, integerTag, keyTag, textTag, 
 import { WireReader } from '../wire.ts';
 
 /** The kind of string that an attribute may keep. See the lists of the same names in genai-names.ts. */
-export type KeptText = 'label' | 'identifier' | 'numeric' | 'counts';
+export type AllowedStringKind = 'label' | 'identifier' | 'numeric' | 'counts';
 
 /** LangChain's token details as a dictionary: `{'cache_read': 99000, 'audio': 0}`. */
 const countsPattern =
   /^\{(?:["'](?:priority_|flex_)?(?:cache_read|cache_creation|audio|priority|flex|ephemeral_\d[mh]_input_tokens)["']: ?\d{1,15},? ?)*\}$/;
 
-const valueBytesMax = 256;
-const nameBytesMax = 128;
-/** Enough for `running 2 tools` and `POST /chat`, but not for a question. */
-const spanNameWordsMax = 3;
+const maxValueBytes = 256;
+const maxNameBytes = 128;
+/** Enough for `running 2 tools` and `POST /chat`, but not for a prompt. */
+const maxSpanNameWords = 3;
 /** Scripts without spaces have no word count. This is eight CJK characters. */
-const nonAsciiSpanNameBytesMax = 24;
+const maxNonAsciiSpanNameBytes = 24;
 /** For `gen_ai.response.finish_reasons`, which has one element per choice. */
-const arrayElementsMax = 16;
+const maxArrayElements = 16;
 const [space, del] = [0x20, 0x7f];
 
 const labels = new AttributeNames(labelNames);
 const identifiers = new AttributeNames(identifierNames);
 const numerics = new AttributeNames(numericNames);
-const counts = new AttributeNames(factNames.inputDetails);
+const counts = new AttributeNames(genAiKeys.inputDetails);
 const content = new AttributeNames(contentNames);
 const evaluations = new AttributeNames(['evaluations.*']);
 /** The conventions name these spans after the agent, whose name is kept anyway. */
 const agentOperations = new AttributeNames(['invoke_agent *', 'create_agent *']);
-const keptEvents = new AttributeNames(keptEventNames);
+const allowedEvents = new AttributeNames(allowedEventNames);
 
-/** Returns null if the attribute named by bytes[at, at + length) keeps no string. */
-export function keptTextOf(bytes: Uint8Array, at = 0, length = bytes.length): KeptText | null {
-  if (labels.has(bytes, at, length)) return 'label';
-  if (identifiers.has(bytes, at, length)) return 'identifier';
-  if (counts.has(bytes, at, length)) return 'counts';
-  if (numerics.has(bytes, at, length)) return isPlainName(bytes, at, at + length) ? 'numeric' : null;
+/** Returns null if the attribute named by bytes[offset, offset + length) may not keep any string. */
+export function getAllowedStringKind(bytes: Uint8Array, offset = 0, length = bytes.length): AllowedStringKind | null {
+  if (labels.has(bytes, offset, length)) return 'label';
+  if (identifiers.has(bytes, offset, length)) return 'identifier';
+  if (counts.has(bytes, offset, length)) return 'counts';
+  if (numerics.has(bytes, offset, length)) return isPlainName(bytes, offset, offset + length) ? 'numeric' : null;
   const isEvaluation =
-    evaluations.has(bytes, at, length) && evaluationLabelPattern.test(decodeLatin1(bytes.subarray(at, at + length)));
+    evaluations.has(bytes, offset, length) &&
+    evaluationLabelPattern.test(decodeLatin1(bytes.subarray(offset, offset + length)));
   return isEvaluation ? 'label' : null;
 }
 
-export function isKeptText(kind: KeptText, bytes: Uint8Array, start = 0, end = bytes.length): boolean {
-  if (end - start > valueBytesMax) return false;
+export function isAllowedString(kind: AllowedStringKind, bytes: Uint8Array, start = 0, end = bytes.length): boolean {
+  if (end - start > maxValueBytes) return false;
   if (kind === 'counts') return countsPattern.test(decodeLatin1(bytes.subarray(start, end)));
   if (kind === 'numeric')
     return /^-?\d{1,20}(?:\.\d{1,20})?(?:e[-+]?\d{1,3})?$/i.test(decodeLatin1(bytes.subarray(start, end)));
   const lowest = kind === 'label' ? space : space + 1;
-  for (let at = start; at < end; at += 1) if ((bytes[at] as number) < lowest) return false;
+  for (let offset = start; offset < end; offset += 1) if ((bytes[offset] as number) < lowest) return false;
   return true;
 }
 
@@ -69,78 +70,78 @@ export function isKeptText(kind: KeptText, bytes: Uint8Array, start = 0, end = b
  * Whether the KeyValue in bytes[start, end) is kept. It must consist of exactly one key and one value: a repeated or unknown field
  * is invisible to readers, but would still be stored.
  */
-export function isKeptAttribute(bytes: Uint8Array, start: number, end: number, exempt: AttributeNames): boolean {
+export function isAllowedAttribute(bytes: Uint8Array, start: number, end: number, exempt: AttributeNames): boolean {
   const reader = new WireReader(bytes, start, end);
-  let [keyAt, keyLength, valueAt, valueLength] = [-1, 0, -1, 0];
+  let [keyOffset, keyLength, valueOffset, valueLength] = [-1, 0, -1, 0];
   while (reader.offset < end) {
     const tag = reader.readTag();
-    if (tag === keyTag && keyAt < 0) {
+    if (tag === keyTag && keyOffset < 0) {
       keyLength = reader.readLength();
-      keyAt = reader.offset;
+      keyOffset = reader.offset;
       reader.advance(keyLength);
-    } else if (tag === valueTag && valueAt < 0) {
+    } else if (tag === valueTag && valueOffset < 0) {
       valueLength = reader.readLength();
-      valueAt = reader.offset;
+      valueOffset = reader.offset;
       reader.advance(valueLength);
     } else return false;
   }
-  if (keyAt < 0 || valueLength === 0) return false;
-  if (exempt.has(bytes, keyAt, keyLength)) return true;
+  if (keyOffset < 0 || valueLength === 0) return false;
+  if (exempt.has(bytes, keyOffset, keyLength)) return true;
 
-  reader.offset = valueAt;
-  reader.end = valueAt + valueLength;
+  reader.offset = valueOffset;
+  reader.end = valueOffset + valueLength;
   const tag = reader.readTag();
   if (tag === integerTag || tag === doubleTag || tag === boolTag) {
     reader.skip(tag);
     // A name can be content too, for example the key of a flattened map.
     return (
       reader.offset === reader.end &&
-      isPlainName(bytes, keyAt, keyAt + keyLength) &&
-      !content.has(bytes, keyAt, keyLength)
+      isPlainName(bytes, keyOffset, keyOffset + keyLength) &&
+      !content.has(bytes, keyOffset, keyLength)
     );
   }
   if ((tag !== textTag && tag !== arrayTag) || reader.readLength() !== reader.end - reader.offset) return false;
-  const kind = keptTextOf(bytes, keyAt, keyLength);
+  const kind = getAllowedStringKind(bytes, keyOffset, keyLength);
   if (kind === null) return false;
-  if (tag === textTag) return isKeptText(kind, bytes, reader.offset, reader.end);
-  return kind !== 'numeric' && kind !== 'counts' && isKeptArray(kind, bytes.subarray(reader.offset, reader.end));
+  if (tag === textTag) return isAllowedString(kind, bytes, reader.offset, reader.end);
+  return kind !== 'numeric' && kind !== 'counts' && isAllowedArray(kind, bytes.subarray(reader.offset, reader.end));
 }
 
 /** Only strings qualify. An array of numbers is an embedding or a list of token IDs, from which text can be recovered. */
-function isKeptArray(kind: KeptText, array: Uint8Array): boolean {
+function isAllowedArray(kind: AllowedStringKind, array: Uint8Array): boolean {
   const elements = readFields(array);
   return (
-    elements.length <= arrayElementsMax &&
+    elements.length <= maxArrayElements &&
     elements.every((element) => {
       if (element.tag !== elementTag) return false;
       const [field, ...others] = readFields(element.value);
-      return field?.tag === textTag && others.length === 0 && isKeptText(kind, field.value);
+      return field?.tag === textTag && others.length === 0 && isAllowedString(kind, field.value);
     })
   );
 }
 
-/** Event names are often log messages or streamed tokens, so only those of conventions are kept. */
-export const isKeptEventName = (name: Uint8Array): boolean =>
-  keptEvents.has(name) || (isGenAiName(name) && /^[\w.:-]{1,128}$/.test(decodeLatin1(name)));
+/** Event names are often log messages or streamed tokens, so only names defined by a convention are kept. */
+export const isAllowedEventName = (name: Uint8Array): boolean =>
+  allowedEvents.has(name) || (isGenAiName(name) && /^[\w.:-]{1,128}$/.test(decodeLatin1(name)));
 
 /** Some SDKs name a span after its prompt, so a name is kept only if it is too short to be a sentence, or names an agent. */
-export function isKeptSpanName(name: Uint8Array): boolean {
-  if (name.length > nameBytesMax) return false;
-  if (agentOperations.has(name)) return isKeptText('label', name);
+export function isAllowedSpanName(name: Uint8Array): boolean {
+  if (name.length > maxNameBytes) return false;
+  if (agentOperations.has(name)) return isAllowedString('label', name);
   let words = 1;
   for (const byte of name) {
-    if (byte < space || (byte > del && name.length > nonAsciiSpanNameBytesMax)) return false;
+    if (byte < space || (byte > del && name.length > maxNonAsciiSpanNameBytes)) return false;
     if (byte === space) words += 1;
   }
   // OpenLLMetry names a CrewAI task by its description, followed by `.task`.
-  return words === 1 || (words <= spanNameWordsMax && !decodeLatin1(name).endsWith('.task'));
+  return words === 1 || (words <= maxSpanNameWords && !decodeLatin1(name).endsWith('.task'));
 }
 
 /** Whether bytes[start, end) are a short name in printable ASCII, without spaces. */
 function isPlainName(bytes: Uint8Array, start: number, end: number): boolean {
-  if (end - start > nameBytesMax) return false;
-  for (let at = start; at < end; at += 1) {
-    const byte = bytes[at] as number;
+  if (end - start > maxNameBytes) return false;
+  for (let offset = start; offset < end; offset += 1) {
+    const byte = bytes[offset] as number;
     if (byte <= space || byte >= del) return false;
   }
   return true;

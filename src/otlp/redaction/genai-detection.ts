@@ -35,7 +35,7 @@ const mapTag = makeTag(6, wireTypes.bytes);
 
 const isGenAiScopeName = (name: string): boolean => genAiScopePattern.test(name);
 
-/** Attributes whose value decides. Zipkin carries the scope in tags. */
+/** Attributes that identify a GenAI span by their value. Zipkin carries the scope in tags. */
 const valueTests: ReadonlyMap<string, (value: string) => boolean> = new Map([
   ['span.type', (value) => genAiSpanTypes.has(value)],
   ['otel.scope.name', isGenAiScopeName],
@@ -49,8 +49,8 @@ const relevant = new AttributeNames([...genAiNames, ...ambiguousContentNames, ..
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
 
-export const isGenAiName = (bytes: Uint8Array, at = 0, length = bytes.length): boolean =>
-  genAi.has(bytes, at, length) && !notGenAi.has(bytes, at, length);
+export const isGenAiName = (bytes: Uint8Array, offset = 0, length = bytes.length): boolean =>
+  genAi.has(bytes, offset, length) && !notGenAi.has(bytes, offset, length);
 
 /** `scopeBytes` holds the fields of a ScopeSpans message. */
 export function isGenAiScope(scopeBytes: Uint8Array): boolean {
@@ -67,10 +67,10 @@ export function isGenAiScope(scopeBytes: Uint8Array): boolean {
 export const classifySpan = (bytes: Uint8Array, start: number, end: number): Verdict =>
   classifyMessage(new WireReader(bytes, start, end), nameTag, attributesTag);
 
-/** Classifies a span, an event or a link, and leaves the reader anywhere in it. */
-function classifyMessage(reader: WireReader, ownNameTag: number | null, ownAttributesTag: number): Verdict {
+/** Classifies a span, an event or a link. The reader's position is unspecified afterward. */
+function classifyMessage(reader: WireReader, messageNameTag: number | null, messageAttributesTag: number): Verdict {
   const { bytes, end } = reader;
-  const isSpan = ownAttributesTag === attributesTag;
+  const isSpan = messageAttributesTag === attributesTag;
   let verdict: Verdict = verdicts.ordinary;
   while (reader.offset < end && verdict !== verdicts.genAi) {
     const tag = reader.readTag();
@@ -80,8 +80,8 @@ function classifyMessage(reader: WireReader, ownNameTag: number | null, ownAttri
     }
     const length = reader.readLength();
     const { offset } = reader;
-    if (tag === ownAttributesTag) verdict = max(verdict, classifyAttribute(bytes, offset, offset + length));
-    else if (tag === ownNameTag && hasGenAiName(bytes, offset, offset + length)) verdict = verdicts.genAi;
+    if (tag === messageAttributesTag) verdict = max(verdict, classifyAttribute(bytes, offset, offset + length));
+    else if (tag === messageNameTag && hasGenAiName(bytes, offset, offset + length)) verdict = verdicts.genAi;
     else if (isSpan && (tag === eventsTag || tag === linksTag)) {
       reader.end = offset + length;
       const inner =
@@ -100,10 +100,10 @@ const [openingBrace, quote] = [0x7b, 0x22];
 
 /** Zipkin exporters serialize a whole event into its name: `{"gen_ai.choice": {...}}`. */
 function hasGenAiName(bytes: Uint8Array, start: number, end: number): boolean {
-  let at = start;
-  if (at < end && bytes[at] === openingBrace) at += 1;
-  if (at < end && bytes[at] === quote) at += 1;
-  return isGenAiName(bytes, at, end - at);
+  let offset = start;
+  if (offset < end && bytes[offset] === openingBrace) offset += 1;
+  if (offset < end && bytes[offset] === quote) offset += 1;
+  return isGenAiName(bytes, offset, end - offset);
 }
 
 /** Classifies the KeyValue in bytes[start, end), including the entries of maps in its value. */
@@ -160,4 +160,4 @@ function classifyValue(anyValue: Uint8Array, path: Uint8Array): Verdict {
   return verdict;
 }
 
-const max = (one: Verdict, other: Verdict): Verdict => (one > other ? one : other);
+const max = (a: Verdict, b: Verdict): Verdict => (a > b ? a : b);

@@ -6,39 +6,39 @@
  */
 import type { AttributeNames } from '../attribute-names.ts';
 import { decodeLatin1 } from '../encoded-fields.ts';
-import { isKeptAttribute, isKeptEventName, isKeptSpanName } from './genai-allowlist.ts';
+import { isAllowedAttribute, isAllowedEventName, isAllowedSpanName } from './genai-allowlist.ts';
 import { classifyAttribute, classifySpan, verdicts } from './genai-detection.ts';
-import { exemptNamesOf, type RedactionRules } from './redaction-rules.ts';
+import { getExemptNames, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
 import { encodeBytesField, WireReader, wireTypes } from '../wire.ts';
 
 /** The new value of a field. null removes the field, and undefined leaves it unchanged. */
 type Replacement = Uint8Array | null | undefined;
 
-type TextRule = (text: Uint8Array) => Replacement;
+type StringRule = (text: Uint8Array) => Replacement;
 
 type FieldRule =
   | { readonly kind: 'number' | 'id' | 'attribute' }
   | { readonly kind: 'message'; readonly fields: FieldRules }
-  | { readonly kind: 'text'; readonly replace: TextRule };
+  | { readonly kind: 'text'; readonly replace: StringRule };
 
 /** Indexed by field number. */
 type FieldRules = readonly (FieldRule | undefined)[];
 
 const redactedName = Buffer.from('redacted');
-const idBytesMax = 16;
+const maxIdBytes = 16;
 
-const keep: TextRule = () => undefined;
-const remove: TextRule = () => null;
+const keep: StringRule = () => undefined;
+const remove: StringRule = () => null;
 
-/** The string fields that are not simply removed, as `Status.message` is. */
-const textRules: Readonly<Record<string, TextRule>> = {
+/** Rules for string fields. Any other string field, such as `Status.message`, is removed. */
+const stringRules: Readonly<Record<string, StringRule>> = {
   'ScopeSpans.schemaUrl': keep,
   'InstrumentationScope.name': keep,
   'InstrumentationScope.version': keep,
-  'Span.name': (name) => (isKeptSpanName(name) ? undefined : redactedName),
+  'Span.name': (name) => (isAllowedSpanName(name) ? undefined : redactedName),
   'Span.traceState': keepSamplingThreshold,
-  'Event.name': (name) => (isKeptEventName(name) ? undefined : redactedName),
+  'Event.name': (name) => (isAllowedEventName(name) ? undefined : redactedName),
 };
 
 const spanRules = compileRules(span);
@@ -51,7 +51,7 @@ export class GenAiFilter {
 
   /** Adds the number of removed attributes to `counts`. */
   constructor(rules: RedactionRules, counts: { removed: number }) {
-    this.#exempt = exemptNamesOf(rules);
+    this.#exempt = getExemptNames(rules);
     this.#counts = counts;
   }
 
@@ -74,9 +74,9 @@ export class GenAiFilter {
   #filter(rules: FieldRules, message: Uint8Array, isGenAi: boolean): Uint8Array | null {
     const reader = new WireReader(message);
     const pieces: Uint8Array[] = [];
-    let keptFrom = 0;
+    let copyStart = 0;
     while (reader.offset < message.length) {
-      const fieldAt = reader.offset;
+      const fieldOffset = reader.offset;
       const tag = reader.readTag();
       const rule = rules[tag >>> 3];
       let replacement: Replacement;
@@ -89,18 +89,18 @@ export class GenAiFilter {
         replacement = this.#replace(rule, message, reader.offset - length, reader.offset, isGenAi);
       }
       if (replacement === undefined) continue;
-      if (fieldAt > keptFrom) pieces.push(message.subarray(keptFrom, fieldAt));
+      if (fieldOffset > copyStart) pieces.push(message.subarray(copyStart, fieldOffset));
       if (replacement !== null) pieces.push(encodeBytesField(tag >>> 3, replacement));
-      keptFrom = reader.offset;
+      copyStart = reader.offset;
     }
-    return keptFrom === 0 ? null : Buffer.concat([...pieces, message.subarray(keptFrom)]);
+    return copyStart === 0 ? null : Buffer.concat([...pieces, message.subarray(copyStart)]);
   }
 
   #replace(rule: FieldRule, message: Uint8Array, start: number, end: number, isGenAi: boolean): Replacement {
     switch (rule.kind) {
       case 'attribute':
         if (!isGenAi && classifyAttribute(message, start, end) === verdicts.ordinary) return undefined;
-        if (isKeptAttribute(message, start, end, this.#exempt)) return undefined;
+        if (isAllowedAttribute(message, start, end, this.#exempt)) return undefined;
         this.#counts.removed += 1;
         return null;
       case 'message':
@@ -109,7 +109,7 @@ export class GenAiFilter {
         return isGenAi ? rule.replace(message.subarray(start, end)) : undefined;
       case 'id':
         // Only the IDs of the span itself are validated on ingest.
-        return isGenAi && end - start > idBytesMax ? null : undefined;
+        return isGenAi && end - start > maxIdBytes ? null : undefined;
       default:
         return undefined;
     }
@@ -122,7 +122,7 @@ function compileRules(schema: MessageSchema): FieldRules {
     if (message === keyValue) rules[number] = { kind: 'attribute' };
     else if (message !== null) rules[number] = { kind: 'message', fields: compileRules(message) };
     else if (type === 'string' || type === 'bytes')
-      rules[number] = { kind: 'text', replace: textRules[`${schema.name}.${name}`] ?? remove };
+      rules[number] = { kind: 'text', replace: stringRules[`${schema.name}.${name}`] ?? remove };
     else rules[number] = { kind: type === 'id' ? 'id' : 'number' };
   }
   return rules;
@@ -132,7 +132,7 @@ function compileRules(schema: MessageSchema): FieldRules {
 function keepSamplingThreshold(traceState: Uint8Array): Replacement {
   const entry = decodeLatin1(traceState)
     .split(',')
-    .find((one) => one.trimStart().startsWith('ot='));
+    .find((member) => member.trimStart().startsWith('ot='));
   const [threshold] = /(?<=[=;])th:[\da-f]{1,14}(?=[;\s]|$)/.exec(entry ?? '') ?? [];
   return threshold === undefined ? null : Buffer.from(`ot=${threshold}`);
 }

@@ -5,14 +5,14 @@
  * docs/agents.md describes these lists to operators.
  */
 import { addressKeys } from '../address-keys.ts';
-import { factNames, kindNames } from '../agents/names.ts';
+import { genAiKeys, callKindKeys } from '../agents/genai-keys.ts';
 
-const inNamespaces = (namespaces: readonly string[]): string[] => namespaces.map((name) => `${name}.*`);
+const toNamespacePatterns = (namespaces: readonly string[]): string[] => namespaces.map((name) => `${name}.*`);
 
 /** Content attributes of SDKs that write outside any namespace of their own. */
 const bareContentNames = [
-  ...factNames.args,
-  ...factNames.result,
+  ...genAiKeys.args,
+  ...genAiKeys.result,
   ...['input.value', 'output.value', 'all_messages_events', 'model_request_parameters'],
   ...['user_prompt', 'user_system_prompt', 'system_prompt_preview', 'response.model_output'],
 ];
@@ -20,22 +20,32 @@ const bareContentNames = [
 /** A span is a GenAI span if its name, or the name of one of its attributes or events, is among these. */
 export const genAiNames: readonly string[] = [
   // Conventions and tracing libraries.
-  ...inNamespaces(['gen_ai', 'genai', 'llm', 'ai', 'mcp', 'openinference', 'traceloop', 'langsmith', 'langfuse']),
-  ...inNamespaces(['braintrust', 'langwatch', 'lmnr', 'openlit', 'opik', 'agentops']),
+  ...toNamespacePatterns([
+    'gen_ai',
+    'genai',
+    'llm',
+    'ai',
+    'mcp',
+    'openinference',
+    'traceloop',
+    'langsmith',
+    'langfuse',
+  ]),
+  ...toNamespacePatterns(['braintrust', 'langwatch', 'lmnr', 'openlit', 'opik', 'agentops']),
   ...['mlflow.span*', 'retrieval.documents*', 'embedding.embeddings*', 'embedding.model_name', 'reranker.*'],
   // Providers and frameworks.
-  ...inNamespaces(['openai', 'anthropic', 'aws.bedrock', 'gcp.vertex.agent', 'claude_code', 'copilot_chat']),
-  ...inNamespaces(['langchain', 'langgraph', 'llama_index', 'llamaindex', 'crewai', 'pydantic_ai', 'litellm']),
-  ...inNamespaces(['haystack', 'mastra', 'spring.ai']),
+  ...toNamespacePatterns(['openai', 'anthropic', 'aws.bedrock', 'gcp.vertex.agent', 'claude_code', 'copilot_chat']),
+  ...toNamespacePatterns(['langchain', 'langgraph', 'llama_index', 'llamaindex', 'crewai', 'pydantic_ai', 'litellm']),
+  ...toNamespacePatterns(['haystack', 'mastra', 'spring.ai']),
   'genkit:*',
-  // Whatever makes the agent views show a span as a call.
-  ...factNames.tool,
+  // Any attribute that makes the agent views treat a span as a call.
+  ...genAiKeys.tool,
   ...['input_tokens', 'output_tokens', 'cache_read_tokens', 'cache_creation_tokens', 'tool.output'],
   ...bareContentNames,
 ];
 
 /** The context tags of Azure Application Insights share the `ai.` prefix with the AI SDK. */
-export const notGenAiNames: readonly string[] = inNamespaces(
+export const notGenAiNames: readonly string[] = toNamespacePatterns(
   ['application', 'cloud', 'device', 'internal', 'location', 'operation', 'session', 'user'].map((tag) => `ai.${tag}`),
 );
 
@@ -44,7 +54,7 @@ export const ambiguousContentNames: readonly string[] = ['final_result', 'full_c
 
 /** Datadog also writes `span.type`, so only these values identify a GenAI span. */
 export const genAiSpanTypes: ReadonlySet<string> = new Set([
-  ...kindNames.flatMap(([key, kinds]) => (key === 'span.type' ? Object.keys(kinds) : [])),
+  ...callKindKeys.flatMap(([key, kinds]) => (key === 'span.type' ? Object.keys(kinds) : [])),
   ...['llm', 'tool.execution', 'tool.blocked_on_user'],
 ]);
 
@@ -74,12 +84,12 @@ export const genAiScopePattern = new RegExp(
 
 /** Names that the application chooses. They may contain spaces. */
 export const labelNames: readonly string[] = [
-  ...factNames.agent,
-  ...factNames.model,
-  ...factNames.conversation,
-  ...factNames.user,
-  ...factNames.tool,
-  ...factNames.callId,
+  ...genAiKeys.agent,
+  ...genAiKeys.model,
+  ...genAiKeys.conversation,
+  ...genAiKeys.user,
+  ...genAiKeys.tool,
+  ...genAiKeys.callId,
   ...['gen_ai.agent.id', 'gen_ai.workflow.name', 'traceloop.entity.name', 'traceloop.workflow.name'],
   ...['gen_ai.system', 'gen_ai.provider.name', 'openinference.project.name', 'service.name', 'service.version'],
   ...['langsmith.metadata.session_id', 'langsmith.metadata.user_id', 'traceloop.association.properties.thread_id'],
@@ -91,7 +101,7 @@ export const evaluationLabelPattern = /^evaluations\.\d+\.evaluation\.(?:name|la
 
 /** Enumerations and machine-generated identifiers. A value that contains whitespace is not one of them. */
 export const identifierNames: readonly string[] = [
-  ...kindNames.map(([key]) => key),
+  ...callKindKeys.map(([key]) => key),
   ...['gen_ai.response.id', 'gen_ai.response.finish_reasons', 'gen_ai.output.type', 'gen_ai.tool.type'],
   ...[
     'gen_ai.agent.version',
@@ -100,7 +110,7 @@ export const identifierNames: readonly string[] = [
     'gen_ai.tool.status',
     'gen_ai.task.status',
   ],
-  ...factNames.serviceTier,
+  ...genAiKeys.serviceTier,
   'langsmith.metadata.ls_provider',
   ...['llm.system', 'llm.provider', 'llm.finish_reason', 'embedding.model_name', 'reranker.model_name'],
   ...['ai.model.provider', 'ai.response.id', 'ai.response.model', 'ai.response.finishReason'],
@@ -124,13 +134,20 @@ export const identifierNames: readonly string[] = [
 
 /** Numbers that are also kept as strings of digits, which is the only form that Zipkin has. */
 export const numericNames: readonly string[] = [
-  ...factNames.read,
-  ...factNames.cached,
-  ...factNames.cacheWritten,
-  ...factNames.uncached,
-  ...factNames.written,
-  ...factNames.cost,
-  ...inNamespaces(['gen_ai.usage', 'gen_ai.aggregated_usage', 'llm.token_count', 'llm.usage', 'llm.cost', 'ai.usage']),
+  ...genAiKeys.read,
+  ...genAiKeys.cached,
+  ...genAiKeys.cacheWritten,
+  ...genAiKeys.uncached,
+  ...genAiKeys.written,
+  ...genAiKeys.cost,
+  ...toNamespacePatterns([
+    'gen_ai.usage',
+    'gen_ai.aggregated_usage',
+    'llm.token_count',
+    'llm.usage',
+    'llm.cost',
+    'ai.usage',
+  ]),
   'gen_ai.evaluation.score.value',
   ...['max_tokens', 'temperature', 'top_p', 'top_k'].map((name) => `gen_ai.request.${name}`),
   ...['http.response.status_code', 'http.status_code', 'server.port'],
@@ -177,9 +194,9 @@ export const contentNames: readonly string[] = [
   ],
   ...['ai.response.text', 'ai.response.object', 'ai.response.reasoning', 'ai.response.toolCalls'],
   ...['langfuse.observation.input', 'langfuse.observation.output', 'langfuse.trace.input', 'langfuse.trace.output'],
-  // In events.
+  // Attributes of events.
   ...['content', 'message', 'output', 'tool_calls'],
 ].flatMap((name) => [name, `${name}.*`]);
 
-/** Events that keep their name although it is in no GenAI namespace. */
-export const keptEventNames: readonly string[] = ['exception'];
+/** Event names that are kept although they are outside the GenAI namespaces. */
+export const allowedEventNames: readonly string[] = ['exception'];

@@ -4,7 +4,7 @@
  */
 import { hmacSha256 } from '../../platform/digest.ts';
 import { AttributeNames } from '../attribute-names.ts';
-import { isKeptText, isKeptSpanName, keptTextOf } from './genai-allowlist.ts';
+import { isAllowedString, isAllowedSpanName, getAllowedStringKind } from './genai-allowlist.ts';
 
 export interface RedactionRules {
   /** Names of attributes that are removed. `user.*` means all names that begin with `user.`. */
@@ -13,7 +13,7 @@ export interface RedactionRules {
   readonly hash: readonly string[];
   /** All nodes need the same key, so that a value has the same hash on each of them. */
   readonly hashKey: Uint8Array;
-  /** Whether the digits of card numbers are masked, in every text. */
+  /** Whether card numbers are masked in all strings. */
   readonly cards: boolean;
   /** Whether GenAI spans are reduced to their metadata (genai-filter.ts). */
   readonly prompts: boolean;
@@ -21,8 +21,11 @@ export interface RedactionRules {
   readonly keep?: readonly string[];
 }
 
-/** Attributes that `prompts` leaves alone. Those in `hash` are hashed afterward, so no text of theirs is stored either. */
-export const exemptNamesOf = ({ hash, keep = [] }: RedactionRules): AttributeNames =>
+/**
+ * Returns the attributes that `prompts` does not remove. Those in `hash` are hashed afterward, so their text is not
+ * stored either.
+ */
+export const getExemptNames = ({ hash, keep = [] }: RedactionRules): AttributeNames =>
   new AttributeNames([...keep, ...hash]);
 
 const hashDigits = 16;
@@ -41,14 +44,14 @@ export function mayRemoveAttribute(rules: RedactionRules, key: string | null, te
   if (key === null) return mayRemoveText(rules);
   const name = Buffer.from(key);
   if (new AttributeNames(rules.remove).has(name)) return true;
-  if (!rules.prompts || exemptNamesOf(rules).has(name)) return false;
-  const kept = keptTextOf(name);
-  return kept === null || (text !== undefined && !isKeptText(kept, Buffer.from(text)));
+  if (!rules.prompts || getExemptNames(rules).has(name)) return false;
+  const allowedKind = getAllowedStringKind(name);
+  return allowedKind === null || (text !== undefined && !isAllowedString(allowedKind, Buffer.from(text)));
 }
 
 /** Whether text may have been removed that a full-text search would otherwise find. */
 export const mayRemoveText = ({ remove, prompts }: RedactionRules): boolean => prompts || remove.length > 0;
 
-/** Whether a span may have lost this name, or any name if none is given. */
+/** Whether redaction may have replaced this span name, or any span name if none is given. */
 export const mayReplaceSpanName = ({ prompts }: RedactionRules, name?: string): boolean =>
-  prompts && (name === undefined || !isKeptSpanName(Buffer.from(name)));
+  prompts && (name === undefined || !isAllowedSpanName(Buffer.from(name)));

@@ -146,8 +146,8 @@ async function countToolCalls({ calls, steps, costOf }: AskedUsage, options: Sea
   const addSpan: TakeSpan = (scope, bytes, fields) => {
     if (!seen.isNew(scope, bytes, fields)) return;
     const span = toCallSpan(readShort({ scope, bytes, start: fields.start, end: fields.end }), null);
-    if (span.facts?.kind !== 'tool') return;
-    const usage = toUsage({ ...span.facts, isTotal: false, spans: [span] }, span.facts.toolName, costOf);
+    if (span.metadata?.kind !== 'tool') return;
+    const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, costOf);
     sums.addCall(usage, stepAt(steps, Number(span.startNs / nsPerMs)));
   };
   const condition: SpanCondition = { kind: 'and', of: [calls.condition, buildCallCondition('tool')] };

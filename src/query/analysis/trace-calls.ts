@@ -1,6 +1,6 @@
 /** Finds the model calls in the stored spans of one trace, and prices them. */
 import type { Usage } from '../../common/http-answers.ts';
-import { type CallFacts, readFacts } from '../../otlp/agents/call.ts';
+import { type CallMetadata, readCallMetadata } from '../../otlp/agents/call.ts';
 import {
   type BilledCall,
   findModelCalls,
@@ -24,7 +24,7 @@ export type CostOf = (call: BilledCall) => number | null;
 
 /** Some SDKs put these only on the span of the agent that makes a call. */
 const inheritedFacts = ['agent', 'user', 'conversation'] as const;
-type Inherited = Pick<CallFacts, (typeof inheritedFacts)[number]>;
+type Inherited = Pick<CallMetadata, (typeof inheritedFacts)[number]>;
 
 export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<DecodedSpan, 'spanId' | 'parentSpanId'> {
   readonly source: Source;
@@ -47,7 +47,7 @@ export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<
   startNs: span.startTimeUnixNano,
   endNs: span.endTimeUnixNano,
   isError: span.status.code === statusCode.error,
-  facts: readFacts(span),
+  metadata: readCallMetadata(span),
 });
 
 /** Decodes only the spans that can affect the calls. The others just connect the tree. A job that can pause. */
@@ -63,7 +63,7 @@ export function* readCallSpans(spans: readonly FoundSpan[]): Generator<void, Cal
     else {
       const spanId = bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes);
       const parentSpanId = bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
-      result.push({ source, spanId, parentSpanId, name: '', startNs, endNs, isError: false, facts: null });
+      result.push({ source, spanId, parentSpanId, name: '', startNs, endNs, isError: false, metadata: null });
     }
   }
   return result;
@@ -71,7 +71,7 @@ export function* readCallSpans(spans: readonly FoundSpan[]): Generator<void, Cal
 
 /** A call inherits from the nearest agent above it, or else from the agents of its trace if they all agree. */
 export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): readonly TraceCall<Source>[] {
-  const agents = spans.flatMap(({ facts }) => (facts?.kind === 'agent' ? facts : []));
+  const agents = spans.flatMap(({ metadata }) => (metadata?.kind === 'agent' ? metadata : []));
   const common = buildInherited((name) => {
     const [value = null, ...others] = new Set(agents.flatMap((facts) => facts[name] ?? []));
     return others.length === 0 ? value : null;
@@ -80,9 +80,9 @@ export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): read
   const tree = Array.from(
     walkTree(spans, ({ startNs }) => startNs),
     ({ span, depth }) => {
-      const { facts } = span;
+      const { metadata } = span;
       const above = contexts[depth - 1] ?? common;
-      const context = facts?.kind === 'agent' ? buildInherited((name) => facts[name] ?? above[name]) : above;
+      const context = metadata?.kind === 'agent' ? buildInherited((name) => metadata[name] ?? above[name]) : above;
       contexts[depth] = context;
       return { ...span, depth, context };
     },
@@ -90,7 +90,7 @@ export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): read
   return findModelCalls(tree).map((call) => ({
     ...call,
     ...buildInherited(
-      (name) => call.spans.flatMap(({ facts }) => facts?.[name] ?? [])[0] ?? call.spans[0].context[name],
+      (name) => call.spans.flatMap(({ metadata }) => metadata?.[name] ?? [])[0] ?? call.spans[0].context[name],
     ),
   }));
 }
@@ -107,7 +107,7 @@ export const priceCall = (call: BilledCall, costOf: CostOf): number | null =>
 
 /** A call that failed without tokens is free. One that succeeded without them, as streams often do, has an unknown cost. */
 export const isBillable = ({ tokens, spans: [span] }: Pick<TraceCall<unknown>, 'tokens' | 'spans'>): boolean =>
-  hasTokens(tokens) || (!span.isError && span.facts?.kind === 'model');
+  hasTokens(tokens) || (!span.isError && span.metadata?.kind === 'model');
 
 const nothing = { calls: 0, read: 0, cached: 0, written: 0 };
 

@@ -3,7 +3,7 @@
  * the names of attributes.
  */
 import type { FoundTurn } from '../../common/http-answers.ts';
-import { type CallFacts, readCall } from '../../otlp/agents/call.ts';
+import { type CallMetadata, readCall } from '../../otlp/agents/call.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
@@ -26,7 +26,7 @@ const calls = compileSpanCondition({ kind: 'or', of: [usageReportCondition, buil
 interface FoundCall {
   readonly found: FoundSpan;
   readonly startNs: bigint;
-  readonly facts: CallFacts;
+  readonly facts: CallMetadata;
   /** null: it did not fail. */
   readonly error: string | null;
 }
@@ -52,8 +52,8 @@ export class TraceTurns {
       const span = readShort(found);
       const callSpan = toCallSpan(span, null);
       tree.push(callSpan);
-      const { facts } = callSpan;
-      if (facts !== null) all.push(foundCall(found, span, facts));
+      const { metadata } = callSpan;
+      if (metadata !== null) all.push(foundCall(found, span, metadata));
       yield;
     }
     all.sort((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0));
@@ -91,7 +91,7 @@ export class TraceTurns {
   }
 }
 
-const foundCall = (found: FoundSpan, span: DecodedSpan, facts: CallFacts): FoundCall => ({
+const foundCall = (found: FoundSpan, span: DecodedSpan, facts: CallMetadata): FoundCall => ({
   found,
   facts,
   startNs: span.startTimeUnixNano,

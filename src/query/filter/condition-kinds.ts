@@ -4,7 +4,7 @@
  */
 import { addressKeys, hasAddress } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
-import { isSaid } from '../../otlp/agents/said.ts';
+import { containsMessageText } from '../../otlp/agents/message-search.ts';
 import { readScope, readSpan } from '../../otlp/read-trace.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
 import { type AttributeRanges, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
@@ -145,7 +145,7 @@ export const conditionKinds: {
       needle,
       matches: (bytes, { start, end }) =>
         written.isIn(span, bytes, start, end) &&
-        (by === undefined || isSaid(readSpan(noScope, bytes, start, end), text, by)),
+        (by === undefined || containsMessageText(readSpan(noScope, bytes, start, end), text, by)),
     };
     return {
       text: () =>

@@ -3,7 +3,7 @@
  * values, so a keyword expands to an `or` over all of them. The expansion is pruned like any other attribute condition.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { factNames, kindNames } from '../../otlp/agents/names.ts';
+import { genAiKeys, callKindKeys } from '../../otlp/agents/genai-keys.ts';
 import type { SpanCondition, ValueTest } from './query.ts';
 
 export const agentKeywords = ['tool', 'model', 'agent', 'conversation'] as const;
@@ -32,14 +32,14 @@ const kindSpecificConditions: Readonly<Record<AgentKeyword, (test: KeywordTest) 
 
 export const buildAgentCondition = (keyword: AgentKeyword, test: KeywordTest): SpanCondition => ({
   kind: 'or',
-  of: [...factNames[keyword].map((key) => matchAttribute(key, test)), ...kindSpecificConditions[keyword](test)],
+  of: [...genAiKeys[keyword].map((key) => matchAttribute(key, test)), ...kindSpecificConditions[keyword](test)],
 });
 
-/** Matches calls of a model, a tool or an agent. It has false positives, so callers must confirm with `readFacts`. */
+/** Matches calls of a model, a tool or an agent. It has false positives, so callers must confirm with `readCallMetadata`. */
 export const buildCallCondition = (kind: 'model' | 'tool' | 'agent'): SpanCondition => ({
   kind: 'or',
   of: [
-    ...kindNames.flatMap(([key, kinds]) =>
+    ...callKindKeys.flatMap(([key, kinds]) =>
       Object.entries(kinds).flatMap(([name, callKind]) => (callKind === kind ? [matchSpanType(key, name)] : [])),
     ),
     ...(kind === 'tool' ? [buildAgentCondition('tool', { kind: 'exists' })] : []),
@@ -51,7 +51,7 @@ export const usageReportCondition: SpanCondition = {
   kind: 'or',
   of: [
     buildCallCondition('model'),
-    ...[...factNames.read, ...factNames.uncached, ...factNames.written].map((key) =>
+    ...[...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written].map((key) =>
       matchAttribute(key, { kind: 'exists' }),
     ),
   ],
@@ -64,7 +64,7 @@ export function findAgentKeyword(
   const first = condition.kind === 'or' ? condition.of[0] : undefined;
   if (first?.kind !== 'attribute' || first.test.kind === 'compare') return null;
   const { key, test } = first;
-  const keyword = agentKeywords.find((candidate) => factNames[candidate][0] === key);
+  const keyword = agentKeywords.find((candidate) => genAiKeys[candidate][0] === key);
   return keyword !== undefined && isDeepStrictEqual(condition, buildAgentCondition(keyword, test))
     ? { keyword, test }
     : null;

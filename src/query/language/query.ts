@@ -5,7 +5,7 @@
  * parts of a span condition must hold on the same span.
  */
 
-import type { Speaker } from '../../otlp/agents/said.ts';
+import type { Speaker } from '../../otlp/agents/message-search.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 

@@ -3,7 +3,7 @@
  * except within quotes and patterns. parse-query.ts has the grammar and combines the terms.
  */
 import { misspeltName, nearestName } from '../../common/nearest-name.ts';
-import { type Speaker, speakers } from '../../otlp/agents/said.ts';
+import { type Speaker, speakers } from '../../otlp/agents/message-search.ts';
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import { buildAgentCondition, agentKeywords } from './agent-keywords.ts';
 import type { ComparisonOperator, SpanCondition, StringTest, TraceCondition, ValueTest } from './query.ts';

@@ -12,7 +12,7 @@ import { Meters } from '../../../src/api/metrics/meters.ts';
 import { traceRoutes } from '../../../src/api/query/trace-routes.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { exportFromJson, JsonError } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
@@ -126,7 +126,7 @@ describe('encode', () => {
         }),
       );
     const text = json('日本€');
-    const traces = new Uint8Array(exportFromJson(text).request);
+    const traces = new Uint8Array(decodeJsonExport(text).request);
     expect((await textOf(await jsonWork().encode(traces))).text === text.toString()).toBe(true);
   });
 
@@ -169,7 +169,7 @@ describe('decode', () => {
   ])('a %s body is what exportFromJson makes of it', async (_, traces) => {
     const decoded = await jsonWork().decode(body(traces), limits);
     expect(decoded.hint).toBeNull();
-    expect(Buffer.compare(decoded.request, exportFromJson(body(traces)).request)).toBe(0);
+    expect(Buffer.compare(decoded.request, decodeJsonExport(body(traces)).request)).toBe(0);
   });
 
   test.each([

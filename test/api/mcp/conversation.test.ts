@@ -18,7 +18,7 @@ function pageOf(traces: readonly Pick<TurnTrace, 'body'>[], from = 1): string {
   const said = new Conversation();
   for (const trace of traces) {
     const spans = spansOf(trace);
-    page.add(spans, finish(said.reading(spans)), null);
+    page.add(spans, finish(said.readSteps(spans)), null);
   }
   return page.text([]);
 }

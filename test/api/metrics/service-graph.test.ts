@@ -11,7 +11,7 @@ import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { asTerm, emptyLog, type EntryKind, type LogPosition, type Term } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { eventually } from '../../support/quorate-client.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { entryAfter } from '../../store/support.ts';
 import { OneNode } from '../one-node.ts';
 
@@ -48,7 +48,7 @@ test('each span counts on one node, also when the leader changes', async () => {
   let last: LogPosition = emptyLog;
   let spans = 0;
   for (const [at, input] of inputs.entries()) {
-    const { request } = exportFromJson(Buffer.from(input), limits);
+    const { request } = decodeJsonExport(Buffer.from(input), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
     const walked = walkExportSync(request, limits);
     spans += walked.spanCount;
@@ -82,7 +82,7 @@ test('calls to an address count without a span of the other side, as on the serv
   const store = (service: string, span: object): void => {
     const resource = { attributes: [{ key: 'service.name', value: { stringValue: service } }] };
     const input = { resourceSpans: [{ resource, scopeSpans: [{ spans: [{ name: 'GET', ...span }] }] }] };
-    const { request } = exportFromJson(Buffer.from(JSON.stringify(input)), limits);
+    const { request } = decodeJsonExport(Buffer.from(JSON.stringify(input)), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
     builder.add(request, walkExportSync(request, limits));
     last = entryAfter(last, { term: 1, payload: builder.seal(0, 0).payload });
@@ -136,7 +136,7 @@ test('once traces are deleted, no metric has a name that only they had', async (
   const blockWith = (name: string): Uint8Array => {
     const span = { name, traceId: 'ab'.repeat(16), spanId: 'ab'.repeat(8) };
     const input = { resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] };
-    const { request } = exportFromJson(Buffer.from(JSON.stringify(input)), limits);
+    const { request } = decodeJsonExport(Buffer.from(JSON.stringify(input)), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
     builder.add(request, walkExportSync(request, limits));
     return builder.seal(0, 0).payload;

@@ -4,7 +4,7 @@ import { type Acknowledgement, Intake } from '../../../src/api/otlp/intake.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { exportOf, spanFields, walk } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 
@@ -23,7 +23,7 @@ function setUp({ refusal = null }: { refusal?: QuorateError | null } = {}) {
         return { accepted: spanCount, rejected: rejected.count, mode: 'cp', ...rejected };
       },
     },
-    json: { decode: async (text, decodeLimits) => exportFromJson(text, decodeLimits) },
+    json: { decode: async (text, decodeLimits) => decodeJsonExport(text, decodeLimits) },
     limits,
     meters,
     warnings: { warn: (...warning) => warnings.push(warning) },

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { FoundTurn, Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
-import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
+import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { type FormName, formNames, model } from '../../support/agents/forms.ts';
 import { Talk, type Truth } from '../../support/agents/talk.ts';
 import { turns as told } from '../../support/agents/turns.ts';
@@ -148,10 +148,10 @@ test.each(formNames)('%s: a text is found in every turn that has it', async (for
   expect(await turnsWith('text:needle-7', form)).toEqual([]);
 });
 
-async function turnsOf(parameters: Readonly<Record<string, string>>): Promise<TurnsAnswer> {
+async function turnsOf(parameters: Readonly<Record<string, string>>): Promise<TurnsResponse> {
   const answer = await fetch(`${node.url}/api/v1/turns?${new URLSearchParams(parameters).toString()}`);
   expect(answer.status).toBe(200);
-  return (await answer.json()) as TurnsAnswer;
+  return (await answer.json()) as TurnsResponse;
 }
 
 test.each(formNames)('%s: a conversation comes as its turns, the first one first', async (form) => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { SpanReaders } from '../../../src/api/query/read-spans.ts';
 import { WholeTrace } from '../../../src/api/query/whole-trace.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { TraceReads } from '../../../src/service/trace-store.ts';
@@ -34,7 +34,7 @@ const turnsOf = (document?: string): Uint8Array[] =>
     ...(document === undefined ? {} : { document }),
   })
     .all()
-    .map(({ body }) => exportFromJson(Buffer.from(JSON.stringify(body))).request);
+    .map(({ body }) => decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
 
 test('a span that is on two pages counts once', async () => {
   const [first = new Uint8Array(0), second = new Uint8Array(0)] = turnsOf();

@@ -1,7 +1,7 @@
 /** Each model call counts once, and the usage report, the conversation and the trace list agree on its tokens. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { FoundTurn, Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
-import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
+import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { JoinedCells } from '../../gateway/join/joined-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf, type Values } from '../../support/json-spans.ts';
 
@@ -215,7 +215,7 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
       const usage = await getUsage(from, q, by);
       expect([sum(usage, 'calls'), sum(usage, 'read')]).toEqual([calls, read]);
     }
-  const [turn] = (await getJson<TurnsAnswer>(`${url}/api/v1/turns`, { q })).turns;
+  const [turn] = (await getJson<TurnsResponse>(`${url}/api/v1/turns`, { q })).turns;
   expect(turn?.tokens.read).toBe(read);
   const { traces } = await getJson<{ traces: { turn: FoundTurn }[] }>(`${url}/api/v1/traces`, { q, turns: 'true' });
   expect(traces[0]?.turn.tokens).toBe(read + (turn?.tokens.written ?? 0));

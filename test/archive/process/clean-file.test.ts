@@ -3,7 +3,7 @@ import { existsSync, globSync, readdirSync, readFileSync, rmSync, utimesSync, wr
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { directoryForTest } from '../../support/for-test.ts';
@@ -20,7 +20,7 @@ function entryWith(...traces: readonly number[]): Entry {
     ...{ traceId: idOf(trace).toString('hex'), spanId: '1'.repeat(16), startTimeUnixNano: '1' },
     ...{ name: `word${trace}`, attributes: [{ key: 'user', value: { stringValue: `user${trace}` } }] },
   }));
-  const { request } = exportFromJson(Buffer.from(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] })));
+  const { request } = decodeJsonExport(Buffer.from(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] })));
   return {
     ...{ index: asIndex(5), term: asTerm(1), kind: 'block', timeMs: 1_797_516_000_000, payload: blockOf(request) },
     ...{ previousHash: zeroHash, payloadHash: zeroHash, hash: zeroHash },

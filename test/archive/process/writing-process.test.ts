@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
 import type { WriteTask } from '../../../src/archive/archive-worker.ts';
 import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { deepTest } from '../../support/depth.ts';
 import { directoryForTest } from '../../support/for-test.ts';
@@ -27,7 +27,7 @@ function blockWith(service: string, trace: number): Entry {
   const resource = { attributes: [{ key: 'service.name', value: { stringValue: service } }] };
   const span = { traceId: String(trace).repeat(32), spanId: '1'.repeat(16), name: 'x', startTimeUnixNano: '1' };
   const body = { resourceSpans: [{ resource, scopeSpans: [{ spans: [span] }] }] };
-  return entryWith(exportFromJson(Buffer.from(JSON.stringify(body))).request, 4);
+  return entryWith(decodeJsonExport(Buffer.from(JSON.stringify(body))).request, 4);
 }
 const task: WriteTask = {
   ...{

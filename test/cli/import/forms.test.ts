@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { readPieces } from '../../../src/cli/import/read-pieces.ts';
 import { PieceError, translate } from '../../../src/cli/import/to-otlp.ts';
 import { SourceError, unpacked } from '../../../src/cli/import/unpack.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { iterateSpans } from '../../../src/otlp/read-trace.ts';
 import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
@@ -41,7 +41,7 @@ const exportOf = (id: string, service = 'till') => ({
 const exports = ['a1', 'a2', 'a3'].map((id) => exportOf(id));
 const lines = exports.map((one) => `${JSON.stringify(one)}\n`);
 const text = lines.join('');
-const messages = exports.map((one) => Buffer.from(exportFromJson(Buffer.from(JSON.stringify(one))).request));
+const messages = exports.map((one) => Buffer.from(decodeJsonExport(Buffer.from(JSON.stringify(one))).request));
 
 function framed(all: readonly Uint8Array[]): Buffer {
   return Buffer.concat(

@@ -1,14 +1,14 @@
 /** Recorded answers of Jaeger give back the spans that it was sent, but for what its JSON has no place for. */
 import { expect, test } from 'vitest';
 import { type JaegerTrace, otlpOfJaeger } from '../../../src/cli/import/jaeger-traces.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { type DecodedSpan, iterateSpans } from '../../../src/otlp/read-trace.ts';
 import { tracesData } from '../../../src/otlp/schema.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import { type Exchange, type Json, readCorpus } from '../../support/corpus.ts';
 
 const sent = readCorpus<{ readonly body: Json }>('input', 0).flatMap(({ body }) => [
-  ...iterateSpans(exportFromJson(Buffer.from(JSON.stringify(body))).request),
+  ...iterateSpans(decodeJsonExport(Buffer.from(JSON.stringify(body))).request),
 ]);
 const recorded = new Map(readCorpus<Exchange>('jaeger-v1', 0).map((one) => [one.name, one]));
 

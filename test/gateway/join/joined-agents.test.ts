@@ -2,7 +2,7 @@
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { FoundTurn, UsageAnswer } from '../../../src/common/http-answers.ts';
-import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
+import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { model } from '../../support/agents/forms.ts';
 import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -46,7 +46,7 @@ test('a conversation has the turns of all cells, in their order', async () => {
 
 test('so has the page of its turns', async () => {
   const answer = await fetch(`${cells.url}/api/v1/turns?q=conversation:${talk.session}`);
-  const { turns, next } = (await answer.json()) as TurnsAnswer;
+  const { turns, next } = (await answer.json()) as TurnsResponse;
   expect([turns.map(({ traceId }) => traceId), next]).toEqual([traces.map(({ traceId }) => traceId), null]);
 });
 

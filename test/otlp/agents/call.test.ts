@@ -1,16 +1,16 @@
 /** Messages as SDKs write them beyond the ten forms, and what no SDK should send. */
 import { expect, test } from 'vitest';
-import { type Call, readCall } from '../../../src/otlp/agents/call.ts';
-import { valueIn } from '../../../src/otlp/agents/json-value.ts';
-import type { Part } from '../../../src/otlp/agents/messages.ts';
+import { type GenAiCall, readCall } from '../../../src/otlp/agents/call.ts';
+import { parseEmbeddedJson } from '../../../src/otlp/agents/json-value.ts';
+import type { MessagePart } from '../../../src/otlp/agents/messages.ts';
 import type { Attributes, AttributeValue } from '../../../src/otlp/read-trace.ts';
 
 const chat = ['gen_ai.operation.name', 'chat'] as const;
-const call = (...attributes: Attributes): Call | null => readCall({ name: 'x', attributes, events: [] });
-const sent = (content: unknown, role = 'user'): readonly Part[] =>
+const call = (...attributes: Attributes): GenAiCall | null => readCall({ name: 'x', attributes, events: [] });
+const sent = (content: unknown, role = 'user'): readonly MessagePart[] =>
   call(chat, ['gen_ai.input.messages', JSON.stringify([{ role, content }])])?.input[0]?.parts ?? [];
 
-test.each<[string, unknown, Part]>([
+test.each<[string, unknown, MessagePart]>([
   [
     'OpenAI, an image',
     [{ type: 'image_url', image_url: { url: 'https://x/a.png' } }],
@@ -52,7 +52,7 @@ test.each<[string, unknown, Part]>([
   expect(sent(content)).toEqual([part]);
 });
 
-function file(source: string, type: string): Part {
+function file(source: string, type: string): MessagePart {
   return { kind: 'file', type, source };
 }
 
@@ -70,7 +70,7 @@ test.each([
 });
 
 test('long numbers keep their digits', () => {
-  expect(valueIn('{"id":9007199254740993,"text":"\\"9007199254740993","n":1.5}')).toEqual(
+  expect(parseEmbeddedJson('{"id":9007199254740993,"text":"\\"9007199254740993","n":1.5}')).toEqual(
     new Map<string, AttributeValue>([['id', 9_007_199_254_740_993n]]).set('text', '"9007199254740993').set('n', 1.5),
   );
 });
@@ -80,7 +80,7 @@ test.each([
   ['nested too deep', '['.repeat(5_000) + ']'.repeat(5_000)],
   ['only brackets', '['.repeat(1_000_000)],
 ])('JSON that is %s stays a text', (_, text) => {
-  expect(valueIn(text)).toBe(text);
+  expect(parseEmbeddedJson(text)).toBe(text);
   expect(call(chat, ['gen_ai.input.messages', text])?.input).toEqual([
     { role: 'user', parts: [{ kind: 'text', text }] },
   ]);
@@ -103,7 +103,7 @@ test('odd tokens count as none', () => {
 });
 
 test('a long integer keeps its digits beside numbers with many decimals', () => {
-  expect(valueIn('[12345678901234567,0.30000000000000004,-1e-17]')).toEqual([
+  expect(parseEmbeddedJson('[12345678901234567,0.30000000000000004,-1e-17]')).toEqual([
     12_345_678_901_234_567n,
     0.300_000_000_000_000_04,
     -1e-17,

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { type ComparedSteps, compareSteps } from '../../../src/otlp/agents/compare-steps.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
-import { turnSteps, type TurnStep } from '../../../src/otlp/agents/turn.ts';
+import { toTurnSteps, type TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { type FormName, formNames } from '../../support/agents/forms.ts';
 import { spansOf } from '../../support/agents/read-spans.ts';
@@ -12,17 +12,21 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const stepsOf = (form: FormName): TurnStep[][] =>
   new Talk(form, new SeededRandom(1), { startMs: 1_798_000_000_000 }).all().map((trace) => {
     const spans = spansOf(trace);
-    return [...turnSteps(spans, finish(new Conversation().reading(spans)).steps)];
+    return [...toTurnSteps(spans, finish(new Conversation().readSteps(spans)).steps)];
   });
 
 const toolsIn = (compared: ComparedSteps | null): (string | undefined)[] =>
-  (compared?.apart ?? []).map((step) => step?.tool?.name);
+  (compared?.divergence ?? []).map((step) => step?.tool?.name);
 
 test.each(formNames)('%s: turns 1 and 3 differ from the first tool on', (form) => {
   const [first = [], , third = []] = stepsOf(form);
   const compared = compareSteps(first, third);
-  expect([compared?.same, toolsIn(compared)]).toEqual([[], ['find_order', 'pay_credit']]);
-  expect(compareSteps(first, first)).toMatchObject({ apart: [null, null], otherArgs: null, instructions: [[], []] });
+  expect([compared?.commonPrefix, toolsIn(compared)]).toEqual([[], ['find_order', 'pay_credit']]);
+  expect(compareSteps(first, first)).toMatchObject({
+    divergence: [null, null],
+    differingArgs: null,
+    instructionDiff: [[], []],
+  });
 });
 
 const step = (its: Partial<TurnStep>): TurnStep => ({
@@ -37,26 +41,26 @@ const say = (role: string, text: string): TurnStep => step({ said: [{ role, part
 test('what both did first, with which arguments, and what only one did', () => {
   const [find, other, pay, answer] = [tool('find', '1'), tool('find', '2'), tool('pay'), say('assistant', 'Done.')];
   expect(compareSteps([find, pay], [other, answer])).toEqual({
-    ...{ same: [find], apart: [pay, answer], otherArgs: [find, other], instructions: [[], []] },
+    ...{ same: [find], apart: [pay, answer], differingArgs: [find, other], instructions: [[], []] },
   });
-  expect(compareSteps([find], [find, tool('pay', null, 'declined')])?.apart).toMatchObject([
+  expect(compareSteps([find], [find, tool('pay', null, 'declined')])?.divergence).toMatchObject([
     null,
     { error: 'declined' },
   ]);
-  expect(compareSteps([pay], [tool('pay', null, 'declined')])?.same).toEqual([]);
+  expect(compareSteps([pay], [tool('pay', null, 'declined')])?.commonPrefix).toEqual([]);
 });
 
 test('a call that was refused and then repeated is no difference', () => {
   const refused = step({ error: '429' });
   const answer = say('assistant', 'Hello.');
-  expect(compareSteps([refused, answer], [answer])?.apart).toEqual([null, null]);
-  expect(compareSteps([refused], [answer])?.apart).toEqual([refused, answer]);
+  expect(compareSteps([refused, answer], [answer])?.divergence).toEqual([null, null]);
+  expect(compareSteps([refused], [answer])?.divergence).toEqual([refused, answer]);
 });
 
 test('instructions are compared line by line', () => {
   const told = (text: string): TurnStep[] => [say('system', text), say('assistant', 'Hello.')];
   const compared = compareSteps(told('Be kind.\nNever pay.'), told('Be kind.\n\nPay at once.'));
-  expect(compared?.instructions).toEqual([['Never pay.'], ['Pay at once.']]);
+  expect(compared?.instructionDiff).toEqual([['Never pay.'], ['Pay at once.']]);
 });
 
 test('a trace without an agent cannot be compared so', () => {

@@ -13,7 +13,7 @@ const turnsOf = (form: FormName): TurnTrace[] => new Talk(form, new SeededRandom
 
 function stepsOf(traces: readonly TurnTrace[]): TraceSteps[] {
   const conversation = new Conversation();
-  return traces.map((trace) => finish(conversation.reading(spansOf(trace))));
+  return traces.map((trace) => finish(conversation.readSteps(spansOf(trace))));
 }
 
 test.each(formNames)('%s: tokens count once', (form) => {
@@ -105,7 +105,7 @@ function rewrittenBy(...histories: readonly (readonly string[])[]): (Step['rewri
       endTimeUnixNano: BigInt(at),
       droppedAttributesCount: 0,
     };
-    const job = conversation.reading([
+    const job = conversation.readSteps([
       { ...span, name: 'chat', attributes, events: [], status: { code: 0, message: '' } },
     ]);
     return finish(job).steps[0]?.rewritten;
@@ -134,6 +134,6 @@ test('client and server of a tool are one step, and a failure below it is named'
     ...{ name: 'x', attributes: tool === null ? [] : [['gen_ai.tool.name', tool]], status: { code, message: '' } },
   });
   const spans = [span('1', '', 'pay', 2), span('2', '1', 'pay', 2), span('3', '2', null, 2), span('4', '3', null, 2)];
-  const { steps } = finish(new Conversation().reading([...spans, span('5', '2', null)]));
+  const { steps } = finish(new Conversation().readSteps([...spans, span('5', '2', null)]));
   expect(steps).toMatchObject([{ spanId: '1', tool: { name: 'pay' }, failedBelow: '4' }]);
 });

@@ -27,7 +27,7 @@ test('of an agent, they are about its last answer', () => {
   };
   const agent = span('1', '', { attributes: [['gen_ai.operation.name', 'invoke_agent']], events: [judged] });
   const { steps } = finish(
-    new Conversation().reading([agent, span('2', '1', {}), span('3', '1', {}), span('4', '', {})]),
+    new Conversation().readSteps([agent, span('2', '1', {}), span('3', '1', {}), span('4', '', {})]),
   );
   const evaluation = { name: 'politeness', score: '0.95', label: 'pass', explanation: null };
   expect(steps.map(({ evaluations }) => evaluations)).toEqual([[], [evaluation], []]);
@@ -41,7 +41,7 @@ test('OpenInference writes them as attributes', () => {
     ['evaluations.1.evaluation.name', 'length'],
     ['evaluations.1.evaluation.score', 12n],
   ] as const;
-  const { steps } = finish(new Conversation().reading([span('1', '', { attributes })]));
+  const { steps } = finish(new Conversation().readSteps([span('1', '', { attributes })]));
   expect(steps[0]?.evaluations).toEqual([
     { name: 'truth', score: null, label: null, explanation: 'It has a source.' },
     { name: 'length', score: '12', label: null, explanation: null },

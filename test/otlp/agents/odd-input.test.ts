@@ -17,7 +17,7 @@ const span = (id: number, parent: number, attributes: readonly Attribute[]): Tra
   ...{ name: 'x', events: [], status: { code: 0, message: '' }, attributes },
 });
 const chat: Attribute = ['gen_ai.operation.name', 'chat'];
-const read = (...spans: readonly TracedSpan[]): TraceSteps => finish(new Conversation().reading(spans));
+const read = (...spans: readonly TracedSpan[]): TraceSteps => finish(new Conversation().readSteps(spans));
 
 test('messages that were cut off stay a text', () => {
   const text = '[{"role":"user","parts":[{"type":"text","content":"Where is';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -16,7 +16,7 @@ const rules = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, 
 
 function redacted(request: Uint8Array): Uint8Array {
   const redactor = new Redactor(rules);
-  const { request: bytes, walked } = finish(redactor.redacting({ request, walked: walkExportSync(request, limits) }));
+  const { request: bytes, walked } = finish(redactor.redact({ request, walked: walkExportSync(request, limits) }));
   const { spanCount, spans } = walked;
   return exportOf(...Array.from({ length: spanCount }, (_, row) => bytes.subarray(spans.start[row], spans.end[row])));
 }
@@ -24,7 +24,7 @@ function redacted(request: Uint8Array): Uint8Array {
 test.each(formNames)('%s', (form) => {
   const talk = new Talk(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
   for (const { body, truth } of talk.all()) {
-    const { request } = exportFromJson(Buffer.from(JSON.stringify(body)));
+    const { request } = decodeJsonExport(Buffer.from(JSON.stringify(body)));
     const bytes = Buffer.from(redacted(request));
     // From the instructions, the questions, the thoughts, the arguments, the results and the answers.
     const said = [
@@ -38,14 +38,14 @@ test.each(formNames)('%s', (form) => {
       'Thanks!',
     ];
     expect(said.filter((text) => bytes.includes(text))).toEqual([]);
-    const { tokens, steps } = finish(new Conversation().reading(readTrace(bytes)));
+    const { tokens, steps } = finish(new Conversation().readSteps(readTrace(bytes)));
     expect([tokens.read, tokens.written]).toEqual([truth.input, truth.output]);
     expect(steps.filter(({ tool }) => tool !== null)).toHaveLength(truth.tools);
   }
 });
 
 test('the same names mean something else on other events', () => {
-  const { request } = exportFromJson(
+  const { request } = decodeJsonExport(
     Buffer.from(
       JSON.stringify({
         resourceSpans: [

@@ -1,6 +1,6 @@
 /** OTLP JSON as nobody means it: too deep, too many, of the wrong kind, twice, cut off. And what the hints say. */
 import { describe, expect, test } from 'vitest';
-import { exportFromJson, JsonError } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { anyValue, type FieldSchema, type MessageSchema, tracesData } from '../../../src/otlp/schema.ts';
 import { bytesField, fixed64Field, varintField } from '../../support/protobuf-writer.ts';
@@ -8,8 +8,8 @@ import { acceptedSpans, attributeOf, exportOf, hex, spanFields, walk } from '../
 import { compareJsonDecoders } from './json-reference.ts';
 
 const ids = '"traceId":"0102030405060708090a0b0c0d0e0f10","spanId":"a1a2a3a4a5a6a7a8"';
-const decode = (text: string): Uint8Array => exportFromJson(Buffer.from(text)).request;
-const hintOf = (text: string): string | null => exportFromJson(Buffer.from(text)).hint;
+const decode = (text: string): Uint8Array => decodeJsonExport(Buffer.from(text)).request;
+const hintOf = (text: string): string | null => decodeJsonExport(Buffer.from(text)).hint;
 /** An export of spans with ids, each with these members. */
 const spansText = (...members: string[]): string =>
   `{"resourceSpans":[{"scopeSpans":[{"spans":[${members.map((member) => `{${ids}${member && `,${member}`}}`).join()}]}]}]}`;
@@ -192,7 +192,7 @@ describe('what is of another kind', () => {
     'bytes that are no UTF-8, even where nobody looks: %j',
     (...bytes) => {
       const text = Buffer.concat([Buffer.from('{"x":"'), Buffer.from(bytes), Buffer.from('"}')]);
-      expect(() => exportFromJson(text)).toThrow('the request body is not UTF-8');
+      expect(() => decodeJsonExport(text)).toThrow('the request body is not UTF-8');
     },
   );
 
@@ -205,7 +205,7 @@ describe('what is of another kind', () => {
     expect(compareJsonDecoders(text)).toBe('accepted');
     for (let length = 0; length < text.length; length += 1) {
       const cut = text.subarray(0, length);
-      expect(() => exportFromJson(cut), `${length} bytes`).toThrow(JsonError);
+      expect(() => decodeJsonExport(cut), `${length} bytes`).toThrow(JsonError);
       expect(compareJsonDecoders(cut)).toBe('refused');
     }
   });

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson, JsonError } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
 import {
   anyValue,
   type FieldSchema,
@@ -20,7 +20,7 @@ export type Agreement = 'accepted' | 'refused' | 'not compared';
 
 /** Throws unless both decoders make the same bytes of `text`, or both refuse it with a JsonError. */
 export function compareJsonDecoders(text: Uint8Array): Agreement {
-  const actual = outcomeOf(() => exportFromJson(text).request);
+  const actual = outcomeOf(() => decodeJsonExport(text).request);
   let expected: Buffer | null;
   try {
     expected = outcomeOf(() => referenceFromJson(text));

@@ -1,14 +1,14 @@
 /** OTLP JSON in both directions. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type DecodedExport, exportFromJson, JsonError } from '../../../src/otlp/json/json-decode.ts';
-import { encodingJson, tracesToJson } from '../../../src/otlp/json/json-encode.ts';
+import { type DecodedExport, decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
+import { streamTracesJson, tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { bytesField, doubleField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { acceptedSpans, attributeOf, exportOf, hex, spanFields, walk } from '../bytes.ts';
 import { encodeReference, exportArbitrary } from '../reference.ts';
 
 type Json = Record<string, unknown>;
-const requestOf = (text: Uint8Array): Uint8Array => exportFromJson(text).request;
+const requestOf = (text: Uint8Array): Uint8Array => decodeJsonExport(text).request;
 const fromJson = (document: unknown): Uint8Array => requestOf(Buffer.from(JSON.stringify(document)));
 const ids = { traceId: '0102030405060708090a0b0c0d0e0f10', spanId: 'a1a2a3a4a5a6a7a8' };
 const exportWith = (span: Json): Json => ({ resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...span }] }] }] });
@@ -127,7 +127,7 @@ describe('JSON to protobuf', () => {
   });
 
   test('a double that is null is an empty value, with a hint: it was NaN or infinite', () => {
-    const decode = (value: Json): DecodedExport => exportFromJson(Buffer.from(JSON.stringify(withValue(value))));
+    const decode = (value: Json): DecodedExport => decodeJsonExport(Buffer.from(JSON.stringify(withValue(value))));
     const { request, hint } = decode({ doubleValue: null });
     expect(hex(request)).toBe(valueOf(Buffer.alloc(0)));
     expect(hint).toMatch(/^resourceSpans.*\.attributes\[0\]\.value\.doubleValue: null is not a number/);
@@ -181,7 +181,7 @@ describe('faults of one span reach the walk, which rejects that span alone', () 
 describe('one odd value costs no more than its span', () => {
   const inSpan = 'resourceSpans[0].scopeSpans[0].spans[0]';
   const decode = (span: Json): DecodedExport =>
-    exportFromJson(
+    decodeJsonExport(
       Buffer.from(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...span }, ids] }] }] })),
     );
 
@@ -239,7 +239,7 @@ describe('one odd value costs no more than its span', () => {
   test('in a resource, too', () => {
     const attributes = [{ key: 'a', value: { boolValue: 1 } }];
     const scope = { name: 1, version: 2 };
-    const { request } = exportFromJson(
+    const { request } = decodeJsonExport(
       Buffer.from(
         JSON.stringify({ resourceSpans: [{ resource: { attributes }, scopeSpans: [{ scope, spans: [ids] }] }] }),
       ),
@@ -318,7 +318,7 @@ describe('protobuf to JSON', () => {
 
   test('a long trace comes in many pieces', () => {
     const traces = exportOf(...Array.from({ length: 50 }, () => spanFields()));
-    const pieces = [...encodingJson(traces)];
+    const pieces = [...streamTracesJson(traces)];
     // One for each span, and the end.
     expect(pieces).toHaveLength(51);
     expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(300);

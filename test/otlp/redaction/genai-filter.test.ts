@@ -1,7 +1,7 @@
 /** `--redact-prompts` fails closed: every way to recognize a GenAI span, and every OTLP field that can hold text. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { factNames, kindNames } from '../../../src/otlp/agents/names.ts';
+import { genAiKeys, callKindKeys } from '../../../src/otlp/agents/genai-keys.ts';
 import {
   hashValue,
   mayRemoveAttribute,
@@ -49,7 +49,7 @@ function redact({ span = [], scope = [], resource = [] }: Parts, rules = prompts
     messageField(1, resource),
     messageField(2, [messageField(1, scope), bytesField(2, spanFields(...span))]),
   ]);
-  const { request, walked } = finish(new Redactor(rules).redacting({ request: sent, walked: walk(sent) }));
+  const { request, walked } = finish(new Redactor(rules).redact({ request: sent, walked: walk(sent) }));
   expect(walked.spanCount).toBe(1);
   return {
     span: Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0])),
@@ -67,7 +67,7 @@ describe('a span loses text under an unknown name', () => {
   test.each([
     ...['gen_ai.x', 'llm.x', 'ai.x', 'mcp.x', 'openinference.x', 'traceloop.x', 'langsmith.x', 'langfuse.x'],
     ...['gcp.vertex.agent.x', 'input.value', 'user_prompt', 'retrieval.documents.0.document.content'],
-    ...(['tool', 'args', 'result', 'read', 'cached', 'written'] as const).flatMap((fact) => factNames[fact]),
+    ...(['tool', 'args', 'result', 'read', 'cached', 'written'] as const).flatMap((fact) => genAiKeys[fact]),
   ])('if it has the attribute %s, before or after the text', (key) => {
     for (const value of [text('x'), text('x'.repeat(200)), integer(100_000), array(text('x'))]) {
       expect(hasMarker({ span: [attribute(key, value), unknownText] })).toBe(false);
@@ -75,7 +75,7 @@ describe('a span loses text under an unknown name', () => {
     }
   });
 
-  test.each(kindNames.flatMap(([key, kinds]) => Object.keys(kinds).map((kind) => [key, kind] as const)))(
+  test.each(callKindKeys.flatMap(([key, kinds]) => Object.keys(kinds).map((kind) => [key, kind] as const)))(
     'if %s is %s',
     (key, kind) => expect(hasMarker({ span: [unknownText, attribute(key, kind)] })).toBe(false),
   );
@@ -166,9 +166,9 @@ describe('a GenAI span', () => {
 
   test('keeps its metadata byte for byte', () => {
     const labels = (['agent', 'model', 'conversation', 'user', 'tool', 'callId'] as const).flatMap(
-      (fact) => factNames[fact],
+      (fact) => genAiKeys[fact],
     );
-    const counts = (['read', 'cached', 'written', 'cost'] as const).flatMap((fact) => factNames[fact]);
+    const counts = (['read', 'cached', 'written', 'cost'] as const).flatMap((fact) => genAiKeys[fact]);
     const span = [
       bytesField(3, 'ot=th:c'),
       bytesField(4, spanIdA),
@@ -308,7 +308,7 @@ describe('what a deletion cannot rely on', () => {
 });
 
 test("LangSmith's cache counts are kept, but no other text under their name", () => {
-  const [key] = factNames.inputDetails;
+  const [key] = genAiKeys.inputDetails;
   const counts = "{'cache_read': 99000, 'cache_creation': 0}";
   expect(redact({ span: [attribute(key, counts)] }).span.includes(counts)).toBe(true);
   for (const value of [marker, `{'${marker}': 1}`, `{'cache_read': '${marker}'}`])

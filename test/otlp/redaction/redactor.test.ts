@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { withoutCards } from '../../../src/otlp/redaction/card-numbers.ts';
+import { maskCardNumbers } from '../../../src/otlp/redaction/card-numbers.ts';
 import { type ExportWithSpans, type RedactionRules, Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
@@ -17,7 +17,7 @@ const everything: RedactionRules = {
 
 function redact(request: Uint8Array, rules = everything): ExportWithSpans & Pick<Redactor, 'counts'> {
   const redactor = new Redactor(rules);
-  const job = redactor.redacting({ request, walked: walk(request) });
+  const job = redactor.redact({ request, walked: walk(request) });
   for (;;) {
     const step = job.next();
     if (step.done === true) return { ...step.value, counts: redactor.counts };
@@ -154,7 +154,7 @@ describe('a card number', () => {
     ['für 4222222222222', 'für *************'],
     ['card4111111111111111', 'card****************'],
   ])('in %j', (text, masked) => {
-    expect(Buffer.from(withoutCards(Buffer.from(text))?.text ?? '').toString()).toBe(masked);
+    expect(Buffer.from(maskCardNumbers(Buffer.from(text))?.text ?? '').toString()).toBe(masked);
   });
 
   test.each([
@@ -164,7 +164,7 @@ describe('a card number', () => {
     ['in a longer number', '41111111111111110000'],
     ['in a date', '2026-12-22 09-30-12 123'],
     ['in a trace id', '4bf92f3577b34da6a4111111111111111'],
-  ])('is none %s', (_what, text) => expect(withoutCards(Buffer.from(text))).toBeNull());
+  ])('is none %s', (_what, text) => expect(maskCardNumbers(Buffer.from(text))).toBeNull());
 });
 
 test('an export without anything sensitive is not copied', () => {
@@ -192,7 +192,7 @@ test('what is redacted is counted', () => {
 
 test('large exports are redacted in many steps, however few spans or resources they have', () => {
   const stepsOf = (request: Uint8Array): number =>
-    [...new Redactor(everything).redacting({ request, walked: walk(request) })].length;
+    [...new Redactor(everything).redact({ request, walked: walk(request) })].length;
   const large = bytesField(5, 'x'.repeat(100_000));
   expect(stepsOf(exportOf(...Array.from({ length: 10 }, () => spanFields(large))))).toBe(10);
   const scope = messageField(2, [bytesField(3, 'x'.repeat(100_000)), bytesField(2, spanFields())]);

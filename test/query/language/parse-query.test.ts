@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { speakers } from '../../../src/otlp/agents/said.ts';
+import { speakers } from '../../../src/otlp/agents/message-search.ts';
 import { buildAgentCondition, agentKeywords } from '../../../src/query/language/agent-keywords.ts';
 import { conditionKinds } from '../../../src/query/filter/condition-kinds.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';

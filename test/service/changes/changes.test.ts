@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { noParent, type Place, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import type { ChangesAnswer } from '../../../src/common/http-answers.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import type { Services } from '../../../src/otlp/services.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { exportOf } from './span-export.ts';
@@ -54,7 +54,7 @@ const traces = Array.from({ length: minutes * callsPerMinute }, (_, at): Watched
 let cluster: StoreCluster;
 
 async function write(node: ClusterNode, sent: readonly (readonly WatchedSpan[])[]): Promise<void> {
-  const { request } = exportFromJson(Buffer.from(JSON.stringify(exportOf(sent, 0))), limits);
+  const { request } = decodeJsonExport(Buffer.from(JSON.stringify(exportOf(sent, 0))), limits);
   await cluster.scheduler.complete(node.opened.write(request));
 }
 

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { OpenTraces } from '../../../src/service/changes/open-traces.ts';
 import { noParent, type Place, unknownParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -24,7 +24,7 @@ const request: WatchedSpan = {
 /** One block for each export. */
 function send(open: OpenTraces, sent: object, nowMs: number): void {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
-  const { request: body } = exportFromJson(Buffer.from(JSON.stringify(sent)), limits);
+  const { request: body } = decodeJsonExport(Buffer.from(JSON.stringify(sent)), limits);
   builder.add(body, walkExportSync(body, limits));
   const block = new BlockReader(builder.seal(1, nowMs, 2).payload, realCodec);
   finish(walkingSpans(block, Visibility.all, (span) => open.add(span, nowMs)));

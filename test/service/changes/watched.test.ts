@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Watched } from '../../../src/service/changes/watcher.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -35,7 +35,7 @@ function blockOf(spans: readonly Sent[]): Uint8Array {
       },
     ],
   }));
-  const { request } = exportFromJson(Buffer.from(JSON.stringify({ resourceSpans })), limits);
+  const { request } = decodeJsonExport(Buffer.from(JSON.stringify({ resourceSpans })), limits);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   builder.add(request, walkExportSync(request, limits));
   return builder.seal(1, nowMs).payload;

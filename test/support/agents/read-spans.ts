@@ -1,7 +1,7 @@
 /** The spans of a turn, as a lookup reads them. */
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { type DecodedSpan, readTrace } from '../../../src/otlp/read-trace.ts';
 import type { TurnTrace } from './talk.ts';
 
 export const spansOf = ({ body }: Pick<TurnTrace, 'body'>): DecodedSpan[] =>
-  readTrace(exportFromJson(Buffer.from(JSON.stringify(body))).request);
+  readTrace(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);

@@ -1,9 +1,9 @@
 /** The step of an agent in plain words: what is new to the model and its answer, or a tool with its result. */
 import type { Step } from '../../../src/otlp/agents/conversation.ts';
-import type { Message, Part } from '../../../src/otlp/agents/messages.ts';
+import type { Message, MessagePart } from '../../../src/otlp/agents/messages.ts';
 import { formatValueAsJson } from '../../../src/otlp/format-value.ts';
 
-function partText(part: Part): string {
+function partText(part: MessagePart): string {
   switch (part.kind) {
     case 'text':
       return part.text;

@@ -1,6 +1,6 @@
 /** Tests the transcript of an agent's trace, which must be the same for every instrumentation SDK. */
 import { expect, test } from 'vitest';
-import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import type { AgentRun, LineContent } from '../../../ui/trace/agents/agent-run.ts';
 import { findStepForSpan, getEnclosingTools } from '../../../ui/trace/agents/step-lookup.ts';
 import { buildAgentRun } from '../../../ui/trace/agents/build-run.ts';
@@ -18,7 +18,7 @@ const startMs = 1_798_000_000_000;
 const createTurns = (form: FormName): SpanColumns[] =>
   new Talk(form, new SeededRandom(1), { startMs }).all().map(({ body }) => {
     const columns = new SpanColumns();
-    columns.add(exportFromJson(Buffer.from(JSON.stringify(body))).request);
+    columns.add(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
     return columns;
   });
 

@@ -1,5 +1,5 @@
 /** Decodes the spans of a trace into the form that the GenAI parser (src/otlp/agents) expects. */
-import { factNames, kindNames } from '../../../src/otlp/agents/names.ts';
+import { genAiKeys, callKindKeys } from '../../../src/otlp/agents/genai-keys.ts';
 import type { TurnSpan } from '../../../src/otlp/agents/turn.ts';
 import { anyValue, span as spanSchema } from '../../../src/otlp/schema.ts';
 import { makeTag, WireReader, wireTypes } from '../../../src/otlp/wire.ts';
@@ -23,11 +23,11 @@ interface CallMarker {
 /** Attributes that identify a model or tool call. */
 const callMarkersByKeyLength = Map.groupBy(
   [
-    ...kindNames.map(([key, kinds]): CallMarker => {
+    ...callKindKeys.map(([key, kinds]): CallMarker => {
       const calls = Object.entries(kinds).filter(([, kind]) => kind === 'model' || kind === 'tool');
       return { key: encodeUtf8(key), values: new Set(calls.map(([name]) => name)) };
     }),
-    ...factNames.tool.map((key): CallMarker => ({ key: encodeUtf8(key), values: null })),
+    ...genAiKeys.tool.map((key): CallMarker => ({ key: encodeUtf8(key), values: null })),
   ],
   ({ key }) => key.length,
 );

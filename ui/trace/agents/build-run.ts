@@ -2,7 +2,7 @@
 import { readCall } from '../../../src/otlp/agents/call.ts';
 import { Conversation, type Step, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
 import type { Message } from '../../../src/otlp/agents/messages.ts';
-import { inTexts, type TurnSpan, turnSteps } from '../../../src/otlp/agents/turn.ts';
+import { serializeMessages, type TurnSpan, toTurnSteps } from '../../../src/otlp/agents/turn.ts';
 import type { SpanColumns } from '../span-columns.ts';
 import { none } from '../trace.ts';
 import type { AgentRun } from './agent-run.ts';
@@ -14,7 +14,7 @@ import { buildStepLines } from './step-lines.ts';
 export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun | null {
   if (!hasAgentCalls(columns)) return null;
   const { spans, unreadCount } = decodeAgentSpans(columns, maxBytes);
-  const parsed = runToCompletion(new Conversation().reading(spans));
+  const parsed = runToCompletion(new Conversation().readSteps(spans));
   const { steps, tokens, conversation } = parsed;
   if (steps.length === 0) return null;
   const byId = new Map(spans.map((span) => [span.spanId, span]));
@@ -32,11 +32,12 @@ export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun 
     conversation,
     notes: getWarnings(parsed),
     left: unreadCount,
-    steps: Array.from(turnSteps(spans, steps), (step, index) => {
+    steps: Array.from(toTurnSteps(spans, steps), (step, index) => {
       const enclosing = findEnclosingTool(step.spanId, byId, tools);
       // A step always follows its enclosing tool, unless the parent links form a cycle.
       const inside = enclosing < index ? enclosing : none;
-      const history = step.earlier === 0 ? [] : inTexts(getEarlierMessages(byId.get(step.spanId), step.earlier));
+      const history =
+        step.earlier === 0 ? [] : serializeMessages(getEarlierMessages(byId.get(step.spanId), step.earlier));
       return {
         spanId: step.spanId,
         inside,

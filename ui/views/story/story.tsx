@@ -1,7 +1,7 @@
 /** The story view: the traces of a search in chronological order, such as a conversation or the history of an order. */
 import './story.css';
 import { useRef, useState } from 'preact/hooks';
-import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
+import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { navigate, currentLocation, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
@@ -46,8 +46,8 @@ function Story({ parameters }: StoryProps) {
     after: null,
     before: [],
   });
-  const { value, error, isLoading, retry } = useRequest(page.after ?? '', async (signal): Promise<TurnsAnswer> => {
-    const response = await getJson<TurnsAnswer>('/api/v1/turns', { ...parameters, after: page.after }, signal);
+  const { value, error, isLoading, retry } = useRequest(page.after ?? '', async (signal): Promise<TurnsResponse> => {
+    const response = await getJson<TurnsResponse>('/api/v1/turns', { ...parameters, after: page.after }, signal);
     return { ...response, turns: [...page.before, ...response.turns] };
   });
   const traces = value?.turns ?? [];

@@ -1,12 +1,12 @@
 /** Summarizes an agent turn: the user's question, the tool calls, and the answer. */
-import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
+import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import type { Tokens } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
 import { formatTimes } from '../../trace/agents/run-summary.ts';
 
-export type StoryTrace = TurnsAnswer['turns'][number];
+export type StoryTrace = TurnsResponse['turns'][number];
 
 export interface ToolCallSummary {
   readonly spanId: string;

@@ -1,6 +1,6 @@
 /** Aggregates agent usage into table rows: one per model, agent, user, conversation or tool (docs/agents.md). */
 import type { Usage, Used, UsedOverTime } from '../../../src/common/http-answers.ts';
-import { factNames } from '../../../src/otlp/agents/names.ts';
+import { genAiKeys } from '../../../src/otlp/agents/genai-keys.ts';
 import { formatAttributeCondition, formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
 
 /** The dimensions that calls can be grouped by, with their button labels. */
@@ -102,7 +102,7 @@ export function buildUsageQuery({ kind, value, q, isFailed = false }: RowQueryOp
 /** A null `value` matches any value. */
 function buildValueCondition(kind: UsageGrouping, value: string | null): string {
   if (kind !== 'user') return `${kind}:${value === null ? '*' : formatQueryValue(value)}`;
-  const alternatives = factNames.user.map((key) =>
+  const alternatives = genAiKeys.user.map((key) =>
     value === null ? `${formatQueryKey(key)}=*` : formatAttributeCondition(key, value, true),
   );
   return `(${alternatives.join(' or ')})`;

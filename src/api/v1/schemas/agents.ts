@@ -1,7 +1,7 @@
 /** The responses about AI agents: conversations, token usage and prices. */
 import { z } from 'zod';
 import type { PricesAnswer, UsageAnswer } from '../../../common/http-answers.ts';
-import type { TurnsAnswer } from '../../../otlp/agents/turn.ts';
+import type { TurnsResponse } from '../../../otlp/agents/turn.ts';
 import {
   boolean,
   hexId,
@@ -102,7 +102,7 @@ const turn = traceSummary.extend(
   }).shape,
 );
 
-export const turnPage = schemaFor<TurnsAnswer>()(
+export const turnPage = schemaFor<TurnsResponse>()(
   object({
     turns: [z.array(turn), 'One turn for each trace, oldest first.'],
     next: [string.nullable(), 'The `after` cursor of the next page, or null on the last one.'],

@@ -4,7 +4,7 @@ import { shorterThan } from '../../../common/duration-quantile.ts';
 import { slowerText, usualCallsMin } from '../../../common/format.ts';
 import type { UsualCalls } from '../../../common/http-answers.ts';
 import { traceGetSettings } from '../../../config/command-flags.ts';
-import { encodingJson } from '../../../otlp/json/json-encode.ts';
+import { streamTracesJson } from '../../../otlp/json/json-encode.ts';
 import { iterateSpans, type DecodedSpan } from '../../../otlp/read-trace.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
@@ -59,7 +59,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
       : missing && missingSentences[missing];
   if (missing === 'archive') process.exitCode = 1;
   if (format === 'json') {
-    if (await printAll(encodingJson(trace))) await printAll(['\n']);
+    if (await printAll(streamTracesJson(trace))) await printAll(['\n']);
     // This goes to stderr, because programs read stdout.
     if (message !== null) process.stderr.write(`${message}\n`);
     return;

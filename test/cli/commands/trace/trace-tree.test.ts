@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { localTime } from '../../../../src/cli/output/local-time.ts';
 import { renderTrace } from '../../../../src/cli/commands/trace/trace-tree.ts';
 import { formatDuration } from '../../../../src/common/format.ts';
-import { exportFromJson } from '../../../../src/otlp/json/json-decode.ts';
+import { decodeJsonExport } from '../../../../src/otlp/json/json-decode.ts';
 import { deepTest } from '../../../support/depth.ts';
 
 interface SpanGiven {
@@ -42,7 +42,7 @@ function answer(...spans: readonly SpanGiven[]): string {
   });
 }
 const tree = (json: string, options = { width: 80, colour: false }): string =>
-  renderTrace(exportFromJson(Buffer.from(json)).request, options);
+  renderTrace(decodeJsonExport(Buffer.from(json)).request, options);
 const body = (text: string): string[] => text.split('\n').slice(3);
 const declined = {
   status: { code: 2 },

@@ -1,9 +1,11 @@
 /**
- * What the instrumentations of AI agents call each fact, the best name first. Reading, searching and counting use this table. The
- * texts are in call.ts, and `--redact-prompts` keeps these facts (../redaction/genai-names.ts).
- * Names change every few months: test/support/agents/forms.ts has a trace in each form.
+ * The attribute keys under which GenAI instrumentations record each field, in order of preference. Decoding, search and
+ * usage reports all use this table, and `--redact-prompts` keeps the metadata among them (../redaction/genai-names.ts).
+ * The keys of message content are in call.ts.
+ *
+ * These conventions change every few months. test/support/agents/forms.ts has a sample trace for each one.
  */
-export const factNames = {
+export const genAiKeys = {
   agent: ['gen_ai.agent.name', 'agent.name', 'ai.telemetry.functionId', 'graph.node.id', 'agent_id'],
   model: ['gen_ai.response.model', 'gen_ai.request.model', 'llm.model_name', 'ai.model.id', 'embedding.model_name'],
   provider: [
@@ -15,9 +17,9 @@ export const factNames = {
     'llm.system',
   ],
   responseId: ['gen_ai.response.id', 'ai.response.id'],
-  serviceTier: ['response', 'request'].flatMap((of) => [
-    `openai.${of}.service_tier`,
-    `gen_ai.openai.${of}.service_tier`,
+  serviceTier: ['response', 'request'].flatMap((direction) => [
+    `openai.${direction}.service_tier`,
+    `gen_ai.openai.${direction}.service_tier`,
   ]),
   conversation: [
     'gen_ai.conversation.id',
@@ -101,13 +103,13 @@ export const factNames = {
   cost: ['gen_ai.usage.cost', 'operation.cost', 'llm.cost.total', 'cost_usd'],
 } as const satisfies Readonly<Record<string, readonly string[]>>;
 
-export type Fact = keyof typeof factNames;
+export type GenAiField = keyof typeof genAiKeys;
 
-/** What a span stands for. `step`: something else that an agent's framework reports. */
+/** `step` is any other operation that an agent framework reports. */
 export type CallKind = 'model' | 'agent' | 'tool' | 'step';
 
-/** Attributes that say the kind of a span, the most reliable first. */
-export const kindNames: readonly (readonly [key: string, kinds: Readonly<Record<string, CallKind>>])[] = [
+/** Attributes that identify the kind of a span, most reliable first. */
+export const callKindKeys: readonly (readonly [key: string, kinds: Readonly<Record<string, CallKind>>])[] = [
   [
     'gen_ai.operation.name',
     { chat: 'model', text_completion: 'model', generate_content: 'model', invoke_agent: 'agent', execute_tool: 'tool' },

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isSaid, type Speaker } from '../../../src/otlp/agents/said.ts';
+import { containsMessageText, type Speaker } from '../../../src/otlp/agents/message-search.ts';
 import { formNames } from '../../support/agents/forms.ts';
 import { spansOf } from '../../support/agents/read-spans.ts';
 import { Talk } from '../../support/agents/talk.ts';
@@ -9,7 +9,7 @@ test.each(formNames)('%s: a text is found in the turn in which it was said, by t
   const talk = new Talk(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
   const turns = talk.all().map(spansOf);
   const turnsWith = (text: string, by: Speaker | null): number[] =>
-    turns.flatMap((spans, at) => (spans.some((span) => isSaid(span, text, by)) ? [at + 1] : []));
+    turns.flatMap((spans, at) => (spans.some((span) => containsMessageText(span, text, by)) ? [at + 1] : []));
   // Claude Code sends no answers.
   const answered = (turn: number): number[] => (form === 'claude-code' ? [] : [turn]);
   expect(turnsWith('I want my money back', 'user')).toEqual([2]);

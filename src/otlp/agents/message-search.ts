@@ -1,0 +1,54 @@
+/**
+ * Matches text in the messages of a GenAI call, for searches. Every model call repeats the whole history, so only the
+ * messages since the last user prompt are searched. A text therefore matches only in the turn that introduced it.
+ */
+import type { AttributeValue } from '../read-trace.ts';
+import { type GenAiSpan, readCall } from './call.ts';
+import { extractLastTurn } from './conversation.ts';
+import { isList, isMap } from './json-value.ts';
+import type { MessagePart } from './messages.ts';
+
+/** Message roles, as named by the GenAI conventions. System instructions have no speaker and are not searched. */
+export const speakers = ['user', 'assistant', 'tool'] as const;
+export type Speaker = (typeof speakers)[number];
+
+/** A null `speakerFilter` matches any speaker. */
+export function containsMessageText(span: GenAiSpan, text: string, speakerFilter: Speaker | null): boolean {
+  const call = readCall(span);
+  if (call === null) return false;
+  const contains = (value: AttributeValue): boolean => {
+    if (typeof value === 'string') return value.includes(text);
+    if (isMap(value)) return [...value].some(([key, inner]) => key.includes(text) || contains(inner));
+    return isList(value) ? value.some(contains) : typeof value !== 'object' && String(value).includes(text);
+  };
+  const matchesSpeaker = (speaker: Speaker): boolean => speakerFilter === null || speakerFilter === speaker;
+  if (call.tool !== null)
+    return (
+      (matchesSpeaker('assistant') && contains(call.tool.args)) ||
+      (matchesSpeaker('tool') && contains(call.tool.result))
+    );
+  return [...extractLastTurn(call.input).said, ...call.output].some(({ role, parts }) =>
+    parts.some((part) => {
+      const speaker = getSpeaker(role, part);
+      return speaker !== undefined && matchesSpeaker(speaker) && contains(getPartValue(part));
+    }),
+  );
+}
+
+/** Some senders give tool results the role `user`. */
+const getSpeaker = (role: string, { kind }: MessagePart): Speaker | undefined =>
+  kind === 'result' ? 'tool' : speakers.find((speaker) => speaker === role);
+
+function getPartValue(part: MessagePart): AttributeValue {
+  switch (part.kind) {
+    case 'text':
+    case 'thinking':
+      return part.text;
+    case 'call':
+      return part.args;
+    case 'file':
+      return part.source;
+    default:
+      return part.value;
+  }
+}
