@@ -156,7 +156,7 @@ export class Archiver {
   get skippable(): Pick<FileRange, 'first' | 'last'> | null {
     const { due } = this;
     const next = this.#next?.next;
-    if (due !== null || next === undefined || this.#node.parts.entries.waitingFor(next) === null) return due;
+    if (due !== null || next === undefined || this.#node.parts.entries.getRepairError(next) === null) return due;
     return { first: asIndex(this.#archivedTo + 1), last: next };
   }
 
@@ -542,7 +542,7 @@ export class Archiver {
     const { entries, platform } = this.#node.parts;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     return entries.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
-      if (entries.waitingFor(first) === null) throw error;
+      if (entries.getRepairError(first) === null) throw error;
       throw new Error(
         `log entry ${first} is damaged, and no node has sent a copy: start all nodes, or give up what is not archived up to there with \`quorate archive skip\``,
       );

@@ -79,8 +79,8 @@ export class ClusterAdmin {
 
   /** The number of damaged log entries: found and not repaired yet, and repaired since the start. Cheap. */
   get logRepairs(): { readonly damaged: number; readonly repaired: number } {
-    const { damaged, repaired } = this.#node.parts.entries;
-    return { damaged, repaired };
+    const { damaged, repairedCount } = this.#node.parts.entries;
+    return { damaged, repaired: repairedCount };
   }
 
   /** The progress of the scrub since the start; null until the cluster is founded. Cheap. */

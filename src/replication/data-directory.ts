@@ -35,8 +35,8 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   const keyValue = await disk.openKeyValue('log');
   // The hard state before the log: it says whether this binary is too old for the data (rule B4).
   const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots), newestFormat);
-  const promise = hardState.state && { tail: hardState.state.promised, commit: hardState.state.commit };
-  const log = await BlockLog.open({ keyValue, promise, newestFormat, verifyBytes: logVerifyBytes });
+  const durableTail = hardState.state && { tail: hardState.state.promised, commit: hardState.state.commit };
+  const log = await BlockLog.open({ keyValue, durableTail, newestFormat, verifyBytes: logVerifyBytes });
   if (log.opened.reason !== null) {
     logger.warn(
       { dropped: log.opened.dropped, end: log.last.index },

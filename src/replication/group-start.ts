@@ -136,7 +136,7 @@ export class GroupStart {
     if (log.base === null) {
       const { clusterId, voters, formatLevel, modeEpoch } = founding;
       const facts = modeEpoch === 0 ? {} : { facts: { modeEpoch, early: {} } };
-      await log.found({ clusterId, configuration: createVoterConfiguration(voters), formatLevel, ...facts });
+      await log.bootstrap({ clusterId, configuration: createVoterConfiguration(voters), formatLevel, ...facts });
     }
     await this.#writeFounded(founding);
     if (this.#stopped) return;
@@ -172,7 +172,7 @@ export class GroupStart {
   async #startRepaired(damage: CorruptEntryError): Promise<void> {
     const { log, entries, link } = this.#parts;
     const { commit } = this.#state;
-    entries.judgeBy({ committed: () => commit, termAt: () => undefined });
+    entries.setRaftState({ committed: () => commit, termAt: () => undefined });
     let terms: readonly TermRun[] | CorruptEntryError = damage;
     while (terms instanceof CorruptEntryError) {
       const offered = new Promise<LogBase>((resolve) => link.answer({ trimmed: ({ base }) => resolve(base) }));
@@ -220,7 +220,7 @@ export class GroupStart {
 /** Returns the term runs of the log, which Raft needs to start, or the damaged entry that hides a term boundary. */
 async function findTerms(log: BlockLog): Promise<readonly TermRun[] | CorruptEntryError> {
   try {
-    return await log.termRuns();
+    return await log.readTermRuns();
   } catch (error) {
     if (error instanceof CorruptEntryError) return error;
     throw error;
@@ -245,6 +245,6 @@ async function findTermsOrCut(
       { end: terms.index - 1 },
       `the log is damaged (${terms.message}), so this node keeps the entries up to ${terms.index - 1}. It gets the others from the other nodes by itself`,
     );
-    await log.cutFrom(terms.index);
+    await log.deleteFrom(terms.index);
   }
 }

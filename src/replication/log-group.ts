@@ -207,7 +207,7 @@ export class LogGroup {
     const common = { platform, erased: erasures.traces };
     const unclean = new UncleanBlocks({
       ...common,
-      cleanTo: async () => getPurgedIndex(await log.compactor.readCleaning()),
+      cleanTo: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
       indexedFrom: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,
@@ -236,7 +236,7 @@ export class LogGroup {
       entryTimeMs: (beforeMs) => expiry.entryTimeMs(beforeMs),
       takesBlocks: () => group?.health.takesBlocks ?? false,
     });
-    for (const { index: hole, reason } of log.opened.holes) entries.meet(hole, reason);
+    for (const { index: hole, reason } of log.opened.holes) entries.reportCorruption(hole, reason);
     const followers = { index, localWrites, erasures, unclean, uncleanOwn, history, consumers };
     group = new LogGroup(node, options, { replica, expiry, facts, ...followers });
     return group;

@@ -80,10 +80,10 @@ export class RaftNode {
     const peers = new Peers({ node, clock, logger, addresses });
     const others = {
       peers: () => [...addresses.best.keys()].filter((peer) => peer !== node),
-      ask: (peer: NodeId, wanted: EntryRef) => link.send(peer, { kind: 'fetch', ...wanted }),
+      sendFetch: (peer: NodeId, wanted: EntryRef) => link.send(peer, { kind: 'fetch', ...wanted }),
     };
-    const cleaned = (entry: Entry): Promise<Entry | null> => this.#cleaned(entry);
-    const entries = new LogReader({ log, clock, logger, ...others, cleaned, fatal });
+    const purge = (entry: Entry): Promise<Entry | null> => this.#cleaned(entry);
+    const entries = new LogReader({ log, clock, logger, ...others, purge, fatal });
     const journal = new ArchiveJournal({ log, clock, ...others });
     const eraseJournal = new TombstoneJournal({ log, clock, ...others });
     link.answer({
@@ -93,7 +93,7 @@ export class RaftNode {
         journal.receive(entry);
         eraseJournal.receive(entry);
       },
-      lacking: (wanted, from) => entries.lacking(from.node, wanted),
+      lacking: (wanted, from) => entries.handleFetchMiss(from.node, wanted),
       report: (report, from) => peers.reported(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
     this.acks = new AckTimes(clock);
@@ -181,9 +181,9 @@ export class RaftNode {
     const { log, shown } = this.parts;
     // The node needs this entry to start, and knows no deletions yet. Its index may have forgotten their traces, so the cleaner gets a note.
     if (this.group === null && entry.kind === 'block') {
-      const record = await log.compactor.readCleaning();
+      const record = await log.compactor.readPurgeRecord();
       if (record !== null)
-        await log.compactor.noteCleaning({ ...record, blocks: [...new Set([...record.blocks, entry.index])] });
+        await log.compactor.writePurgeRecord({ ...record, blocks: [...new Set([...record.blocks, entry.index])] });
     }
     const { erasedTo } = shown;
     const { payload } = await shown.shown(entry);
@@ -271,7 +271,7 @@ export class RaftNode {
    */
   async #give(node: NodeId, wanted: EntryRef): Promise<void> {
     const { log, entries, link } = this.parts;
-    const entry = await entries.answer(wanted).catch(this.#fatal);
+    const entry = await entries.handleFetch(wanted).catch(this.#fatal);
     if (entry === undefined || this.#stopped) return;
     const { base } = log;
     if (entry === null && base !== null && wanted.index <= base.position.index)

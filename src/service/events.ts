@@ -100,7 +100,7 @@ export class EventMeans {
     const read = (): Promise<Entry[]> => this.#shown.readRange(first, last, limits.appendBytesMax, deadlineMs);
     const { erasedTo } = this.#shown;
     const { whole, facts } = this.#shared();
-    const isRecent = this.#log.cached(first, last) !== null;
+    const isRecent = this.#log.getCached(first, last) !== null;
     const entries = await (isRecent ? read() : this.#reads.limiter(deadlineMs)(read));
     const pace = isRecent ? executor : this.#pace;
     const isAll = !filter.visibility.isRestricted && !filter.onlyErrors;

@@ -82,7 +82,7 @@ class Follower {
     return this.machine.tell(async ({ platform }) => {
       const log = await this.#openLog();
       if (log.base === null)
-        await log.found({ clusterId: 'c1', configuration: bootstrapConfiguration, formatLevel: 1 });
+        await log.bootstrap({ clusterId: 'c1', configuration: bootstrapConfiguration, formatLevel: 1 });
       const hardState = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
       if (hardState.state === null)
         await hardState.write({
@@ -99,7 +99,14 @@ class Follower {
           formatLevelWritten: 1,
         });
       const { clock } = platform;
-      const entries = new LogReader({ log, clock, logger: silentLogger, peers: () => [], ask: () => false, fatal });
+      const entries = new LogReader({
+        log,
+        clock,
+        logger: silentLogger,
+        peers: () => [],
+        sendFetch: () => false,
+        fatal,
+      });
       this.hardState = hardState;
       this.replica = await Replica.start({
         ...platform,
@@ -109,7 +116,7 @@ class Follower {
         log,
         entries,
         hardState,
-        terms: await log.termRuns(),
+        terms: await log.readTermRuns(),
         entryTimeMs: () => 0,
         consumers: [{ ...logFollower(() => undefined), applied: log.base?.position.index ?? emptyLog.index }],
         facts: new LogMetadataTracker(),

@@ -60,7 +60,11 @@ export class LoneNode {
       await hardState.write(state);
       const blockLog = await BlockLog.open({ keyValue: await disk.openKeyValue('log') });
       if (log !== null)
-        await blockLog.found({ clusterId: 'c1', configuration: createVoterConfiguration(log.voters), formatLevel: 1 });
+        await blockLog.bootstrap({
+          clusterId: 'c1',
+          configuration: createVoterConfiguration(log.voters),
+          formatLevel: 1,
+        });
       if (log !== null && log.entries.length > 0) {
         blockLog.stage({ sequence: 1, truncateFrom: null, entries: log.entries });
         await blockLog.flush();

@@ -41,14 +41,14 @@ test.each([
     const fields = { kind: index === 2 ? 'trim' : 'block', payload: new Uint8Array(100) } as const;
     entries.push(entryAfter(last === undefined ? emptyLog : getPosition(last), fields));
   }
-  const promise = { tail: getPosition(entries.at(-1) as Entry), commit: asIndex(9) };
+  const durableTail = { tail: getPosition(entries.at(-1) as Entry), commit: asIndex(9) };
   const trims = await machine.tell(async () => {
     const keyValue = await machine.platform.disk.openKeyValue('log');
     const log = await BlockLog.open({ keyValue });
-    await log.found({ clusterId: 'c1', configuration: createVoterConfiguration([]), formatLevel: 2 });
+    await log.bootstrap({ clusterId: 'c1', configuration: createVoterConfiguration([]), formatLevel: 2 });
     log.stage({ sequence: 1, truncateFrom: null, entries: entries.slice(0, entries.length - lost) });
     await log.flush();
-    return (await BlockLog.open({ keyValue, promise, verifyBytes: 200 })).opened.trims;
+    return (await BlockLog.open({ keyValue, durableTail, verifyBytes: 200 })).opened.trims;
   });
   expect(trims.map(({ index }) => index)).toEqual(expected);
 });

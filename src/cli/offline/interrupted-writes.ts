@@ -11,7 +11,7 @@ import { CorruptionError } from '../../store/storage-errors.ts';
 import type { FlushRecord } from '../../store/index/index-records.ts';
 import { getPurgedIndex, decodePurgeRecord } from '../../store/log/purge-record.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
-import type { LogCheck } from '../../store/log/log-check.ts';
+import type { LogVerifier } from '../../store/log/log-verifier.ts';
 import { purgeKey, entryKey, journalKey } from '../../store/log/log-keys.ts';
 import { listReplacedMarkers } from '../../store/log/replaced-entries.ts';
 import { readStoredEntry } from './stored-deletions.ts';
@@ -19,7 +19,7 @@ import { readStoredEntry } from './stored-deletions.ts';
 export interface StoredNode {
   /** The store of the log. */
   readonly keyValue: KeyValueStore;
-  readonly log: Pick<LogCheck, 'base' | 'last'>;
+  readonly log: Pick<LogVerifier, 'base' | 'last'>;
   readonly state: HardState | null;
 }
 

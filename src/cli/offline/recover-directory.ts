@@ -76,7 +76,7 @@ export async function recoverDirectory(
       throw new Error(`${expected.where} has changed in the meantime: run \`quorate recover\` again`);
     const unique = (): string => Buffer.from(random.bytes(16)).toString('hex');
     const old = requireBase(log);
-    const raises = log.opened.raises.map(getRequiredFormatLevel);
+    const raises = log.opened.formatLevelEntries.map(getRequiredFormatLevel);
     const level = Math.max(old.formatLevel, hardState.state?.formatLevel ?? 1, ...raises);
     if (source.unfinished === null) {
       const carried = given ?? {

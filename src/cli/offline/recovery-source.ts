@@ -60,8 +60,8 @@ export function openWholeLog(
   keyValue: Awaited<ReturnType<Disk['openKeyValue']>>,
   state: HardState | null,
 ): Promise<BlockLog> {
-  const promise = state && { tail: state.promised, commit: state.commit };
-  return BlockLog.open({ keyValue, promise, verifyBytes: Infinity });
+  const durableTail = state && { tail: state.promised, commit: state.commit };
+  return BlockLog.open({ keyValue, durableTail, verifyBytes: Infinity });
 }
 
 export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {

@@ -37,10 +37,10 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
   const { disk } = options.platform;
   const keyValue = await disk.openKeyValue('log');
   const state = await storedState(disk);
-  const promise = state && { tail: state.promised, commit: state.commit };
+  const durableTail = state && { tail: state.promised, commit: state.commit };
   let log: BlockLog;
   try {
-    log = await BlockLog.open({ keyValue, promise });
+    log = await BlockLog.open({ keyValue, durableTail });
   } catch (error) {
     await keyValue.close();
     throw error;

@@ -15,7 +15,7 @@ import { TombstoneTable } from '../../store/tombstone-set.ts';
 import type { Finding } from '../../store/finding.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import { IndexCheck } from '../../store/index/index-check.ts';
-import { LogCheck } from '../../store/log/log-check.ts';
+import { LogVerifier } from '../../store/log/log-verifier.ts';
 import {
   isCleaningPending,
   isErasureUnfetched,
@@ -64,18 +64,18 @@ const problems = {
 } as const;
 
 export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedDirectory> {
-  const { codec, found } = options;
+  const { codec, found: onFinding } = options;
   const state = await storedState(options.disk, (problem) => {
     const what = problems[problem];
-    if (what !== null) found({ part: 'hard state', where: 'its copies', what });
+    if (what !== null) onFinding({ part: 'hard state', where: 'its copies', what });
   });
   const log = await openStore(options, 'log');
   const index = log === null ? null : await openStore(options, 'index');
   try {
-    const logCheck = log === null ? null : await LogCheck.open({ keyValue: log, codec, found });
+    const logCheck = log === null ? null : await LogVerifier.open({ keyValue: log, codec, onFinding });
     if (log === null || logCheck === null) {
       if (log !== null && state?.clusterId != null)
-        found({
+        onFinding({
           part: 'log',
           where: 'the base record',
           what: 'it is missing, although this node belongs to a cluster',
@@ -84,10 +84,11 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
       const nothing = { entries: 0, blocks: 0, bytes: 0, ownBlocks: 0, deletedTraces: 0, uncleanBlocks: 0 };
       return { firstIndex: none, lastIndex: none, indexedTo: none, lacksDeletions: false, ...nothing };
     }
-    const indexCheck = index === null ? null : await IndexCheck.open({ keyValue: index, codec: options.codec, found });
+    const indexCheck =
+      index === null ? null : await IndexCheck.open({ keyValue: index, codec: options.codec, found: onFinding });
     const ownBlocks = state?.own == null ? 0 : await checkOwnLog(options);
     const node = { keyValue: log, log: logCheck, state };
-    const { deleted, lacksDeletions } = await checkDeletions(node, found);
+    const { deleted, lacksDeletions } = await checkDeletions(node, onFinding);
     // Such an index is rebuilt at the next start, so there is nothing to compare.
     const usedIndex = indexCheck !== null && (await isIndexAhead(node, indexCheck.flush)) ? null : indexCheck;
     return { ...(await walk(logCheck, usedIndex, { node, deleted, ...options })), ownBlocks, lacksDeletions };
@@ -113,8 +114,8 @@ async function checkDeletions(
 async function checkOwnLog(options: VerifyOptions): Promise<number> {
   const keyValue = await openStore(options, localStores.log);
   try {
-    const { codec, found } = options;
-    const log = keyValue === null ? null : await LogCheck.open({ keyValue, codec, found, part: 'own log' });
+    const { codec, found: onFinding } = options;
+    const log = keyValue === null ? null : await LogVerifier.open({ keyValue, codec, onFinding, part: 'own log' });
     let blocks = 0;
     for await (const { checked } of log?.entries() ?? []) if (checked !== null) blocks += 1;
     return blocks;
@@ -148,7 +149,7 @@ function rootOf(error: Error): string {
 }
 
 async function walk(
-  log: LogCheck,
+  log: LogVerifier,
   index: IndexCheck | null,
   {
     node,
@@ -197,7 +198,7 @@ async function walk(
 
 function checkPromise(
   state: HardState,
-  log: LogCheck,
+  log: LogVerifier,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   found: VerifyOptions['found'],
   isReplaced: boolean,
@@ -224,7 +225,7 @@ function checkPromise(
 
 function checkFlush(
   { flush }: IndexCheck,
-  log: LogCheck,
+  log: LogVerifier,
   state: HardState | null,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   found: VerifyOptions['found'],

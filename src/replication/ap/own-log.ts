@@ -95,7 +95,7 @@ export class LocalLog {
     const keyValue = await platform.disk.openKeyValue(localStores.log).catch(explain);
     const log = await openOwnLog(keyValue);
     if (log.base === null)
-      await log.found({ clusterId: identity, configuration: createVoterConfiguration([]), formatLevel: 2 });
+      await log.bootstrap({ clusterId: identity, configuration: createVoterConfiguration([]), formatLevel: 2 });
     const missing = Math.max(0, (promised?.index ?? 0) - log.last.index);
     if (missing > 0)
       logger.error(
@@ -143,7 +143,7 @@ export class LocalLog {
    * false while some windows are still being deleted.
    */
   async compactTrimmed(): Promise<boolean> {
-    if (this.base > emptyLog.index) await this.#log.compactor.forgetBefore(emptyLog.index, this.base);
+    if (this.base > emptyLog.index) await this.#log.compactor.compactRange(emptyLog.index, this.base);
     return this.#index.forgetDropped();
   }
 
@@ -236,7 +236,7 @@ export class LocalLog {
   /** Deletes the entries up to `number` in the background. The Raft log on this disk holds their blocks (rule H5). */
   async trimTo(number: LogIndex): Promise<void> {
     if (number <= this.base || this.#stopped) return;
-    const name = await this.#log.nameOf(number).catch(() => null);
+    const name = await this.#log.getExpectedHash(number).catch(() => null);
     // If the entry above is damaged, a later trim goes past it.
     if (name === null || number <= this.base || this.#stopped) return;
     const base = {
@@ -279,7 +279,7 @@ function explain(error: unknown): never {
 /** Opens an own log for a node, or for a tool. Its `base` is null if there is none yet. */
 export async function openOwnLog(keyValue: KeyValueStore): Promise<BlockLog> {
   const tail = await newestIntact(keyValue);
-  return BlockLog.open({ keyValue, promise: tail && { tail, commit: tail.index } });
+  return BlockLog.open({ keyValue, durableTail: tail && { tail, commit: tail.index } });
 }
 
 /** The newest intact entry. With it as a promise, no damage cuts the log: damaged entries become holes. */
@@ -305,7 +305,7 @@ async function readAll(log: BlockLog, first: LogIndex, last: LogIndex, bytesMax:
     return await log.readRange(first, last, bytesMax);
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;
-    const hash = await log.nameOf(first).then(
+    const hash = await log.getExpectedHash(first).then(
       (name) => name.hash,
       () => zeroHash,
     );

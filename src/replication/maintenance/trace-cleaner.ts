@@ -30,7 +30,7 @@ export interface TraceCleanerOptions {
   readonly log: Pick<BlockLog, 'base'> & {
     readonly compactor: Pick<
       LogCompactor,
-      'hasDeletedTo' | 'hasReplaced' | 'forgetReplaced' | 'forgetBefore' | 'readCleaning' | 'noteCleaning'
+      'hasDeletedTo' | 'hasReplaced' | 'compactReplaced' | 'compactRange' | 'readPurgeRecord' | 'writePurgeRecord'
     >;
   };
   readonly entries: Pick<LogReader, 'readStored' | 'rewrite'>;
@@ -123,7 +123,7 @@ export class TraceCleaner {
 
   async #work(): Promise<void> {
     const { erased, index, log, own, unclean, platform } = this.#options;
-    let record = (this.#record ??= (await log.compactor.readCleaning()) ?? nothingClean);
+    let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? nothingClean);
     const { newest } = erased;
     // After a start, the node knows deletions that it has yet to apply. Until then, the index does not name all blocks with their traces.
     const findsAll = index.applied >= newest;
@@ -151,13 +151,13 @@ export class TraceCleaner {
     const [failure] = left.values();
     if (failure !== undefined) throw failure;
     // Entries that were truncated can have such traces, too.
-    await log.compactor.forgetReplaced();
+    await log.compactor.compactReplaced();
     const passing = this.#passing;
     if (!findsAll || !log.compactor.hasDeletedTo(passing.base) || !own.hasForgotten(passing.own)) return;
     if (record.cleanTo < newest) {
       if (!(await index.forgetDropped())) return;
       // A crash may have come between the deletion of expired entries and their compaction.
-      if (passing.base > emptyLog.index) await log.compactor.forgetBefore(emptyLog.index, passing.base);
+      if (passing.base > emptyLog.index) await log.compactor.compactRange(emptyLog.index, passing.base);
       if (!(await own.compactTrimmed())) return;
       record = await this.#note({ cleanTo: newest, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
@@ -165,7 +165,7 @@ export class TraceCleaner {
   }
 
   async #note(record: PurgeRecord): Promise<PurgeRecord> {
-    await this.#options.log.compactor.noteCleaning(record);
+    await this.#options.log.compactor.writePurgeRecord(record);
     this.#record = record;
     return record;
   }
@@ -182,7 +182,7 @@ export class TraceCleaner {
     for (const [block, error] of unread) left.set(block, error);
     for (const [first, last] of nearBlocks(this.#inLog(rewritten))) {
       if (this.#stopped) return;
-      await log.compactor.forgetBefore(first, last).catch((error: unknown) => {
+      await log.compactor.compactRange(first, last).catch((error: unknown) => {
         for (const block of rewritten) if (block >= first && block <= last) left.set(block, toError(error));
       });
       await this.#pause.for(limits.summaryRestMs);

@@ -17,8 +17,8 @@ import type { LogReader } from '../../store/log/log-reader.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 
 export interface AppendSenderOptions {
-  readonly log: Pick<BlockLog, 'cached'>;
-  readonly entries: Pick<LogReader, 'tryReadRange' | 'waitingFor'>;
+  readonly log: Pick<BlockLog, 'getCached'>;
+  readonly entries: Pick<LogReader, 'tryReadRange' | 'getRepairError'>;
   readonly logger: Logger;
   readonly core: Pick<Raft, 'role' | 'term' | 'reportUnreachable'>;
   readonly link: Pick<PeerLink, 'send'>;
@@ -50,7 +50,7 @@ export class AppendSender {
 
   #cached(range: AppendRange): readonly Entry[] | null {
     if (range.lastIndex === range.previousIndex) return [];
-    return this.#options.log.cached(asIndex(range.previousIndex + 1), range.lastIndex);
+    return this.#options.log.getCached(asIndex(range.previousIndex + 1), range.lastIndex);
   }
 
   /** Entries from the disk may be larger than the core assumed. Then they leave in several appends. */
@@ -74,7 +74,7 @@ export class AppendSender {
       } while (rest.previousIndex < rest.lastIndex);
     } catch (error) {
       // An entry under repair is not logged as an error. The core asks for it again with the next heartbeats.
-      if (!(error instanceof CorruptEntryError) || this.#options.entries.waitingFor(error.index) === null) {
+      if (!(error instanceof CorruptEntryError) || this.#options.entries.getRepairError(error.index) === null) {
         this.#options.logger.error(
           { peer: range.to, from: rest.previousIndex + 1, error: String(error) },
           'this leader cannot read log entries that a follower needs. It tries again by itself; check its disk',

@@ -94,7 +94,7 @@ export class Applier {
     const first = asIndex(this.#applied + 1);
     const last = asIndex(Math.min(this.#core.commit, this.#applied + limits.appendEntriesMax));
     try {
-      const entries = log.cached(first, last) ?? (await reader.readRange(first, last, limits.appendBytesMax));
+      const entries = log.getCached(first, last) ?? (await reader.readRange(first, last, limits.appendBytesMax));
       if (this.#deps.isStopped()) return;
       for (const entry of entries) this.#applyEntry(entry);
     } catch (error) {

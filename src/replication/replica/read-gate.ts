@@ -21,7 +21,7 @@ export interface ReadGateOptions {
   /** Part of each request id, so that an answer from before a restart cannot match a new request (bug r2). */
   readonly boot: string;
   readonly core: Pick<Raft, 'leader' | 'readIndex'>;
-  readonly entries: Pick<LogReader, 'waitingFor'>;
+  readonly entries: Pick<LogReader, 'getRepairError'>;
   /** Asks for a turn of the driver, which sends what the core has to send. */
   readonly wake: () => void;
 }
@@ -125,7 +125,7 @@ export class ReadGate {
   /** Why a read could not be confirmed, for the client. */
   get unavailable(): QuorateError {
     const { core, entries } = this.#options;
-    const damage = entries.waitingFor(asIndex(this.#applied + 1));
+    const damage = entries.getRepairError(asIndex(this.#applied + 1));
     if (damage !== null) return damage;
     const why =
       core.leader === null

@@ -22,7 +22,7 @@ export interface ReplicaOptions {
   readonly logger: Logger;
   readonly log: BlockLog;
   readonly hardState: HardStateFile;
-  /** Where the terms of the log begin: `BlockLog.termRuns`. */
+  /** Where the terms of the log begin: `BlockLog.readTermRuns`. */
   readonly terms: readonly TermRun[];
   /**
    * The time for a new entry: the leader's clock, as far as the other nodes confirm it. `beforeMs`: the last entry

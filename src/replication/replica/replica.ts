@@ -104,7 +104,7 @@ export class Replica {
     this.#durableTail = options.log.last;
     this.#baseSeen = options.log.durableBase;
     this.#formatLevelSeen = core.formatLevel;
-    options.entries.judgeBy({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
+    options.entries.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
     this.#sender = new AppendSender({ ...options, core });
     this.#inbox = new Inbox({ ...options, core, isWriting: () => this.#flushing !== null, due: this.#appendBlocks });
     this.proposals = new Proposals({ ...options, inbox: this.#inbox });

@@ -10,7 +10,7 @@ import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
 import { computeEntryHash, hashPayload } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
-import type { OpenedLog } from '../../store/log/log-opening.ts';
+import type { OpenedLog } from '../../store/log/log-recovery.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
 /** The core as it goes on after a start, from the log and the hard state on disk. `applied`: what all consumers have. */
@@ -75,10 +75,10 @@ function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog)
 }
 
 /** The format level that is known to be committed, and the entries that may have raised it since. */
-function formatLevelOf(base: BaseRecord, state: HardState, { raises }: OpenedLog): StoredFormatLevel {
+function formatLevelOf(base: BaseRecord, state: HardState, { formatLevelEntries }: OpenedLog): StoredFormatLevel {
   return {
     level: Math.max(base.formatLevel, state.formatLevel),
     written: Math.max(base.formatLevel, state.formatLevelWritten),
-    raises: raises.map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) })),
+    raises: formatLevelEntries.map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) })),
   };
 }

@@ -43,7 +43,7 @@ export interface TraceIndexerOptions extends Partial<
   readonly platform: Platform;
   /** The store of the index; absent: `index`. */
   readonly store?: string;
-  readonly log: Pick<BlockLog, 'base' | 'durableBase' | 'positionAt' | 'nameOf'>;
+  readonly log: Pick<BlockLog, 'base' | 'durableBase' | 'positionAt' | 'getExpectedHash'>;
   /** Reads the log for a rebuild. The read of a damaged entry waits until the entry is repaired. */
   readonly entries: Pick<BlockLog, 'readRange'>;
   readonly logger: Logger;
@@ -456,7 +456,7 @@ async function faultOf(log: TraceIndexerOptions['log'], index: TraceIndex): Prom
   if (flushed === null) return null;
   const position = await log.positionAt(flushed.applied).catch((error: unknown) =>
     // A hole in the log is no reason to rebuild the index: the hash of the damaged entry is still known.
-    error instanceof CorruptEntryError ? log.nameOf(flushed.applied).catch(() => null) : null,
+    error instanceof CorruptEntryError ? log.getExpectedHash(flushed.applied).catch(() => null) : null,
   );
   return position?.hash === flushed.hash ? null : 'it was made from another log';
 }

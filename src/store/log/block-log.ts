@@ -1,14 +1,17 @@
 /**
- * The Raft log on the key-value store `log`; the only home of the data. Must always hold:
+ * The Raft log, stored in the key-value store `log`. It is the only authoritative copy of the data on a node.
+ * Invariants:
  *
  *   base.index <= last.index,  written <= last.index,  durable base <= base
  *
- * - `last` is the end that the core has accepted, `durable` is the end on disk. Between them are the staged writes. Up to
- *   `written`, the disk and the accepted log agree.
- * - A new base goes the same way, whether it trims the log or replaces it. Entries at or below the base count as gone
- *   as soon as it is staged. `LogCompactor` deletes them once the base is durable and no reader needs them (rules E1, D3).
- * - A write error is final: every later call fails, nothing is tried again (rule A5).
- * - A missing or damaged entry inside the log is a `CorruptEntryError`, never an empty answer; `repair` puts it back.
+ * - `last` is the end of the log that the Raft core has accepted, and `durable` is the end on disk. Staged writes make
+ *   up the difference. The disk matches the accepted log up to `written`.
+ * - A new base is staged like any other write, whether it trims the log or replaces it. Entries at or below the base
+ *   are treated as gone as soon as it is staged. `LogCompactor` deletes them once the base is durable and no reader
+ *   needs them (rules E1, D3).
+ * - A write error is permanent: every later call fails, and nothing is retried (rule A5).
+ * - A missing or corrupt entry inside the log causes a `CorruptEntryError`, never an empty result. `repair` restores
+ *   the entry.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -35,9 +38,9 @@ import { encodeEntry, findHashError, getPosition, verifyEntry } from './entry.ts
 import { EntryCache } from './entry-cache.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { baseKey, entriesEnd, entryKey } from './log-keys.ts';
-import { deleteEntriesAbove, type OpenedLog, openEntries } from './log-opening.ts';
+import { deleteEntriesAbove, type OpenedLog, recoverLog } from './log-recovery.ts';
 import { isBaseWrite, StagedWrites } from './staged-writes.ts';
-import type { LogPromise } from './verified-tail.ts';
+import type { DurableTail } from './verified-tail.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
 import { findTermRuns } from './term-runs.ts';
 import { JournalStore } from './journal-store.ts';
@@ -45,44 +48,47 @@ import { assertChained, encodeBatch, markReplacedEntries } from './log-batch.ts'
 import { LogCompactor } from './log-compactor.ts';
 import { decodeStoredEntry, LogStorage } from './log-storage.ts';
 
-/** Held by a reader: entries above `base` stay readable, even if the log is trimmed meanwhile (rule D3). */
+/** Keeps the entries above `base` readable, even if the log is trimmed while the pin is held (rule D3). */
 export interface Pin {
   readonly base: LogIndex;
-  /** A second call does nothing. */
+  /** Idempotent. */
   release(): void;
 }
 
-export interface Flushed {
-  /** The last entry on disk now. */
+export interface FlushResult {
+  /** The last entry on disk after the flush. */
   readonly position: LogPosition;
-  /** The newest write that is on disk at least in part, its truncation included. */
+  /** The newest write that is at least partly on disk, including its truncation. */
   readonly sequence: number;
 }
 
-/** The index is not, or no longer, in the log: at or below the base, or behind the last entry. */
+/** The index is outside the log: at or below the base, or after the last entry. */
 export class NotInLogError extends Error {
   override readonly name = 'NotInLogError';
 }
 
-interface Options {
+interface BlockLogOptions {
   readonly keyValue: KeyValueStore;
-  /** What the hard state says of this log. With it, damaged committed entries become holes (`VerifiedTail`). */
-  readonly promise?: LogPromise | null;
+  /**
+   * The tail and commit index from the hard state. If given, corrupt committed entries become holes (see
+   * `VerifiedTail`).
+   */
+  readonly durableTail?: DurableTail | null;
   readonly verifyBytes?: number;
-  /** The newest format level that this binary reads. */
+  /** The highest format level that this binary can read. */
   readonly newestFormat?: number;
-  readonly cacheBytesMax?: number;
-  readonly batchBytesMax?: number;
+  readonly maxCacheBytes?: number;
+  readonly maxBatchBytes?: number;
 }
 
-const nothingOpened: OpenedLog = {
+const emptyOpenedLog: OpenedLog = {
   verifiedEnd: emptyLog,
   timeMs: 0,
   dropped: 0,
   reason: null,
   holes: [],
   configurations: [],
-  raises: [],
+  formatLevelEntries: [],
   trims: [],
 };
 
@@ -90,28 +96,28 @@ export class BlockLog {
   readonly journal: JournalStore;
   readonly compactor: LogCompactor;
   readonly #storage: LogStorage;
-  readonly #options: Required<Options>;
+  readonly #options: Required<BlockLogOptions>;
   #base: BaseRecord | null = null;
-  #opened = nothingOpened;
+  #opened = emptyOpenedLog;
   #cache = new EntryCache(emptyLog.index, 0);
   #last: LogPosition = emptyLog;
   #lastTimeMs = 0;
   #durable: LogPosition = emptyLog;
-  /** Up to here, the entries on disk are those of the accepted log. */
+  /** The entries on disk match the accepted log up to this index. */
   #written: LogIndex = emptyLog.index;
   readonly #staged = new StagedWrites();
   #flushing = false;
-  /** The base in the base record on disk. */
+  /** The position in the base record on disk. */
   #durableBase: LogPosition = emptyLog;
   readonly #pins = new Set<Pin>();
-  /** The entry that `repair` is putting back. */
+  /** The index that `repair` is currently writing. */
   #repairing: LogIndex | null = null;
-  /** Resolves when no repair is being written. */
+  /** Resolves when the repair write in flight, if any, has finished. */
   #repairWritten: Promise<void> = Promise.resolve();
-  /** Grows with every truncation. A disk read during which it changed is repeated. */
+  /** Incremented by every truncation. A disk read is retried if this value changed during the read. */
   #truncations = 0;
 
-  private constructor(options: Options) {
+  private constructor(options: BlockLogOptions) {
     this.#storage = new LogStorage(options.keyValue);
     this.journal = new JournalStore(this.#storage);
     this.compactor = new LogCompactor({
@@ -120,22 +126,22 @@ export class BlockLog {
       pins: this.#pins,
     });
     this.#options = {
-      promise: null,
+      durableTail: null,
       verifyBytes: limits.logVerifyBytes,
       newestFormat: formatRange.newest,
-      cacheBytesMax: limits.entryCacheBytesMax,
-      batchBytesMax: limits.logBatchBytesMax,
+      maxCacheBytes: limits.entryCacheBytesMax,
+      maxBatchBytes: limits.logBatchBytesMax,
       ...options,
     };
   }
 
   /**
-   * Opens the log and deletes the entries behind its verified end; `opened` reports them. Everything that is read here
-   * is durable: LevelDB syncs what it replays. `base` is null when the log was never founded, or when its base record
-   * is damaged or missing (then `opened.reason` says so and no entry is touched). Throws `UnsupportedFormatError` for a
-   * log of a newer version.
+   * Opens the log and deletes any entries after its verified end, which `opened` reports. Everything read here is
+   * durable, because LevelDB syncs what it replays. `base` is null if the log was never bootstrapped, or if its base
+   * record is corrupt or missing; in that case `opened.reason` is set and no entry is modified. Throws
+   * `UnsupportedFormatError` if a newer version wrote the log.
    */
-  static async open(options: Options): Promise<BlockLog> {
+  static async open(options: BlockLogOptions): Promise<BlockLog> {
     const log = new BlockLog(options);
     await log.#open();
     return log;
@@ -144,56 +150,59 @@ export class BlockLog {
   async #open(): Promise<void> {
     const record = await this.#storage.keyValue.get(baseKey);
     if (record === undefined) {
-      const [stray] = await this.#storage.keyValue.keys({ gte: entryKey(0), lt: entriesEnd, limit: 1 });
-      this.#opened = { ...nothingOpened, reason: stray === undefined ? null : 'the base record of the log is missing' };
+      const [orphanKey] = await this.#storage.keyValue.keys({ gte: entryKey(0), lt: entriesEnd, limit: 1 });
+      this.#opened = {
+        ...emptyOpenedLog,
+        reason: orphanKey === undefined ? null : 'the base record of the log is missing',
+      };
       return;
     }
     try {
       this.#base = decodeBaseRecord(record, this.#options.newestFormat);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      this.#opened = { ...nothingOpened, reason: error.message };
+      this.#opened = { ...emptyOpenedLog, reason: error.message };
       return;
     }
-    this.#opened = await openEntries(this.#storage.keyValue, { ...this.#options, base: this.#base });
+    this.#opened = await recoverLog(this.#storage.keyValue, { ...this.#options, base: this.#base });
     this.#last = this.#opened.verifiedEnd;
     this.#durable = this.#last;
     this.#written = this.#last.index;
     this.#durableBase = this.#base.position;
     this.#lastTimeMs = this.#opened.timeMs;
-    this.#cache = new EntryCache(this.#last.index, this.#options.cacheBytesMax);
+    this.#cache = new EntryCache(this.#last.index, this.#options.maxCacheBytes);
   }
 
   /**
-   * Writes the base record of a new cluster, synced (rule B1). Entries left by a lost base record are verified and
-   * kept. So the caller must know, from the hard state, that the directory belongs to this cluster or to none.
+   * Writes and syncs the base record of a new cluster (rule B1). Entries that outlived a lost base record are verified
+   * and kept, so the caller must have checked in the hard state that the directory does not belong to another cluster.
    */
-  async found(founding: Pick<BaseRecord, 'clusterId' | 'configuration' | 'formatLevel' | 'facts'>): Promise<void> {
+  async bootstrap(initial: Pick<BaseRecord, 'clusterId' | 'configuration' | 'formatLevel' | 'facts'>): Promise<void> {
     this.#storage.assertUsable();
     invariant(this.#base === null, 'a log is founded once');
-    const base: BaseRecord = { ...founding, position: emptyLog, timeMs: 0, configurationIndex: emptyLog.index };
+    const base: BaseRecord = { ...initial, position: emptyLog, timeMs: 0, configurationIndex: emptyLog.index };
     await this.#storage.write([{ type: 'put', key: baseKey, value: encodeBaseRecord(base) }]);
     await this.#open();
   }
 
   /**
-   * Takes a base from another node, synced, before the log is used. This is for a log with a damaged entry that the
-   * other node has trimmed already. If this log ends before the base, or has another entry there, the base replaces the
-   * whole log. An older base changes nothing.
+   * Installs and syncs a base from a peer, before the log is used. This recovers from a corrupt entry that the peer has
+   * already trimmed. The base replaces the whole log if the log ends before it or has a different entry at its index.
+   * An older base is ignored.
    */
   async adoptBase(base: LogBase): Promise<void> {
     this.#storage.assertUsable();
     const { index, hash } = base.position;
-    if (index <= this.#assertFounded().position.index) return;
+    if (index <= this.#requireBase().position.index) return;
     invariant(!this.#flushing && this.#staged.isEmpty, 'a base is adopted before the log is used');
-    const here = index > this.#last.index ? 'none' : await this.#storage.readEntryHash(index);
-    this.stage({ sequence: 1, base, replacesLog: here !== null && here !== hash });
+    const localHash = index > this.#last.index ? 'none' : await this.#storage.readEntryHash(index);
+    this.stage({ sequence: 1, base, replacesLog: localHash !== null && localHash !== hash });
     await this.flush();
     await this.#open();
   }
 
-  /** Deletes the entries from `index` on, synced, and opens the log again. Only before anything is staged. */
-  async cutFrom(index: LogIndex): Promise<void> {
+  /** Deletes all entries from `index` on, syncs, and reopens the log. Must be called before anything is staged. */
+  async deleteFrom(index: LogIndex): Promise<void> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
     invariant(!this.#flushing && this.#durable.index === this.#last.index, 'a log is cut before it is used');
@@ -201,7 +210,7 @@ export class BlockLog {
     await this.#open();
   }
 
-  /** What `open` or `found` saw on disk. */
+  /** The result of verifying the log when it was last opened. */
   get opened(): OpenedLog {
     return this.#opened;
   }
@@ -214,15 +223,15 @@ export class BlockLog {
   get configuration(): Configuration | null {
     return this.#base?.configuration ?? null;
   }
-  /** The last entry, staged ones included. */
+  /** The last entry, including staged entries. */
   get last(): LogPosition {
     return this.#last;
   }
-  /** The leader's time in the last entry. */
+  /** The leader's timestamp in the last entry. */
   get lastTimeMs(): number {
     return this.#lastTimeMs;
   }
-  /** Where the log on disk begins: at `base`, or at an earlier base while `base` is not durable. */
+  /** The base index on disk, which lags behind `base` until the new base is flushed. */
   get durableBase(): LogIndex {
     return this.#durableBase.index;
   }
@@ -233,12 +242,12 @@ export class BlockLog {
   get hasStaged(): boolean {
     return !this.#staged.isEmpty;
   }
-  /** Bytes of the entries that wait for `flush`. */
+  /** The total size of the entries that await `flush`. */
   get stagedBytes(): number {
     return this.#staged.bytes;
   }
 
-  /** Takes a change from the core. Its entries can be read at once; `flush` makes it durable. */
+  /** Stages a write from the Raft core. Its entries are readable immediately, and `flush` makes them durable. */
   stage(write: LogWrite): void {
     this.#storage.assertUsable();
     if (isBaseWrite(write)) this.#stageBase(write);
@@ -248,23 +257,23 @@ export class BlockLog {
   }
 
   #stageBase({ base, replacesLog }: BaseWrite): void {
-    const before = this.#assertFounded();
+    const previous = this.#requireBase();
     const { position, timeMs } = base;
-    invariant(position.index > before.position.index, 'a base never goes back');
-    this.#base = { clusterId: before.clusterId, ...base };
+    invariant(position.index > previous.position.index, 'a base never goes back');
+    this.#base = { clusterId: previous.clusterId, ...base };
     if (!replacesLog) {
       invariant(position.index <= this.#last.index, `the log ends before the base at ${position.index}`);
       return;
     }
     this.#truncations += 1;
-    this.#cache = new EntryCache(position.index, this.#options.cacheBytesMax);
+    this.#cache = new EntryCache(position.index, this.#options.maxCacheBytes);
     this.#written = position.index;
     this.#last = position;
     this.#lastTimeMs = timeMs;
   }
 
   #stageEntries({ truncateFrom, entries }: AppendWrite): void {
-    const base = this.#assertFounded();
+    const base = this.#requireBase();
     const [first] = entries;
     invariant(first !== undefined, 'a write has entries');
     if (truncateFrom !== null) {
@@ -280,13 +289,14 @@ export class BlockLog {
   }
 
   #truncate(from: LogIndex, conflicting: Entry): void {
-    const before = asIndex(from - 1);
-    const cached = before === this.#base?.position.index ? this.#base.position : this.#cache.get(before);
+    const previousIndex = asIndex(from - 1);
+    const getCached =
+      previousIndex === this.#base?.position.index ? this.#base.position : this.#cache.get(previousIndex);
     this.#truncations += 1;
     this.#cache.truncate(from);
-    this.#written = asIndex(Math.min(this.#written, before));
-    // If that entry is only on disk, `flush` checks its hash before anything is written.
-    this.#last = cached ?? { index: before, term: conflicting.term, hash: conflicting.previousHash };
+    this.#written = asIndex(Math.min(this.#written, previousIndex));
+    // If the previous entry is not cached, `flush` verifies its hash on disk before writing anything.
+    this.#last = getCached ?? { index: previousIndex, term: conflicting.term, hash: conflicting.previousHash };
   }
 
   #push(entry: Entry): void {
@@ -302,26 +312,26 @@ export class BlockLog {
   }
 
   /**
-   * Writes staged changes, as many as fit into one batch, with one sync. Resolves with what the disk holds then. One
-   * call at a time. More may be staged meanwhile: call again while `hasStaged`.
+   * Writes and syncs one batch of staged writes, and resolves with the new durable position. Calls must not overlap.
+   * More writes can be staged during a flush, so call again while `hasStaged` is true.
    */
-  async flush(): Promise<Flushed> {
+  async flush(): Promise<FlushResult> {
     this.#storage.assertUsable();
     invariant(!this.#flushing, 'one log write is in flight at a time (rule C7)');
     invariant(!this.#staged.isEmpty, 'there is nothing to flush');
     this.#flushing = true;
     try {
-      const batch = this.#staged.takeBatch(this.#durable, this.#options.batchBytesMax);
+      const batch = this.#staged.takeBatch(this.#durable, this.#options.maxBatchBytes);
       await assertChained(batch, { storage: this.#storage, base: this.#durableBase, last: this.#durable });
-      // Otherwise the repair might write an entry at or below the new base.
+      // Wait for a repair in flight, which could otherwise write an entry at or below the new base.
       if (batch.base !== null) await this.#repairWritten;
-      const operations = encodeBatch(batch, this.#durable.index, this.#assertFounded().clusterId);
+      const operations = encodeBatch(batch, this.#durable.index, this.#requireBase().clusterId);
       const replaced = markReplacedEntries(batch, this.#durable.index);
       await this.#storage.write([...operations, ...replaced]);
-      if (replaced.length > 0) this.compactor.noteReplaced();
+      if (replaced.length > 0) this.compactor.markReplaced();
       this.#durable = batch.position;
       if (batch.base !== null) this.#durableBase = batch.base.position;
-      // Meanwhile the accepted log may have been truncated below that position.
+      // The accepted log may have been truncated below the batch's position during the write.
       this.#written = this.#staged.getMatchingPrefix(batch.position.index);
       this.#cache.evict(this.#written);
       return { position: batch.position, sequence: batch.sequence };
@@ -338,8 +348,8 @@ export class BlockLog {
     this.#storage.onWriteFailure = listener;
   }
 
-  /** The entries [first, last] if all of them are in memory, otherwise null. */
-  cached(first: LogIndex, last: LogIndex): Entry[] | null {
+  /** Returns the entries [first, last] if all of them are in memory, and null otherwise. */
+  getCached(first: LogIndex, last: LogIndex): Entry[] | null {
     const entries: Entry[] = [];
     for (let index = first; index <= last; index = asIndex(index + 1)) {
       const entry = this.#cache.get(index);
@@ -349,7 +359,7 @@ export class BlockLog {
     return entries;
   }
 
-  /** The entry at `index`. Rejects with `NotInLogError` or `CorruptEntryError`. */
+  /** Rejects with `NotInLogError` or `CorruptEntryError`. */
   async read(index: LogIndex): Promise<Entry> {
     const [entry] = await this.readRange(index, index, 0);
     invariant(entry !== undefined, 'a range has at least one entry');
@@ -357,37 +367,37 @@ export class BlockLog {
   }
 
   /**
-   * Consecutive entries from `first` up to `last`: one in any case, more only within `bytesMax` of payload. The range
-   * ends before a damaged entry. Rejects with `NotInLogError` when `first` is outside the log, and with
-   * `CorruptEntryError` when the entry at `first` is damaged or the hash chain is broken.
+   * Reads consecutive entries from `first` up to `last`, limited to `maxBytes` of payload but always at least one
+   * entry. Stops before a corrupt entry. Rejects with `NotInLogError` if `first` is outside the log, and with
+   * `CorruptEntryError` if the entry at `first` is corrupt or the hash chain is broken.
    */
-  async readRange(first: LogIndex, last: LogIndex, bytesMax: number): Promise<Entry[]> {
+  async readRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> {
     for (;;) {
       this.#storage.assertUsable();
       this.#assertInLog(first);
       const truncations = this.#truncations;
-      const entries = await this.#tryReadRange(first, Math.min(last, this.#last.index), bytesMax);
+      const entries = await this.#tryReadRange(first, Math.min(last, this.#last.index), maxBytes);
       if (truncations === this.#truncations) return entries;
     }
   }
 
-  async #tryReadRange(first: number, last: number, bytesMax: number): Promise<Entry[]> {
+  async #tryReadRange(first: number, last: number, maxBytes: number): Promise<Entry[]> {
     const truncations = this.#truncations;
     const entries: Entry[] = [];
     let bytes = 0;
-    const damage = (error: unknown): 'damaged' => {
+    const handleCorruption = (error: unknown): 'damaged' => {
       if (entries.length === 0 || !(error instanceof CorruptEntryError)) throw error;
       return 'damaged';
     };
     for (let index = first; index <= last; index += 1) {
-      const entry = this.#cache.get(asIndex(index)) ?? (await this.#readDisk(asIndex(index)).catch(damage));
+      const entry = this.#cache.get(asIndex(index)) ?? (await this.#readDisk(asIndex(index)).catch(handleCorruption));
       if (entry === 'damaged') break;
       if (truncations !== this.#truncations || entry === null) return entries;
-      const before = entries.at(-1);
-      if (before !== undefined) {
-        if (bytes + entry.payload.length > bytesMax) break;
-        if (entry.previousHash !== before.hash) {
-          throw new CorruptEntryError(before.index, `entry ${index} does not follow it`);
+      const previous = entries.at(-1);
+      if (previous !== undefined) {
+        if (bytes + entry.payload.length > maxBytes) break;
+        if (entry.previousHash !== previous.hash) {
+          throw new CorruptEntryError(previous.index, `entry ${index} does not follow it`);
         }
       }
       entries.push(entry);
@@ -396,7 +406,7 @@ export class BlockLog {
     return entries;
   }
 
-  /** The entry on disk; null when it was truncated while it was read. */
+  /** Returns null if the log was truncated during the read. */
   async #readDisk(index: LogIndex): Promise<Entry | null> {
     const truncations = this.#truncations;
     const record = await this.#storage.readEntryRecord(index);
@@ -404,60 +414,67 @@ export class BlockLog {
   }
 
   /**
-   * The entry on disk, with its hashes checked, even if memory has a copy; null while the entry is not written yet.
-   * Rejects with `NotInLogError` or `CorruptEntryError`.
+   * Reads an entry from disk, bypassing the cache, and verifies its hashes. Returns null if the entry is not written
+   * yet. Rejects with `NotInLogError` or `CorruptEntryError`.
    */
   async readStored(index: LogIndex): Promise<Entry | null> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
     if (index > this.#written) return null;
     const entry = await this.#readDisk(index);
-    const fault = entry === null ? null : findHashError(entry);
-    if (fault !== null) throw new CorruptEntryError(index, fault);
+    const reason = entry === null ? null : findHashError(entry);
+    if (reason !== null) throw new CorruptEntryError(index, reason);
     return entry;
   }
 
   /**
-   * What the next entry says of the entry at `index`: its hash, and the term of the next entry itself. For the last
-   * entry of the log, its own hash and term as they were verified or written. Rejects with `NotInLogError`, or with the
-   * `CorruptEntryError` of the next entry.
+   * Returns the hash that the entry at `index` must have according to its successor, and the successor's term. For the
+   * last entry, returns its own hash and term as they were verified or written. Rejects with `NotInLogError`, or with
+   * `CorruptEntryError` if the successor is corrupt.
    */
-  async nameOf(index: LogIndex): Promise<{ readonly hash: EntryHash; readonly by: Term }> {
+  async getExpectedHash(index: LogIndex): Promise<{ readonly hash: EntryHash; readonly sourceTerm: Term }> {
     this.#assertInLog(index);
-    if (index === this.#last.index) return { hash: this.#last.hash, by: this.#last.term };
-    const above = await this.read(asIndex(index + 1));
-    return { hash: above.previousHash, by: above.term };
+    if (index === this.#last.index) return { hash: this.#last.hash, sourceTerm: this.#last.term };
+    const next = await this.read(asIndex(index + 1));
+    return { hash: next.previousHash, sourceTerm: next.term };
   }
 
   /**
-   * Puts back an entry that the disk lost or altered, or one without deleted traces, synced (rule A4). Only for committed entries, one at a time: no
-   * truncation can reach them, and a `flush` at the same time writes other keys. Nothing is written at or below the
-   * base, where no reader needs it (rule E1). Rejects with an `InvariantError`, before anything is written, unless the
-   * entry is durable here and has the hash that the next entry names. Resolves with whether the entry was written.
-   * With `forgets`, `LogCompactor.forgetReplaced` has the disk forget what stood there.
+   * Overwrites and syncs a committed entry, either to restore it after corruption (rule A4) or to purge deleted traces
+   * from it. Calls must not overlap. A committed entry cannot be truncated, and a concurrent `flush` writes other keys.
+   *
+   * Resolves with false if the entry is at or below the base, where no reader needs it (rule E1). Rejects with
+   * `InvariantError`, before writing anything, unless the index is in the durable log and the hash matches the one in
+   * the next entry. With `needsCompaction`, the old bytes are marked for `LogCompactor.compactReplaced`.
    */
-  async repair(entry: Entry, { forgets = false }: { readonly forgets?: boolean } = {}): Promise<boolean> {
+  async repair(
+    entry: Entry,
+    { needsCompaction = false }: { readonly needsCompaction?: boolean } = {},
+  ): Promise<boolean> {
     this.#storage.assertUsable();
     const { index } = entry;
     invariant(this.#repairing === null, 'one entry is repaired at a time');
-    const isTrimmed = (): boolean => index <= this.#assertFounded().position.index;
+    const isTrimmed = (): boolean => index <= this.#requireBase().position.index;
     if (isTrimmed()) return false;
     invariant(index <= this.#written, `entry ${index} is not in the durable log`);
     this.#repairing = index;
     try {
       verifyEntry(entry);
-      const name = await this.nameOf(index).catch((error: unknown) => {
+      const expected = await this.getExpectedHash(index).catch((error: unknown) => {
         if (isTrimmed()) return null;
         throw error;
       });
-      if (name === null || isTrimmed()) return false;
-      invariant(entry.hash === name.hash, `entry ${index} is not the one that the log names`);
+      if (expected === null || isTrimmed()) return false;
+      invariant(entry.hash === expected.hash, `entry ${index} is not the one that the log names`);
       this.#storage.assertUsable();
-      const notes = forgets ? [createReplacedMarker(index, index)] : [];
-      const written = this.#storage.write([{ type: 'put', key: entryKey(index), value: encodeEntry(entry) }, ...notes]);
+      const markers = needsCompaction ? [createReplacedMarker(index, index)] : [];
+      const written = this.#storage.write([
+        { type: 'put', key: entryKey(index), value: encodeEntry(entry) },
+        ...markers,
+      ]);
       this.#repairWritten = written.catch(() => undefined);
       await written;
-      if (forgets) this.compactor.noteReplaced();
+      if (needsCompaction) this.compactor.markReplaced();
       this.#cache.replace(entry);
       return true;
     } finally {
@@ -465,13 +482,16 @@ export class BlockLog {
     }
   }
 
-  /** Whether exactly this entry is in the log and intact, or is its base. */
+  /** Whether the position matches an intact entry of the log, or its base. */
   async holds({ index, term, hash }: LogPosition): Promise<boolean> {
-    const here = await this.positionAt(index).catch(() => null);
-    return here?.term === term && here.hash === hash;
+    const position = await this.positionAt(index).catch(() => null);
+    return position?.term === term && position.hash === hash;
   }
 
-  /** Term and hash at `index`, the base included; null outside the log. Rejects with `DamagedError`. */
+  /**
+   * Returns the position of the entry or base at `index`, or null if the index is outside the log. Rejects with
+   * `CorruptionError`.
+   */
   async positionAt(index: LogIndex): Promise<LogPosition | null> {
     const base = this.#base;
     if (base === null || index < base.position.index || index > this.#last.index) return null;
@@ -485,36 +505,37 @@ export class BlockLog {
   }
 
   /**
-   * Where each term of the log begins, found by bisection: terms never fall. Rejects with `CorruptEntryError`. If that
-   * entry is a replaced one that damage brought back, it is deleted from the disk by then.
+   * Finds the first index of each term by binary search. Rejects with `CorruptEntryError`. If the cause is a stale
+   * entry that corruption resurrected, the entry is deleted from disk first.
    */
-  async termRuns(): Promise<TermRun[]> {
-    const base = this.#assertFounded();
+  async readTermRuns(): Promise<TermRun[]> {
+    const base = this.#requireBase();
     const termAt = async (index: number): Promise<Term> => (await this.read(asIndex(index))).term;
     const runs = await findTermRuns(base.position.index + 1, this.#last.index, termAt);
-    // From the verified end downwards. A run that the next one does not chain to ends with a replaced entry.
+    // Check the boundaries backward from the verified end. If a run does not chain to the previous one, the previous
+    // run ends with a stale entry.
     for (const { first } of runs.slice(1).toReversed()) {
-      const below = await this.read(asIndex(first - 1));
-      if ((await this.read(first)).previousHash === below.hash) continue;
-      await this.removeStranger(below.index);
-      throw new CorruptEntryError(below.index, `entry ${first} does not follow it`);
+      const previous = await this.read(asIndex(first - 1));
+      if ((await this.read(first)).previousHash === previous.hash) continue;
+      await this.deleteStaleEntry(previous.index);
+      throw new CorruptEntryError(previous.index, `entry ${first} does not follow it`);
     }
     return runs;
   }
 
   /**
-   * Deletes, synced, an entry that is intact but not of this log: it was replaced once, and damage brought it back. The
-   * right entry is missing then, and can be repaired. Only where no truncation can reach: for committed entries, or
-   * before the start.
+   * Deletes a stale entry and syncs. A stale entry is intact, but was overwritten earlier and then resurrected by
+   * corruption. Afterward the correct entry is missing and can be repaired. Safe only if no truncation can reach the
+   * index: for committed entries, or before the node starts.
    */
-  async removeStranger(index: LogIndex): Promise<void> {
+  async deleteStaleEntry(index: LogIndex): Promise<void> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
     await this.#storage.write([{ type: 'del', key: entryKey(index) }, createReplacedMarker(index, index)]);
-    this.compactor.noteReplaced();
+    this.compactor.markReplaced();
   }
 
-  /** Closes the store. No call may be under way. */
+  /** Closes the store. No other call may be in progress. */
   async close(): Promise<void> {
     this.#storage.fail(
       new QuorateError('not-ready', 'the log is closed because this node is stopping: use another node'),
@@ -522,23 +543,23 @@ export class BlockLog {
     await this.#storage.keyValue.close();
   }
 
-  #assertFounded(): BaseRecord {
+  #requireBase(): BaseRecord {
     invariant(this.#base !== null, 'the log must be founded first');
     return this.#base;
   }
 
   /**
    * Keeps the entries above the current base readable until the pin is released. If the whole log is replaced, only the
-   * entries on disk stay: a read of any other is a `CorruptEntryError` then.
+   * entries already on disk remain, and reading any other rejects with `CorruptEntryError`.
    */
   pin(): Pin {
-    const pin: Pin = { base: this.#assertFounded().position.index, release: () => void this.#pins.delete(pin) };
+    const pin: Pin = { base: this.#requireBase().position.index, release: () => void this.#pins.delete(pin) };
     this.#pins.add(pin);
     return pin;
   }
 
   #assertInLog(index: LogIndex): void {
-    const base = this.#assertFounded().position.index;
+    const base = this.#requireBase().position.index;
     if (index > base && index <= this.#last.index) return;
     if (index <= base && [...this.#pins].some((pin) => index > pin.base)) return;
     throw new NotInLogError(`entry ${index} is not in the log, which holds ${base + 1} to ${this.#last.index}`);

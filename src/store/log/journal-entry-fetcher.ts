@@ -13,7 +13,7 @@ import type { LogReaderOptions } from './log-reader.ts';
 
 const journalDescriptions = { archive: 'the list of archived files', erase: 'the list of deleted traces' } as const;
 
-export interface JournalEntryFetcherOptions extends Pick<LogReaderOptions, 'peers' | 'ask'> {
+export interface JournalEntryFetcherOptions extends Pick<LogReaderOptions, 'peers' | 'sendFetch'> {
   readonly log: BlockLog;
   readonly clock: Clock;
 }
@@ -37,7 +37,7 @@ export class JournalEntryFetcher {
     if (stored?.hash === hash && findHashError(stored) === null) return stored;
     // The journal copy is corrupt or missing, or the log was restored from a backup. The log itself still has the entry
     // unless it was trimmed.
-    const inLog = log.cached(index, index)?.[0] ?? (await log.readStored(index).catch(() => null));
+    const inLog = log.getCached(index, index)?.[0] ?? (await log.readStored(index).catch(() => null));
     const entry = inLog?.hash === hash && findHashError(inLog) === null ? inLog : await this.#fetchFromPeers(ref);
     await log.journal.put(entry);
     return entry;
@@ -56,9 +56,9 @@ export class JournalEntryFetcher {
 
   /** Resolves with null if the peer is not connected or does not respond in time. */
   #fetchFromPeer(ref: EntryRef, peer: NodeId): Promise<Entry | null> {
-    const { ask, clock } = this.#options;
+    const { sendFetch, clock } = this.#options;
     return new Promise((resolve) => {
-      if (!ask(peer, ref)) {
+      if (!sendFetch(peer, ref)) {
         resolve(null);
         return;
       }

@@ -1,6 +1,7 @@
 /**
- * Removes from the disk what the log no longer contains: trimmed entries (rule E2), and the old bytes of truncated or rewritten ones.
- * No reader can reach those bytes, but LevelDB keeps them until a compaction (see replaced-entries.ts).
+ * Physically removes data that the log no longer contains: trimmed entries (rule E2), and the old bytes of truncated or
+ * rewritten entries. No reader can reach those bytes, but LevelDB keeps them until a compaction (see
+ * replaced-entries.ts).
  *
  *   deletedTo <= durable base,  deletedTo <= every pin
  */
@@ -22,9 +23,8 @@ export class LogCompactor {
   readonly #storage: LogStorage;
   readonly #durableBase: () => LogIndex;
   readonly #pins: LogCompactorDeps['pins'];
-  /** All entries up to here are deleted from the disk. */
+  /** All entries up to this index are deleted from disk. */
   #deletedTo: LogIndex = emptyLog.index;
-  /** The disk may have bytes of entries that were truncated. */
   #hasReplaced = true;
 
   constructor({ storage, durableBase, pins }: LogCompactorDeps) {
@@ -33,30 +33,30 @@ export class LogCompactor {
     this.#pins = pins;
   }
 
-  /** Whether entries below the base may still be on disk. Some reader may still need them. */
+  /** Whether trimmed entries may still be on disk, possibly because a reader has pinned them. */
   get hasTrimmed(): boolean {
     return this.#deletedTo < this.#durableBase();
   }
 
-  /** Whether the disk has nothing of the entries up to `index` any more. */
+  /** Whether all entries up to `index` are deleted from disk. */
   hasDeletedTo(index: LogIndex): boolean {
     return this.#deletedTo >= index;
   }
 
-  /** Entries up to here can be deleted: the base on disk is at or above them, and no pin is below. */
-  get #garbageEnd(): LogIndex {
+  /** The highest index that can be deleted: the minimum of the durable base and all pins. */
+  get #deletableTo(): LogIndex {
     return asIndex(Math.min(this.#durableBase(), ...[...this.#pins].map((pin) => pin.base)));
   }
 
   /**
-   * Deletes some of the trimmed entries, about `limits.trimStepBytes`, and gives their space back (rule E2). Resolves
-   * with the number of entries deleted; 0: there are none to delete. Rejects with a `DiskError` when the entries cannot
-   * be read; the log stays usable then. May run during `flush`, which touches other keys. Not synced: entries that a
-   * crash brings back are below the base anyway.
+   * Deletes about `limits.trimStepBytes` of trimmed entries and reclaims their space (rule E2). Resolves with the
+   * number of deleted entries, which is 0 when none are left. Rejects with `DiskError` if the entries are unreadable,
+   * but the log remains usable. Safe during `flush`, which writes other keys. The deletion is not synced, because any
+   * entries that a crash resurrects are below the base.
    */
   async deleteTrimmed(): Promise<number> {
     this.#storage.assertUsable();
-    const end = this.#garbageEnd;
+    const end = this.#deletableTo;
     const step = await findNextStep(this.#storage.keyValue, end);
     if (step.length === 0) this.#deletedTo = end;
     this.#storage.assertUsable();
@@ -68,24 +68,24 @@ export class LogCompactor {
     return step.length;
   }
 
-  /** Whether the disk may have bytes of entries that were truncated; see `forgetReplaced`. */
+  /** Whether the old bytes of replaced entries may still be on disk; see `compactReplaced`. */
   get hasReplaced(): boolean {
     return this.#hasReplaced;
   }
 
   /** Called after a batch that replaces entries has been written. */
-  noteReplaced(): void {
+  markReplaced(): void {
     this.#hasReplaced = true;
   }
 
-  /** Has the disk forget entries that were truncated. Rejects as `forgetBefore` does. May run during `flush`. */
-  async forgetReplaced(): Promise<void> {
+  /** Compacts every range that is marked as replaced. Rejects like `compactRange`. Safe during `flush`. */
+  async compactReplaced(): Promise<void> {
     this.#storage.assertUsable();
     if (!this.#hasReplaced) return;
     this.#hasReplaced = false;
     try {
       for (const { key, first, last } of await listReplacedMarkers(this.#storage.keyValue)) {
-        await this.forgetBefore(first, last);
+        await this.compactRange(first, last);
         await this.#storage.write([{ type: 'del', key }]);
       }
     } catch (error) {
@@ -95,10 +95,10 @@ export class LogCompactor {
   }
 
   /**
-   * Has the disk forget what stood in place of these entries before some of them were rewritten. Rejects with a `DiskError` when they, or
-   * the entries next to them, cannot be read; the log stays usable then. May run during `flush`.
+   * Compacts the entries [first, last], which removes the old bytes of any that were rewritten. Rejects with
+   * `DiskError` if those entries or their neighbors are unreadable, but the log remains usable. Safe during `flush`.
    */
-  async forgetBefore(first: LogIndex, last: LogIndex): Promise<void> {
+  async compactRange(first: LogIndex, last: LogIndex): Promise<void> {
     this.#storage.assertUsable();
     const keys = await verifyRangeReadable(this.#storage.keyValue, first, last);
     this.#storage.assertUsable();
@@ -109,12 +109,12 @@ export class LogCompactor {
     }
   }
 
-  /** How far deleted traces were taken out of the files of this node; null: never, or the record is damaged. */
-  readCleaning(): Promise<PurgeRecord | null> {
+  /** Returns this node's purge progress, or null if the record is missing or corrupt. */
+  readPurgeRecord(): Promise<PurgeRecord | null> {
     return this.#storage.readIntact(purgeKey, decodePurgeRecord);
   }
 
-  async noteCleaning(record: PurgeRecord): Promise<void> {
+  async writePurgeRecord(record: PurgeRecord): Promise<void> {
     this.#storage.assertUsable();
     await this.#storage.write([{ type: 'put', key: purgeKey, value: encodePurgeRecord(record) }]);
   }

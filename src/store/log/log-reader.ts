@@ -1,15 +1,15 @@
 /**
- * Reads the log, and repairs committed entries that the disk lost or altered (rule A4). A read that meets a damaged
- * entry waits here until another node has sent a copy. Must always hold:
- * - only committed entries are repaired, so an entry under repair is never truncated;
- * - an entry is requested by its hash, which the next entry names; if the next entry is damaged too, that one is
- *   repaired first;
- * - no peer is trusted: an entry is written only with the expected index, hash and term, and with the payload of its
- *   header.
+ * Reads the log, and repairs committed entries that the disk lost or altered (rule A4). A read that encounters a
+ * corrupt entry waits until a peer has sent a copy. Invariants:
  *
- * A request or an answer may be lost, doubled or late. So this node repeats the request, each time to the next peer,
- * until it has the entry. When a peer cannot give the entry, this node asks the next peer at once: otherwise a long run
- * of missing entries would take a retry time for each.
+ * - Only committed entries are repaired, so an entry under repair is never truncated.
+ * - An entry is requested by the hash stored in its successor. If the successor is also corrupt, it is repaired first.
+ * - Peers are not trusted: a copy is written only if it has the expected index, hash and term, and its payload matches
+ *   its header.
+ *
+ * Requests and responses can be lost, duplicated or delayed, so a request is retried round-robin across the peers until
+ * a copy arrives. If a peer responds that it lacks the entry, the next peer is tried immediately. Otherwise a long run
+ * of missing entries would cost one retry interval each.
  */
 import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -32,10 +32,10 @@ import {
   type Term,
 } from '../../raft/types.ts';
 
-/** What Raft knows of this log. */
-export interface LogStanding {
+/** The Raft core's view of this log. */
+export interface RaftLogState {
   readonly committed: () => LogIndex;
-  /** The term of the entry at an index; undefined where that is not known. */
+  /** Returns the term of the entry at `index`, or undefined if it is unknown. */
   readonly termAt: (index: LogIndex) => Term | undefined;
 }
 
@@ -43,46 +43,49 @@ export interface LogReaderOptions {
   readonly log: BlockLog;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The nodes that may have the entries missing here. */
+  /** Returns the nodes that may have the entries missing here. */
   readonly peers: () => readonly NodeId[];
-  /** Queues the request for a peer; false when the peer is not connected. */
-  readonly ask: (peer: NodeId, wanted: EntryRef) => boolean;
-  /** The entry without deleted traces, which another node may still have had; null: not yet. Absent: as it is. */
-  readonly cleaned?: (entry: Entry) => Promise<Entry | null>;
-  /** The node must stop: a write failed or an invariant broke (rule A5). */
+  /** Queues a fetch request to a peer. Returns false if the peer is not connected. */
+  readonly sendFetch: (peer: NodeId, ref: EntryRef) => boolean;
+  /**
+   * Removes deleted traces that the peer's copy may still contain. Resolves with null if that is not possible yet. By
+   * default, the copy is written unchanged.
+   */
+  readonly purge?: (entry: Entry) => Promise<Entry | null>;
+  /** Called when the node must stop because a write failed or an invariant was violated (rule A5). */
   readonly fatal: (error: Error) => void;
 }
 
-interface Reader {
-  readonly goOn: () => void;
+interface Waiter {
+  readonly resume: () => void;
   readonly fail: (error: Error) => void;
 }
 
-interface Damage {
+interface PendingRepair {
   readonly index: LogIndex;
   readonly reason: string;
-  readonly readers: Set<Reader>;
-  /** The hash that was requested last. */
+  readonly waiters: Set<Waiter>;
+  /** The hash in the most recent request. */
   hash: EntryHash | null;
-  /** The entry is not requested again before this monotonic time. */
+  /** The earliest monotonic time for the next request. */
   retryAtMs: number;
-  /** Counts through the peers: which one is asked next. */
-  turn: number;
-  askedLast: NodeId | null;
-  asked: number;
-  /** An answer is being written, or waits for that. */
-  answered: boolean;
+  /** The round-robin position in the list of peers. */
+  peerCursor: number;
+  lastPeer: NodeId | null;
+  requestCount: number;
+  /** A copy has arrived, and is queued or being written. */
+  hasCopy: boolean;
 }
 
 export class LogReader {
   readonly #options: LogReaderOptions;
   readonly #pause: Pause;
-  readonly #damaged = new Map<LogIndex, Damage>();
-  #standing: LogStanding = { committed: () => emptyLog.index, termAt: () => undefined };
-  #repaired = 0;
-  #answering = 0;
-  #working: Promise<void> | null = null;
-  #writing: Promise<void> = Promise.resolve();
+  readonly #repairs = new Map<LogIndex, PendingRepair>();
+  #raftState: RaftLogState = { committed: () => emptyLog.index, termAt: () => undefined };
+  #repairedCount = 0;
+  #fetchesInFlight = 0;
+  #repairLoop: Promise<void> | null = null;
+  #writeQueue: Promise<void> = Promise.resolve();
   #closed = false;
 
   constructor(options: LogReaderOptions) {
@@ -90,23 +93,29 @@ export class LogReader {
     this.#pause = new Pause(options.clock);
   }
 
-  /** Sets what counts as committed. Before the first call nothing does, and no damage is repaired. */
-  judgeBy(standing: LogStanding): void {
-    this.#standing = standing;
+  /**
+   * Sets the source of the commit index and terms. Until then, no entry is considered committed and nothing is
+   * repaired.
+   */
+  setRaftState(state: RaftLogState): void {
+    this.#raftState = state;
   }
 
-  /** Damaged entries that are not repaired yet. */
+  /** The number of corrupt entries that await repair. */
   get damaged(): number {
-    return this.#damaged.size;
+    return this.#repairs.size;
   }
-  /** Entries put back since the start. */
-  get repaired(): number {
-    return this.#repaired;
+  /** The number of entries repaired since startup. */
+  get repairedCount(): number {
+    return this.#repairedCount;
   }
 
-  /** Why a read of the entry at `index` has to wait; null when it is not known to be damaged. */
-  waitingFor(index: LogIndex): QuorateError | null {
-    if (!this.#damaged.has(index)) return null;
+  /**
+   * Returns the error for a read that is blocked on the repair of `index`, or null if the entry is not known to be
+   * corrupt.
+   */
+  getRepairError(index: LogIndex): QuorateError | null {
+    if (!this.#repairs.has(index)) return null;
     return new QuorateError(
       'unavailable',
       `log entry ${index} is damaged on this node, which is getting it from another node: ask another node, or retry later`,
@@ -114,89 +123,92 @@ export class LogReader {
   }
 
   /**
-   * Like `BlockLog.read`, but waits for repairs as `readRange` does. Disk reads go through `limiter`; a read that waits
-   * for a repair keeps no place there.
+   * Like `BlockLog.read`, but waits for repairs as `readRange` does. Disk reads go through `limiter`, and a read holds
+   * no permit while it waits for a repair.
    */
   async read(index: LogIndex, deadlineMs = Infinity, limiter: Limiter = unlimited): Promise<Entry> {
-    const look = (): Promise<Entry[]> => this.tryReadRange(index, index, 0);
-    const isInMemory = this.#options.log.cached(index, index) !== null;
-    const [entry] = await this.#mending(isInMemory ? look : () => limiter(look), deadlineMs);
+    const readEntry = (): Promise<Entry[]> => this.tryReadRange(index, index, 0);
+    const isInMemory = this.#options.log.getCached(index, index) !== null;
+    const [entry] = await this.#retryAfterRepair(isInMemory ? readEntry : () => limiter(readEntry), deadlineMs);
     if (entry === undefined) throw new Error('a range has at least one entry');
     return entry;
   }
 
   /**
-   * Like `BlockLog.readRange`, but when it meets a damaged committed entry, it waits for the repair and goes on.
-   * Rejects with `unavailable` at `untilMs` of monotonic time.
+   * Like `BlockLog.readRange`, but waits for the repair of a corrupt committed entry and then continues. Rejects with
+   * `unavailable` at the monotonic time `deadlineMs`.
    */
-  readRange(first: LogIndex, last: LogIndex, bytesMax: number, deadlineMs = Infinity): Promise<Entry[]> {
-    return this.#mending(() => this.tryReadRange(first, last, bytesMax), deadlineMs);
+  readRange(first: LogIndex, last: LogIndex, maxBytes: number, deadlineMs = Infinity): Promise<Entry[]> {
+    return this.#retryAfterRepair(() => this.tryReadRange(first, last, maxBytes), deadlineMs);
   }
 
-  /** Calls `look` until it meets no damaged entry, and waits for each repair. */
-  async #mending(look: () => Promise<Entry[]>, deadlineMs: number): Promise<Entry[]> {
+  /** Retries `operation` after each repair until it encounters no corrupt entry. */
+  async #retryAfterRepair(operation: () => Promise<Entry[]>, deadlineMs: number): Promise<Entry[]> {
     for (;;) {
       try {
-        return await look();
+        return await operation();
       } catch (error) {
-        const damage = error instanceof CorruptEntryError ? this.#damaged.get(error.index) : undefined;
-        if (damage === undefined) throw error;
-        await this.#repairOf(damage, deadlineMs);
+        const repair = error instanceof CorruptEntryError ? this.#repairs.get(error.index) : undefined;
+        if (repair === undefined) throw error;
+        await this.#waitForRepair(repair, deadlineMs);
       }
     }
   }
 
-  /** Like `BlockLog.readRange`, but also begins the repair of a damaged entry. For callers that try again later. */
-  async tryReadRange(first: LogIndex, last: LogIndex, bytesMax: number): Promise<Entry[]> {
+  /** Like `BlockLog.readRange`, but also starts the repair of a corrupt entry. For callers that retry on their own. */
+  async tryReadRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> {
     try {
-      return await this.#ofThisLog(await this.#options.log.readRange(first, last, bytesMax));
+      return await this.#filterStale(await this.#options.log.readRange(first, last, maxBytes));
     } catch (error) {
-      if (error instanceof CorruptEntryError) this.meet(error.index, error.reason);
+      if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
       throw error;
     }
   }
 
   /**
-   * The entry on disk, even if memory has a copy; null while the entry is not written yet. Rejects at a damaged entry,
-   * and begins its repair. For the scrub.
+   * Reads an entry from disk for the scrubber, bypassing the cache. Returns null if the entry is not written yet. If
+   * the entry is corrupt, starts its repair and rejects.
    */
   async readStored(index: LogIndex): Promise<Entry | null> {
     try {
       const entry = await this.#options.log.readStored(index);
-      if (entry !== null) await this.#ofThisLog([entry]);
+      if (entry !== null) await this.#filterStale([entry]);
       return entry;
     } catch (error) {
-      if (error instanceof CorruptEntryError) this.meet(error.index, error.reason);
+      if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
       throw error;
     }
   }
 
-  /** The entries before the first one with a wrong term: an entry that was replaced, and that damage brought back. */
-  async #ofThisLog(entries: Entry[]): Promise<Entry[]> {
-    const { committed, termAt } = this.#standing;
-    const known = (index: LogIndex): Term | undefined => (index <= committed() ? termAt(index) : undefined);
-    const at = entries.findIndex(({ index, term }) => (known(index) ?? term) !== term);
-    const stranger = entries[at];
-    if (stranger === undefined) return entries;
-    if (at > 0) return entries.slice(0, at);
-    const { index, term } = stranger;
-    const reason = `it is of term ${term} instead of ${known(index)}`;
-    await this.#options.log.removeStranger(index);
+  /**
+   * Returns the entries before the first stale one: an overwritten entry that corruption resurrected, recognized by its
+   * wrong term. If the first entry is stale, deletes it and rejects with `CorruptEntryError`.
+   */
+  async #filterStale(entries: Entry[]): Promise<Entry[]> {
+    const { committed, termAt } = this.#raftState;
+    const getExpectedTerm = (index: LogIndex): Term | undefined => (index <= committed() ? termAt(index) : undefined);
+    const staleOffset = entries.findIndex(({ index, term }) => (getExpectedTerm(index) ?? term) !== term);
+    const stale = entries[staleOffset];
+    if (stale === undefined) return entries;
+    if (staleOffset > 0) return entries.slice(0, staleOffset);
+    const { index, term } = stale;
+    const reason = `it is of term ${term} instead of ${getExpectedTerm(index)}`;
+    await this.#options.log.deleteStaleEntry(index);
     throw new CorruptEntryError(index, reason);
   }
 
-  #repairOf(damage: Damage, deadlineMs: number): Promise<void> {
+  #waitForRepair(repair: PendingRepair, deadlineMs: number): Promise<void> {
     const { clock } = this.#options;
     return new Promise((resolve, reject) => {
       const cancel =
         deadlineMs === Infinity
           ? (): void => undefined
           : clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
-              damage.readers.delete(reader);
-              reject(this.waitingFor(damage.index) ?? closedError());
+              repair.waiters.delete(waiter);
+              reject(this.getRepairError(repair.index) ?? createClosedError());
             });
-      const reader: Reader = {
-        goOn: () => {
+      const waiter: Waiter = {
+        resume: () => {
           cancel();
           resolve();
         },
@@ -205,102 +217,105 @@ export class LogReader {
           reject(error);
         },
       };
-      damage.readers.add(reader);
+      repair.waiters.add(waiter);
     });
   }
 
-  /** Reports a damaged entry, and begins its repair if it is committed. Only Raft may replace an uncommitted entry. */
-  meet(index: LogIndex, reason: string): void {
+  /** Starts the repair of a corrupt entry if it is committed. Only Raft may replace an uncommitted entry. */
+  reportCorruption(index: LogIndex, reason: string): void {
     const { log, logger } = this.#options;
     const base = log.base?.position.index ?? Infinity;
-    const isCommitted = index > base && index <= this.#standing.committed();
-    if (this.#closed || this.#damaged.has(index) || !isCommitted) return;
+    const isCommitted = index > base && index <= this.#raftState.committed();
+    if (this.#closed || this.#repairs.has(index) || !isCommitted) return;
     logger.warn({ index, reason }, 'a log entry is damaged on this node, which gets it from another node by itself');
-    this.#damaged.set(index, {
+    this.#repairs.set(index, {
       index,
       reason,
-      readers: new Set(),
+      waiters: new Set(),
       hash: null,
       retryAtMs: 0,
-      turn: index,
-      askedLast: null,
-      asked: 0,
-      answered: false,
+      peerCursor: index,
+      lastPeer: null,
+      requestCount: 0,
+      hasCopy: false,
     });
     this.#pause.end();
     this.#start();
   }
 
   #start(): void {
-    if (this.#damaged.size === 0 || this.#closed) return;
-    this.#working ??= this.#work()
+    if (this.#repairs.size === 0 || this.#closed) return;
+    this.#repairLoop ??= this.#runRepairLoop()
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
-        this.#working = null;
-        // For damage that was reported while the last round was ending.
+        this.#repairLoop = null;
+        // Pick up any corruption that was reported while the loop was exiting.
         this.#start();
       });
   }
 
-  /** Requests the damaged entries, at most `repairsAtOnce` at a time, until none is left. */
-  async #work(): Promise<void> {
-    while (this.#damaged.size > 0 && !this.#closed) {
-      this.#forgetTrimmed();
-      // Made before the requests, so that an answer that comes during them ends the pause.
-      const woken = this.#pause.for(limits.repairRetryMs);
-      for (const damage of this.#due()) {
-        await this.#ask(damage);
+  /** Requests copies of the corrupt entries, with limited concurrency, until none are left. */
+  async #runRepairLoop(): Promise<void> {
+    while (this.#repairs.size > 0 && !this.#closed) {
+      this.#cancelTrimmed();
+      // Start the delay before sending, so that a response that arrives in between interrupts it.
+      const delay = this.#pause.for(limits.repairRetryMs);
+      for (const repair of this.#getDueRepairs()) {
+        await this.#requestCopy(repair);
         if (this.#closed) return;
       }
-      await woken;
+      await delay;
     }
   }
 
-  /** Ends the repair of trimmed entries (rule E1). Their readers go on, and find that the entry is gone. */
-  #forgetTrimmed(): void {
+  /** Cancels the repair of trimmed entries (rule E1). Their readers resume and find that the entry is gone. */
+  #cancelTrimmed(): void {
     const base = this.#options.log.base?.position.index ?? emptyLog.index;
-    for (const damage of this.#damaged.values()) if (damage.index <= base) this.#endRepair(damage);
+    for (const repair of this.#repairs.values()) if (repair.index <= base) this.#endRepair(repair);
   }
 
-  /** What to request now, the longest due first. An entry below a damaged one must wait: nothing names it yet. */
-  #due(): Damage[] {
+  /**
+   * Returns the repairs to request now, most overdue first. An entry whose successor is corrupt must wait, because its
+   * hash is unknown.
+   */
+  #getDueRepairs(): PendingRepair[] {
     const nowMs = this.#options.clock.monotonicMs();
-    const named = [...this.#damaged.values()].filter(
-      ({ index, answered }) => !answered && !this.#damaged.has(asIndex(index + 1)),
+    const eligible = [...this.#repairs.values()].filter(
+      ({ index, hasCopy }) => !hasCopy && !this.#repairs.has(asIndex(index + 1)),
     );
-    const due = named.filter(({ retryAtMs }) => retryAtMs <= nowMs);
-    const room = limits.repairsAtOnce - (named.length - due.length);
-    return due.toSorted((left, right) => left.retryAtMs - right.retryAtMs).slice(0, Math.max(0, room));
+    const due = eligible.filter(({ retryAtMs }) => retryAtMs <= nowMs);
+    const capacity = limits.repairsAtOnce - (eligible.length - due.length);
+    return due.toSorted((a, b) => a.retryAtMs - b.retryAtMs).slice(0, Math.max(0, capacity));
   }
 
-  async #ask(damage: Damage): Promise<void> {
-    const { log, clock, logger, peers, ask } = this.#options;
-    const { index } = damage;
-    damage.retryAtMs = clock.monotonicMs() + limits.repairRetryMs;
-    const hash = await this.#nameOf(index);
-    // The next entry is damaged too: ask again as soon as that one is repaired.
-    if (this.#damaged.has(asIndex(index + 1))) damage.retryAtMs = 0;
-    if (hash === null || this.#closed || this.#damaged.get(index) !== damage || damage.answered) return;
+  async #requestCopy(repair: PendingRepair): Promise<void> {
+    const { log, clock, logger, peers, sendFetch } = this.#options;
+    const { index } = repair;
+    repair.retryAtMs = clock.monotonicMs() + limits.repairRetryMs;
+    const hash = await this.#getExpectedHash(index);
+    // The successor is also corrupt, so retry as soon as it has been repaired.
+    if (this.#repairs.has(asIndex(index + 1))) repair.retryAtMs = 0;
+    if (hash === null || this.#closed || this.#repairs.get(index) !== repair || repair.hasCopy) return;
     const stored = await log.readStored(index).catch(() => null);
     if (stored?.hash === hash) {
-      // Nothing to repair: the disk failed for a moment only, or it was the next entry that was damaged.
-      this.#endRepair(damage);
+      // Nothing to repair: the read error was transient, or the corrupt entry was the successor.
+      this.#endRepair(repair);
       return;
     }
-    damage.hash = hash;
-    const [kept] = log.cached(index, index) ?? [];
-    if (kept?.hash === hash) {
-      this.#answer(damage, kept, 'memory');
+    repair.hash = hash;
+    const [cached] = log.getCached(index, index) ?? [];
+    if (cached?.hash === hash) {
+      this.#enqueueWrite(repair, cached, 'memory');
       return;
     }
     const nodes = peers();
-    for (let tried = 0; tried < nodes.length; tried += 1) {
-      const peer = nodes[damage.turn % nodes.length];
-      damage.turn += 1;
-      if (peer === undefined || !ask(peer, { index, hash })) continue;
-      damage.askedLast = peer;
-      damage.asked += 1;
-      if (damage.asked === 3 * nodes.length)
+    for (let attempt = 0; attempt < nodes.length; attempt += 1) {
+      const peer = nodes[repair.peerCursor % nodes.length];
+      repair.peerCursor += 1;
+      if (peer === undefined || !sendFetch(peer, { index, hash })) continue;
+      repair.lastPeer = peer;
+      repair.requestCount += 1;
+      if (repair.requestCount === 3 * nodes.length)
         logger.error(
           { index, hash },
           'no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
@@ -309,34 +324,39 @@ export class LogReader {
     }
   }
 
-  /** The hash that the entry must have; null while the next entry cannot tell it. */
-  async #nameOf(index: LogIndex): Promise<EntryHash | null> {
+  /** Returns the hash that the entry must have, or null if its successor is currently unreadable or stale. */
+  async #getExpectedHash(index: LogIndex): Promise<EntryHash | null> {
     const { log } = this.#options;
     try {
-      const { hash, by } = await log.nameOf(index);
-      const above = asIndex(Math.min(index + 1, log.last.index));
-      const known = this.#standing.termAt(above);
-      // Index and term name one entry in all logs. Another term means that damage brought back a replaced entry.
-      if (known === undefined || known === by) return hash;
-      this.meet(above, `it is of term ${by} instead of ${known}`);
+      const { hash, sourceTerm } = await log.getExpectedHash(index);
+      const nextIndex = asIndex(Math.min(index + 1, log.last.index));
+      const expectedTerm = this.#raftState.termAt(nextIndex);
+      // An index and a term identify the same entry in all logs, so a different term means that corruption resurrected
+      // a stale entry.
+      if (expectedTerm === undefined || expectedTerm === sourceTerm) return hash;
+      this.reportCorruption(nextIndex, `it is of term ${sourceTerm} instead of ${expectedTerm}`);
     } catch (error) {
-      if (error instanceof CorruptEntryError) this.meet(error.index, error.reason);
-      // A failed disk read is tried again later, and ends the node elsewhere if it must. A trimmed entry is no error.
+      if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
+      // A failed disk read is retried later; if it is fatal, other code stops the node. A trimmed entry is not an
+      // error.
       else if (!(error instanceof DiskError || error instanceof NotInLogError)) throw error;
     }
     return null;
   }
 
-  /** The entry that a peer asks for, if it is intact here. null also while this node answers too many such requests. */
-  async answer({ index, hash }: EntryRef): Promise<Entry | null> {
-    // Peers also ask a node whose disk was replaced and is still empty.
-    if (this.#options.log.base === null || this.#answering >= limits.repairsAtOnce) return null;
-    this.#answering += 1;
+  /**
+   * Returns the entry that a peer requested. Returns null if there is no intact local copy, or if too many fetches are
+   * in flight.
+   */
+  async handleFetch({ index, hash }: EntryRef): Promise<Entry | null> {
+    // Peers also send requests to a node whose disk was replaced and is still empty.
+    if (this.#options.log.base === null || this.#fetchesInFlight >= limits.repairsAtOnce) return null;
+    this.#fetchesInFlight += 1;
     try {
       const { base } = this.#options.log;
       const entry =
         index <= (base?.position.index ?? 0)
-          ? await this.#inJournal({ index, hash })
+          ? await this.#readFromJournal({ index, hash })
           : (await this.tryReadRange(index, index, 0))[0];
       return entry?.hash === hash && findHashError(entry) === null ? entry : null;
     } catch (error) {
@@ -345,33 +365,37 @@ export class LogReader {
       if (this.#closed) return null;
       throw error;
     } finally {
-      this.#answering -= 1;
+      this.#fetchesInFlight -= 1;
     }
   }
 
-  async #inJournal({ index, hash }: EntryRef): Promise<Entry | null> {
+  async #readFromJournal({ index, hash }: EntryRef): Promise<Entry | null> {
     const { log } = this.#options;
     const entry = await log.journal.read(index, 'erase');
     return entry?.hash === hash ? entry : log.journal.read(index);
   }
 
-  /** The peer cannot give this entry. The next peer is asked at once; after all were asked, at the retry time. */
-  lacking(from: NodeId, { index, hash }: EntryRef): void {
-    const damage = this.#damaged.get(index);
-    if (damage === undefined || damage.askedLast !== from || damage.hash !== hash) return;
-    damage.askedLast = null;
-    if (damage.asked % this.#options.peers().length === 0) return;
-    damage.retryAtMs = 0;
+  /**
+   * Handles a response that the peer lacks the entry. The next peer is tried immediately, or after the retry interval
+   * once all have been tried.
+   */
+  handleFetchMiss(from: NodeId, { index, hash }: EntryRef): void {
+    const repair = this.#repairs.get(index);
+    if (repair === undefined || repair.lastPeer !== from || repair.hash !== hash) return;
+    repair.lastPeer = null;
+    if (repair.requestCount % this.#options.peers().length === 0) return;
+    repair.retryAtMs = 0;
     this.#pause.end();
   }
 
-  /** Takes an entry from a peer. An entry that was not requested, or has another hash, is dropped. */
+  /** Handles an entry from a peer. It is ignored unless it was requested and has the expected hash. */
   receive(from: NodeId, entry: Entry): void {
-    const damage = this.#damaged.get(entry.index);
-    if (this.#closed || damage === undefined || damage.answered || damage.hash !== entry.hash) return;
-    const known = this.#standing.termAt(entry.index) ?? entry.term;
+    const repair = this.#repairs.get(entry.index);
+    if (this.#closed || repair === undefined || repair.hasCopy || repair.hash !== entry.hash) return;
+    const expectedTerm = this.#raftState.termAt(entry.index) ?? entry.term;
     const fault =
-      findHashError(entry) ?? (known === entry.term ? null : `it is of term ${entry.term} instead of ${known}`);
+      findHashError(entry) ??
+      (expectedTerm === entry.term ? null : `it is of term ${entry.term} instead of ${expectedTerm}`);
     if (fault !== null) {
       this.#options.logger.warn(
         { index: entry.index, peer: from, fault },
@@ -379,63 +403,63 @@ export class LogReader {
       );
       return;
     }
-    this.#answer(damage, entry, from);
+    this.#enqueueWrite(repair, entry, from);
   }
 
-  #answer(damage: Damage, entry: Entry, from: NodeId | 'memory'): void {
-    damage.answered = true;
-    this.#writing = this.#writing
-      .then(() => this.#repair(damage, entry, from))
+  #enqueueWrite(repair: PendingRepair, entry: Entry, from: NodeId | 'memory'): void {
+    repair.hasCopy = true;
+    this.#writeQueue = this.#writeQueue
+      .then(() => this.#writeCopy(repair, entry, from))
       .catch((error: unknown) => this.#fail(error));
   }
 
-  async #repair(damage: Damage, entry: Entry, from: NodeId | 'memory'): Promise<void> {
+  async #writeCopy(repair: PendingRepair, entry: Entry, from: NodeId | 'memory'): Promise<void> {
     const { log, logger } = this.#options;
-    const { index, reason } = damage;
+    const { index, reason } = repair;
     if (this.#closed) return;
-    const { cleaned = async (one: Entry) => one } = this.#options;
-    const written = await cleaned(entry);
-    if (written === null) {
-      // It is asked for again.
-      damage.answered = false;
+    const { purge = async (unchanged: Entry) => unchanged } = this.#options;
+    const purged = await purge(entry);
+    if (purged === null) {
+      // Request the entry again later.
+      repair.hasCopy = false;
       return;
     }
     try {
-      // The damaged bytes still have the deleted traces, and the index may never have named them in this block.
-      if (await log.repair(written, { forgets: written.rewritten !== undefined })) {
-        this.#repaired += 1;
+      // The corrupt bytes still contain the deleted traces, and the index may never have listed them for this block.
+      if (await log.repair(purged, { needsCompaction: purged.rewritten !== undefined })) {
+        this.#repairedCount += 1;
         logger.info({ index, reason, from }, 'a damaged log entry was repaired');
       }
     } catch (error) {
-      // The next entry, which names this one, was damaged since the request. It is repaired first.
+      // The successor, which holds this entry's hash, became corrupt after the request. Repair it first.
       if (!(error instanceof CorruptEntryError)) throw error;
-      this.meet(error.index, error.reason);
-      damage.answered = false;
-      damage.retryAtMs = 0;
+      this.reportCorruption(error.index, error.reason);
+      repair.hasCopy = false;
+      repair.retryAtMs = 0;
       return;
     }
-    this.#endRepair(damage);
+    this.#endRepair(repair);
   }
 
   /**
-   * Writes a committed entry again, without traces that were deleted (`withPurgedPayload`). Resolves with whether it was written: not if it
+   * Overwrites a committed entry with its purged version (see `withPurgedPayload`). Resolves with false if the entry
    * has expired. Rejects with `CorruptEntryError`.
    */
   rewrite(entry: Entry): Promise<boolean> {
-    // A log writes one entry at a time in this way.
-    const written = this.#writing.then(() => !this.#closed && this.#options.log.repair(entry));
-    this.#writing = written.then(
+    // Calls to `BlockLog.repair` must not overlap.
+    const written = this.#writeQueue.then(() => !this.#closed && this.#options.log.repair(entry));
+    this.#writeQueue = written.then(
       () => undefined,
       (error: unknown) => (error instanceof CorruptEntryError ? undefined : this.#fail(error)),
     );
     return written;
   }
 
-  /** Ends a repair: the readers of the entry go on, and the next damaged entries are requested. */
-  #endRepair(damage: Damage): void {
-    this.#damaged.delete(damage.index);
-    for (const reader of damage.readers) reader.goOn();
-    damage.readers.clear();
+  /** Resumes the readers of the entry, and wakes the repair loop. */
+  #endRepair(repair: PendingRepair): void {
+    this.#repairs.delete(repair.index);
+    for (const waiter of repair.waiters) waiter.resume();
+    repair.waiters.clear();
     this.#pause.end();
   }
 
@@ -445,22 +469,22 @@ export class LogReader {
     this.#options.fatal(toError(error));
   }
 
-  /** Rejects all reads that wait for a repair. */
+  /** Rejects all reads that are waiting for a repair. */
   close(): void {
     this.#closed = true;
-    for (const { readers } of this.#damaged.values()) {
-      for (const reader of readers) reader.fail(closedError());
-      readers.clear();
+    for (const { waiters } of this.#repairs.values()) {
+      for (const waiter of waiters) waiter.fail(createClosedError());
+      waiters.clear();
     }
     this.#pause.end();
   }
 
-  /** Resolves when nothing reads or writes the log here any more. Call it after `close`. */
+  /** Resolves when the background repair work has finished. Call it after `close`. */
   async idle(): Promise<void> {
-    await Promise.all([this.#working, this.#writing]);
+    await Promise.all([this.#repairLoop, this.#writeQueue]);
   }
 }
 
-function closedError(): Error {
+function createClosedError(): Error {
   return new Error('the log is closed');
 }

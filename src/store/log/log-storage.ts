@@ -60,7 +60,10 @@ export class LogStorage {
     }
   }
 
-  /** The hash of the entry at `index`. If it is damaged, the next entry names the hash; null when both are. */
+  /**
+   * Returns the hash of the entry at `index`, falling back to the hash stored in its successor. Returns null if both
+   * entries are corrupt.
+   */
   async readEntryHash(index: LogIndex): Promise<EntryHash | null> {
     try {
       return (await this.#readEntry(index)).hash;
@@ -79,7 +82,7 @@ export class LogStorage {
     return decodeStoredEntry(index, await this.readEntryRecord(index));
   }
 
-  /** Returns the decoded record, or null if it is missing or damaged. */
+  /** Returns the decoded record, or null if it is missing or corrupt. */
   async readIntact<Value>(key: Uint8Array, decode: (record: Uint8Array) => Value): Promise<Value | null> {
     this.assertUsable();
     try {
@@ -92,7 +95,7 @@ export class LogStorage {
   }
 }
 
-/** The entry of a record that was read for `index`. Throws `CorruptEntryError`. */
+/** Decodes the record that was read for `index`. Throws `CorruptEntryError`. */
 export function decodeStoredEntry(index: LogIndex, record: Uint8Array | undefined): Entry {
   if (record === undefined) throw new CorruptEntryError(index, 'it is missing');
   try {

@@ -1,192 +1,199 @@
 /**
- * Decides which entries at the end of a log to trust. It takes them one by one, from the last one downwards. The log
- * ends below the first fault, unless the fault lies among committed entries. Then it is a hole: the entry is repaired
- * from another node, by the hash that the entry above it names (rule A4). Must hold for each hole:
+ * Decides which entries at the end of a log to trust, examining them one at a time from the last entry backward. The
+ * log is truncated below a corrupt or missing entry, unless that entry is committed. In that case it becomes a hole,
+ * and is repaired from a peer using the hash in the entry above it (rule A4). Each hole must satisfy these conditions:
  *
- * - The tail that the hard state promised stands above the hole, with the same index, term and hash, and there is no
- *   fault from that tail to the end. A log that lost its promise may have fallen back to replaced entries, and the
- *   commit index says nothing about those.
- * - The hole is at or below the commit index of that hard state. So its entry was on a majority of disks, and is never
+ * - The durable tail recorded in the hard state is above the hole, with matching index, term and hash, and the log is
+ *   intact from that tail to its end. A log that has lost its durable tail may have reverted to stale entries, to which
+ *   the commit index does not apply.
+ * - The hole is at or below the hard state's commit index. Its entry was therefore on a majority of disks and is never
  *   truncated.
- * - The next intact entries above and below the hole have the same term. The leader of that term had both, and a log
- *   with the upper entry equals that leader's log up to there. So the lower entry is no replaced one that damage
- *   brought back, although no hash chain leads to it. At the edge of a term this would not be certain, nor would the
- *   term of the hole.
+ * - The nearest intact entries above and below the hole have the same term. The leader of that term had both, and by
+ *   the Log Matching Property, a log with the upper entry equals that leader's log up to that entry. The lower entry
+ *   therefore cannot be a stale entry that corruption resurrected, even though no hash chain leads to it. At a term
+ *   boundary, neither this nor the term of the hole would be certain.
  */
 import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
 
 export interface Hole {
   readonly index: LogIndex;
-  /** What is wrong there: `it is missing`. */
+  /** For example `it is missing`. */
   readonly reason: string;
 }
 
-/** What the hard state says of the log beside it. */
-export interface LogPromise {
+/** The last log position and the commit index that the hard state records. */
+export interface DurableTail {
   readonly tail: LogPosition;
   readonly commit: LogIndex;
 }
 
 export class VerifiedTail {
   readonly #base: LogPosition;
-  readonly #promise: LogPromise | null;
+  readonly #durableTail: DurableTail | null;
   #end: Entry | null = null;
   #reason: string | null = null;
-  /** The lowest trusted entry. */
-  #above: Entry | null = null;
-  /** The lowest index that was looked at. */
-  #lowest: LogIndex | null = null;
-  #holdsPromise = false;
+  #lowestTrusted: Entry | null = null;
+  #lowestSeen: LogIndex | null = null;
+  #hasDurableTail = false;
   #holes: Hole[] = [];
-  /** Faults below `above`. They become holes once an intact entry of the same term is found below them. */
-  #open: Hole[] = [];
-  /** Highest first. */
+  /**
+   * Corrupt or missing entries below the lowest trusted entry. They become holes once an intact entry of the same term
+   * is found below them.
+   */
+  #pendingHoles: Hole[] = [];
+  /** In descending order. */
   #configurations: Entry[] = [];
-  #raises: Entry[] = [];
+  #formatLevelEntries: Entry[] = [];
   #trims: Entry[] = [];
-  /** Indices where an intact entry stands that does not belong there. */
-  #strangers: LogIndex[] = [];
+  #staleEntries: LogIndex[] = [];
 
-  constructor(base: LogPosition, promise: LogPromise | null) {
+  constructor(base: LogPosition, durableTail: DurableTail | null) {
     this.#base = base;
-    this.#promise = promise;
+    this.#durableTail = durableTail;
   }
 
-  /** The last entry of the log; null when that is the base. */
+  /** The last trusted entry, or null if the log ends at its base. */
   get end(): Entry | null {
     return this.#end;
   }
-  /** Why the log was cut: what is wrong right behind its end; null when nothing is. */
+  /** The problem directly after `end` that caused the truncation, or null if the log was not truncated. */
   get reason(): string | null {
     return this.#reason;
   }
-  /** Highest first. */
+  /** In descending order. */
   get holes(): readonly Hole[] {
     return this.#holes;
   }
-  /** Holes where an intact entry stands that does not belong there. It must not be read. */
-  get strangers(): readonly LogIndex[] {
-    return this.#strangers;
+  /** The holes that are occupied by an intact but stale entry, which must not be read. */
+  get staleEntries(): readonly LogIndex[] {
+    return this.#staleEntries;
   }
 
-  /** The trusted configuration entries, lowest first. */
+  /** The trusted configuration entries in ascending order. */
   get configurations(): readonly Entry[] {
     return this.#configurations.toReversed();
   }
-  /** The trusted entries that raise the format level, lowest first. */
-  get raises(): readonly Entry[] {
-    return this.#raises.toReversed();
+  /** The trusted entries that raise the format level, in ascending order. */
+  get formatLevelEntries(): readonly Entry[] {
+    return this.#formatLevelEntries.toReversed();
   }
-  /** The trusted trim entries, lowest first. */
+  /** The trusted trim entries in ascending order. */
   get trims(): readonly Entry[] {
     return this.#trims.toReversed();
   }
 
-  /** Whether the disk lost entries that it had synced. It may then have lost the base record of a trim as well. */
+  /** Whether the disk lost entries that it had synced. If so, it may also have lost the base record of a trim. */
   get lostSyncedEntries(): boolean {
-    return this.#promise !== null && !this.#holdsPromise;
+    return this.#durableTail !== null && !this.#hasDurableTail;
   }
 
-  /** Takes the next key downwards, with its entry or fault. Returns false at a fault, and when faults became holes. */
-  take(index: LogIndex | null, found: Entry | { readonly fault: string }): boolean {
+  /**
+   * Processes the next lower key, with its entry or the reason why it is corrupt. Returns false on corruption or a gap,
+   * and when pending holes are resolved.
+   */
+  add(index: LogIndex | null, decoded: Entry | { readonly fault: string }): boolean {
     if (index === null) {
-      this.#cut('a key of the log is damaged');
+      this.#truncate('a key of the log is damaged');
       return false;
     }
-    const isNext = this.#lowest === null || index === this.#lowest - 1;
-    if (!isNext) this.#missing(index);
-    this.#lowest = index;
-    if ('fault' in found) {
-      this.#fault(index, found.fault, `entry ${index} of the log is damaged: ${found.fault}`);
+    const isContiguous = this.#lowestSeen === null || index === this.#lowestSeen - 1;
+    if (!isContiguous) this.#handleGap(index);
+    this.#lowestSeen = index;
+    if ('fault' in decoded) {
+      this.#handleCorruption(index, decoded.fault, `entry ${index} of the log is damaged: ${decoded.fault}`);
       return false;
     }
-    return this.#takeWhole(found) && isNext;
+    return this.#addIntact(decoded) && isContiguous;
   }
 
-  #takeWhole(entry: Entry): boolean {
-    const above = this.#above;
+  #addIntact(entry: Entry): boolean {
+    const above = this.#lowestTrusted;
     if (above === null) {
-      this.#believe(entry);
+      this.#trust(entry);
       return true;
     }
-    if (this.#open.length > 0) {
-      if (entry.term === above.term) this.#holes.push(...this.#open.splice(0));
-      else this.#cut(faultSentence(this.#open.at(-1)));
-      this.#believe(entry);
+    if (this.#pendingHoles.length > 0) {
+      if (entry.term === above.term) this.#holes.push(...this.#pendingHoles.splice(0));
+      else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
+      this.#trust(entry);
       return false;
     }
     if (above.previousHash === entry.hash) {
-      this.#believe(entry);
+      this.#trust(entry);
       return true;
     }
-    this.#fault(entry.index, `entry ${above.index} does not follow it`, chainSentence(above, entry));
-    if (this.#open.length > 0) this.#strangers.push(entry.index);
-    else this.#believe(entry);
+    this.#handleCorruption(entry.index, `entry ${above.index} does not follow it`, describeBrokenChain(above, entry));
+    if (this.#pendingHoles.length > 0) this.#staleEntries.push(entry.index);
+    else this.#trust(entry);
     return false;
   }
 
-  #believe(entry: Entry): void {
+  #trust(entry: Entry): void {
     this.#end ??= entry;
-    this.#above = entry;
+    this.#lowestTrusted = entry;
     if (entry.kind === 'configuration') this.#configurations.push(entry);
-    if (entry.kind === 'format-level') this.#raises.push(entry);
+    if (entry.kind === 'format-level') this.#formatLevelEntries.push(entry);
     if (entry.kind === 'trim') this.#trims.push(entry);
-    const tail = this.#promise?.tail;
-    if (entry.index === tail?.index) this.#holdsPromise = entry.term === tail.term && entry.hash === tail.hash;
+    const tail = this.#durableTail?.tail;
+    if (entry.index === tail?.index) this.#hasDurableTail = entry.term === tail.term && entry.hash === tail.hash;
   }
 
-  /** The entries between `index` and `lowest` are missing. */
-  #missing(index: LogIndex): void {
-    const missing = `entry ${index + 1} of the log is missing`;
-    if (!this.#holdsPromise) {
-      if (this.#above !== null) this.#cut(missing);
+  /** Handles the missing entries between `index` and the lowest index seen so far. */
+  #handleGap(index: LogIndex): void {
+    const message = `entry ${index + 1} of the log is missing`;
+    if (!this.#hasDurableTail) {
+      if (this.#lowestTrusted !== null) this.#truncate(message);
       return;
     }
-    for (let at = (this.#lowest ?? 0) - 1; at > index && this.#holdsPromise; at -= 1) {
-      this.#fault(asIndex(at), 'it is missing', missing);
+    for (
+      let missingIndex = (this.#lowestSeen ?? 0) - 1;
+      missingIndex > index && this.#hasDurableTail;
+      missingIndex -= 1
+    ) {
+      this.#handleCorruption(asIndex(missingIndex), 'it is missing', message);
     }
   }
 
-  #fault(index: LogIndex, reason: string, message: string): void {
-    if (this.#holdsPromise && index <= (this.#promise?.commit ?? 0)) this.#open.push({ index, reason });
-    else this.#cut(message);
+  #handleCorruption(index: LogIndex, reason: string, message: string): void {
+    if (this.#hasDurableTail && index <= (this.#durableTail?.commit ?? 0)) this.#pendingHoles.push({ index, reason });
+    else this.#truncate(message);
   }
 
-  /** Ends the log below the entries seen so far. */
-  #cut(message: string): void {
+  /** Discards all entries seen so far, so that the log ends below them. */
+  #truncate(message: string): void {
     this.#reason = message;
     this.#end = null;
-    this.#above = null;
-    this.#holdsPromise = false;
+    this.#lowestTrusted = null;
+    this.#hasDurableTail = false;
     this.#holes = [];
-    this.#open = [];
-    this.#strangers = [];
+    this.#pendingHoles = [];
+    this.#staleEntries = [];
     this.#configurations = [];
-    this.#raises = [];
+    this.#formatLevelEntries = [];
     this.#trims = [];
   }
 
   /**
-   * No entry is left above the base. The base is known to be intact, so it decides open faults like an entry of its
-   * term. An entry right above the base must chain to it.
+   * Called when no entries remain above the base. The base is known to be intact, so it resolves pending holes like an
+   * entry of its term. An entry directly above the base must chain to it.
    */
-  reachedBase(): void {
+  finishAtBase(): void {
     const { index, term, hash } = this.#base;
-    if (this.#above !== null && (this.#lowest ?? 0) > index + 1) this.#missing(index);
-    const above = this.#above;
+    if (this.#lowestTrusted !== null && (this.#lowestSeen ?? 0) > index + 1) this.#handleGap(index);
+    const above = this.#lowestTrusted;
     if (above === null) return;
-    if (this.#open.length > 0) {
-      if (term === above.term) this.#holes.push(...this.#open.splice(0));
-      else this.#cut(faultSentence(this.#open.at(-1)));
-    } else if (this.#lowest === index + 1 && above.index === index + 1 && above.previousHash !== hash) {
-      this.#cut(chainSentence(above, this.#base));
+    if (this.#pendingHoles.length > 0) {
+      if (term === above.term) this.#holes.push(...this.#pendingHoles.splice(0));
+      else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
+    } else if (this.#lowestSeen === index + 1 && above.index === index + 1 && above.previousHash !== hash) {
+      this.#truncate(describeBrokenChain(above, this.#base));
     }
   }
 }
 
-const chainSentence = (above: LogPosition, below: LogPosition): string =>
+const describeBrokenChain = (above: LogPosition, below: LogPosition): string =>
   `entry ${above.index} of the log does not follow entry ${below.index}: the hash chain is broken`;
 
-const faultSentence = (hole: Hole | undefined): string =>
+const describeCorruptBoundary = (hole: Hole | undefined): string =>
   `entry ${hole?.index} of the log is damaged, where a term may begin: ${hole?.reason}`;

@@ -33,7 +33,7 @@ export async function openLog(open: () => Promise<KeyValueStore>, verifyBytes: n
   let log: BlockLog;
   try {
     keyValue = await open();
-    log = await BlockLog.open({ keyValue, verifyBytes, cacheBytesMax: 0 });
+    log = await BlockLog.open({ keyValue, verifyBytes, maxCacheBytes: 0 });
   } catch (error) {
     await keyValue?.close();
     if (!(error instanceof DiskError)) throw error;

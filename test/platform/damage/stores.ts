@@ -68,7 +68,7 @@ async function buildLog(
   for (let session = 0; session < shape.sessions; session += 1) {
     const log = await BlockLog.open({ keyValue: recorded(await openLevel(path, store.options), store.history) });
     if (log.base === null)
-      await log.found({
+      await log.bootstrap({
         clusterId: 'c1',
         configuration: createVoterConfiguration([asReplicaId('n1#a')]),
         formatLevel: 1,

@@ -62,14 +62,14 @@ async function openNode(dataDir: string) {
   const platform = await openRealPlatform({ dataDir });
   const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
   if (log.base === null)
-    await log.found({
+    await log.bootstrap({
       clusterId: 'c1',
       configuration: createVoterConfiguration([asReplicaId('n1#i1')]),
       formatLevel: 5,
     });
   const fatal = (error: Error): void => expect.fail(error.message);
   const common = { platform, log, logger: silentLogger, clock: platform.clock };
-  const reader = new LogReader({ ...common, peers: () => [], ask: () => false, fatal });
+  const reader = new LogReader({ ...common, peers: () => [], sendFetch: () => false, fatal });
   const index = await TraceIndexer.open({ ...common, entries: reader, incarnation: 'i1' });
   return { ...common, entries: reader, index };
 }
@@ -139,7 +139,7 @@ test.each([
     expect(cleaned).toEqual(new Set([4, 5]));
     expect(await node.index.lookup(fingerprint)).toEqual([]);
     expect(await node.index.lookup(computeFingerprint(traceIdOf(6)))).toEqual([5, 6]);
-    expect(await node.log.compactor.readCleaning()).toMatchObject({ cleanTo: 21, blocks: [] });
+    expect(await node.log.compactor.readPurgeRecord()).toMatchObject({ cleanTo: 21, blocks: [] });
     await node.index.close();
     await node.log.close();
     expect(await wordsStored(dataDir, [secret, kept])).toEqual([kept]);
@@ -185,10 +185,10 @@ function cleanerOf(
       compactor: {
         hasDeletedTo: (last) => last <= log.deletedTo,
         hasReplaced: false,
-        forgetReplaced: async () => undefined,
-        forgetBefore: async (first, last) => void disk.compacted.push([first, last]),
-        readCleaning: async () => null,
-        noteCleaning: async () => undefined,
+        compactReplaced: async () => undefined,
+        compactRange: async (first, last) => void disk.compacted.push([first, last]),
+        readPurgeRecord: async () => null,
+        writePurgeRecord: async () => undefined,
       },
     },
     entries: {

@@ -23,13 +23,13 @@ class Stage {
   /** The answers of the disk, in the order of the questions. */
   readonly reads: ((answer: readonly Entry[] | Error) => void)[] = [];
   readonly sender = new AppendSender({
-    log: { cached: () => null },
+    log: { getCached: () => null },
     entries: {
       tryReadRange: () =>
         new Promise((resolve, reject) => {
           this.reads.push((answer) => (answer instanceof Error ? reject(answer) : resolve([...answer])));
         }),
-      waitingFor: () => null,
+      getRepairError: () => null,
     },
     logger: silentLogger,
     core: this.core,

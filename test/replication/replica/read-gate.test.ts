@@ -21,7 +21,7 @@ beforeEach(() => {
     clock: new SimClock(new SimProcess(scheduler)),
     boot: 'boot',
     core: { leader: null, readIndex: (requestId: string) => void asked.push(requestId) },
-    entries: { waitingFor: () => null },
+    entries: { getRepairError: () => null },
     wake: () => undefined,
   };
   gate = new ReadGate(options, asIndex(5));

@@ -80,7 +80,7 @@ export class CountedNode {
     await this.machine.tell(async () => {
       const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
       if (log.base === null)
-        await log.found({
+        await log.bootstrap({
           clusterId: 'c1',
           configuration: createVoterConfiguration([asReplicaId('n1#i1')]),
           formatLevel: 3,

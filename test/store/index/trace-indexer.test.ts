@@ -41,7 +41,7 @@ async function indexed(count: number): Promise<{ machine: Machine; indexer: Trac
   const entries = blocks(machine, count + 1);
   const indexer = await machine.tell(async () => {
     const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
-    await log.found({
+    await log.bootstrap({
       clusterId: 'c1',
       configuration: createVoterConfiguration([asReplicaId('n1#i1')]),
       formatLevel: 1,
@@ -176,7 +176,7 @@ describe('a log that begins later (invariant X11)', () => {
               return staged() ? emptyLog.index : baseOf().index;
             },
             positionAt: async (index) => (index < this.base.index ? null : this.at(index)),
-            nameOf: async (index) => ({ hash: this.at(index).hash, by: this.at(index).term }),
+            getExpectedHash: async (index) => ({ hash: this.at(index).hash, sourceTerm: this.at(index).term }),
           },
           entries: {
             readRange: async (first, last) => {

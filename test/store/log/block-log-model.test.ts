@@ -20,7 +20,7 @@ import { Machine } from '../machine.ts';
 import { entriesAfter } from '../support.ts';
 
 const founding = { clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 };
-const small = { cacheBytesMax: 250, batchBytesMax: 450 };
+const small = { maxCacheBytes: 250, maxBatchBytes: 450 };
 
 const idOf = (entries: readonly Entry[]): string => entries.map(({ hash }) => hash.slice(0, 8)).join(' ');
 
@@ -96,7 +96,7 @@ describe('block log against a plain array', () => {
       fc.asyncProperty(fc.nat(), anySteps, async (seed, steps) => {
         const machine = new Machine(seed);
         let log = await open(machine);
-        await machine.wait(log.found(founding));
+        await machine.wait(log.bootstrap(founding));
         let staged = nothing;
         /** Every state the disk may be in: the one flushed last, then one more per entry and base staged since. */
         let states: Model[] = [staged];
@@ -201,7 +201,7 @@ describe('block log against a plain array', () => {
         fc.asyncProperty(fc.nat(), fc.integer({ min: 1, max: 12 }), async (seed, batches) => {
           const machine = new Machine(seed);
           const log = await open(machine);
-          await machine.wait(log.found(founding));
+          await machine.wait(log.bootstrap(founding));
           const all: Entry[] = [];
           for (let batch = 1; batch <= batches; batch += 1) {
             const entries = entriesAfter(last(all), Array<number>(1 + machine.random.below(3)).fill(1));
@@ -233,7 +233,7 @@ describe('block log against a plain array', () => {
   test('only the end that was asked for is verified: damage below it waits for a read', async () => {
     const machine = new Machine(1);
     const log = await open(machine);
-    await machine.wait(log.found(founding));
+    await machine.wait(log.bootstrap(founding));
     const all = entriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
     log.stage({ sequence: 1, truncateFrom: null, entries: all });
     while (log.hasStaged) await machine.wait(log.flush());
@@ -252,7 +252,7 @@ describe('block log against a plain array', () => {
   test('as much is verified again below every fault', async () => {
     const machine = new Machine(1);
     const log = await open(machine);
-    await machine.wait(log.found(founding));
+    await machine.wait(log.bootstrap(founding));
     const all = entriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
     log.stage({ sequence: 1, truncateFrom: null, entries: all });
     while (log.hasStaged) await machine.wait(log.flush());
@@ -267,7 +267,7 @@ describe('block log against a plain array', () => {
   test('an entry with the right checksum and the wrong payload hash does not verify', async () => {
     const machine = new Machine(1);
     const log = await open(machine);
-    await machine.wait(log.found(founding));
+    await machine.wait(log.bootstrap(founding));
     const all = entriesAfter(emptyLog, [1, 1, 1]);
     const forged = { ...(all[1] as Entry), payload: new Uint8Array(9) };
     log.stage({ sequence: 1, truncateFrom: null, entries: [all[0] as Entry, forged, all[2] as Entry] });
@@ -282,7 +282,7 @@ describe('block log against a plain array', () => {
   ])('a base record that %s is reported, touches no entry, and can be founded again', async (what, hurt) => {
     const machine = new Machine(2);
     const log = await open(machine);
-    await machine.wait(log.found(founding));
+    await machine.wait(log.bootstrap(founding));
     const all = entriesAfter(emptyLog, [1, 1, 2]);
     log.stage({ sequence: 1, truncateFrom: null, entries: all });
     await machine.wait(log.flush());
@@ -291,7 +291,7 @@ describe('block log against a plain array', () => {
     const reopened = await open(machine);
     expect([reopened.base, reopened.opened.dropped]).toEqual([null, 0]);
     expect(reopened.opened.reason).toContain(`the base record of the log ${what}`);
-    await machine.wait(reopened.found(founding));
+    await machine.wait(reopened.bootstrap(founding));
     expect(reopened.last).toEqual(last(all));
   });
 });

@@ -24,7 +24,7 @@ const storeOf = (machine: Machine): Promise<KeyValueStore> => machine.platform.d
 
 async function foundedLog(keyValue: KeyValueStore, options: Options = {}): Promise<BlockLog> {
   const log = await BlockLog.open({ keyValue, ...options });
-  await log.found(founding);
+  await log.bootstrap(founding);
   return log;
 }
 
@@ -60,7 +60,7 @@ describe('block log', () => {
   test(
     'what waits for the disk is counted until it is taken, also over batches that split a write',
     story(async (machine) => {
-      const { log } = await logOf(machine, [], { batchBytesMax: 400 });
+      const { log } = await logOf(machine, [], { maxBatchBytes: 400 });
       log.stage({ sequence: 1, truncateFrom: null, entries: chain(5) });
       log.stage({
         sequence: 2,
@@ -123,7 +123,7 @@ describe('block log', () => {
     'a batch ends before the bytes it may have, between two entries of one write too',
     story(async (machine) => {
       const keyValue = await storeOf(machine);
-      const log = await foundedLog(keyValue, { batchBytesMax: 300 });
+      const log = await foundedLog(keyValue, { maxBatchBytes: 300 });
       log.stage({ sequence: 1, truncateFrom: null, entries: chain(5) });
       const ends: number[] = [];
       while (log.hasStaged) ends.push((await log.flush()).position.index);
@@ -135,7 +135,7 @@ describe('block log', () => {
     'cut, grown and cut again while a write is in flight: the disk ends as staged last (bug e9)',
     story(async (machine) => {
       const common = chain(2);
-      const { log, keyValue } = await logOf(machine, common, { cacheBytesMax: 0 });
+      const { log, keyValue } = await logOf(machine, common, { maxCacheBytes: 0 });
       const at2 = common.at(-1) as Entry;
       const a = entriesAfter(at2, [2, 2]);
       const b = entriesAfter(at2, [3]);
@@ -155,7 +155,7 @@ describe('block log', () => {
     'an entry that is cut away while it is read is not the answer',
     story(async (machine) => {
       const entries = chain(5);
-      const { log } = await logOf(machine, entries, { cacheBytesMax: 0 });
+      const { log } = await logOf(machine, entries, { maxCacheBytes: 0 });
       const instead = entriesAfter(entries[1] as Entry, [2, 2]);
       const reading = [log.read(asIndex(3)), log.read(asIndex(5)), log.readRange(asIndex(1), asIndex(5), 1e6)] as const;
       await machine.events(1);
@@ -251,12 +251,12 @@ describe('block log', () => {
     story(async (machine) => {
       const entries = entriesAfter(emptyLog, Array<number>(20).fill(1), 'x'.repeat(1_000));
       const keyValue = await storeOf(machine);
-      const log = await foundedLog(keyValue, { cacheBytesMax: 5_000 });
+      const log = await foundedLog(keyValue, { maxCacheBytes: 5_000 });
       log.stage({ sequence: 1, truncateFrom: null, entries });
-      expect(log.cached(asIndex(1), asIndex(20))?.length).toBe(20);
+      expect(log.getCached(asIndex(1), asIndex(20))?.length).toBe(20);
       await log.flush();
-      expect(log.cached(asIndex(16), asIndex(16))).toBeNull();
-      expect(log.cached(asIndex(17), asIndex(20))?.length).toBe(4);
+      expect(log.getCached(asIndex(16), asIndex(16))).toBeNull();
+      expect(log.getCached(asIndex(17), asIndex(20))?.length).toBe(4);
       expect(hashesOf(await contentsOf(log))).toEqual(hashesOf(entries));
     }),
   );
@@ -268,7 +268,7 @@ describe('block log', () => {
         const terms = steps.map((step) => (term += step === 3 ? 1 : 0));
         const runs = await new Machine(1).tell(async (machine) => {
           const { keyValue } = await logOf(machine, entriesAfter(emptyLog, terms));
-          return (await BlockLog.open({ keyValue })).termRuns();
+          return (await BlockLog.open({ keyValue })).readTermRuns();
         });
         const expected = terms.flatMap((of, at) =>
           at === 0 || terms[at - 1] !== of ? [{ term: of, first: at + 1 }] : [],
@@ -286,7 +286,7 @@ describe('block log', () => {
         const { keyValue } = await logOf(machine, entries);
         const log = await BlockLog.open({ keyValue });
         machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
-        return log.termRuns().catch((error: unknown) => error);
+        return log.readTermRuns().catch((error: unknown) => error);
       });
     for (const index of [2, 3, 4, 5, 6, 7]) {
       expect(await runsWithDamageAt(index)).toEqual([
@@ -302,7 +302,7 @@ describe('a repair', () => {
   /** A log whose entries are read from the disk, all of them. */
   async function reopened(machine: Machine, entries: readonly Entry[]): Promise<BlockLog> {
     const { keyValue } = await logOf(machine, entries);
-    return BlockLog.open({ keyValue, cacheBytesMax: 0 });
+    return BlockLog.open({ keyValue, maxCacheBytes: 0 });
   }
   const flip = (machine: Machine, index: number): void => {
     machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
@@ -331,7 +331,7 @@ describe('a repair', () => {
     story(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 6);
-      expect(await log.nameOf(asIndex(6))).toEqual({ hash: sixth.hash, by: sixth.term });
+      expect(await log.getExpectedHash(asIndex(6))).toEqual({ hash: sixth.hash, sourceTerm: sixth.term });
       await log.repair(sixth);
       expect((await log.read(asIndex(6))).hash).toBe(sixth.hash);
     }),
@@ -407,7 +407,7 @@ describe('a repair', () => {
       const instead = entriesAfter(entries[3] as Entry, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: instead });
       await log.flush();
-      expect((await log.nameOf(asIndex(4))).hash).toBe(entries[3]?.hash);
+      expect((await log.getExpectedHash(asIndex(4))).hash).toBe(entries[3]?.hash);
     }),
   );
 
@@ -453,7 +453,7 @@ describe('a repair', () => {
         compact: (range) => keyValue.compact(range),
         close: () => keyValue.close(),
       };
-      const log = await BlockLog.open({ keyValue: store, cacheBytesMax: 0 });
+      const log = await BlockLog.open({ keyValue: store, maxCacheBytes: 0 });
       await expect(log.read(asIndex(3))).rejects.toMatchObject({ index: 3, name: 'DamagedError' });
       await expect(log.read(asIndex(4))).rejects.toMatchObject({ code: 'io' });
     }),

@@ -22,8 +22,8 @@ const baseAt = (position: LogBase['position']): LogBase => ({
 });
 
 async function logOf(machine: Machine, entries: readonly Entry[]): Promise<BlockLog> {
-  const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), cacheBytesMax: 0 });
-  await log.found({ clusterId: 'c1', configuration, formatLevel: 1 });
+  const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
+  await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
   log.stage({ sequence: 1, truncateFrom: null, entries });
   await log.flush();
   return log;
@@ -31,7 +31,7 @@ async function logOf(machine: Machine, entries: readonly Entry[]): Promise<Block
 
 const reopened = async (machine: Machine): Promise<BlockLog> => {
   machine.crash('power');
-  return BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), cacheBytesMax: 0 });
+  return BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
 };
 
 const indicesOnDisk = (machine: Machine): number[] =>
@@ -59,7 +59,7 @@ describe('a trim', () => {
       const again = await reopened(machine);
       expect(again.base).toEqual({ clusterId: 'c1', ...base });
       expect([again.last, again.opened.reason]).toEqual([getPosition(entries[5] as Entry), null]);
-      expect(await again.termRuns()).toEqual([{ term: 1, first: 5 }]);
+      expect(await again.readTermRuns()).toEqual([{ term: 1, first: 5 }]);
     }),
   );
 
@@ -121,7 +121,7 @@ describe('a trim', () => {
           close: () => keyValue.close(),
         },
       });
-      await log.found({ clusterId: 'c1', configuration, formatLevel: 1 });
+      await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
       log.stage({ sequence: 1, truncateFrom: null, entries });
       log.stage({ sequence: 2, base: baseAt(getPosition(entries[3] as Entry)), replacesLog: false });
       await log.flush();

@@ -50,14 +50,14 @@ class Stage {
     const log = await machine.tell(async () => {
       const keyValue = await machine.platform.disk.openKeyValue('log');
       const written = await BlockLog.open({ keyValue });
-      await written.found({
+      await written.bootstrap({
         clusterId: 'c1',
         configuration: createVoterConfiguration([asReplicaId('n1#a')]),
         formatLevel: 1,
       });
       written.stage({ sequence: 1, truncateFrom: null, entries: this.entries });
       await written.flush();
-      return BlockLog.open({ keyValue, cacheBytesMax: 0 });
+      return BlockLog.open({ keyValue, maxCacheBytes: 0 });
     });
     const note = (level: string) => (_: object, message: string) => {
       this.log.push(`${level}: ${message}`);
@@ -68,7 +68,7 @@ class Stage {
       clock: machine.platform.clock,
       logger: { debug: note('debug'), info: note('info'), warn: note('warn'), error: note('error') },
       peers: () => [n2, n3],
-      ask: (peer, wanted) => {
+      sendFetch: (peer, wanted) => {
         if (!this.connected.has(peer)) return false;
         const afterMs = Math.round((machine.scheduler.nowMs - this.#startMs) / limits.repairRetryMs);
         this.asked.push(`${peer} ${wanted.index} at ${afterMs}`);
@@ -77,7 +77,7 @@ class Stage {
       },
       fatal: (error) => (this.failure = error),
     });
-    this.#repair.judgeBy({ committed: () => this.committed, termAt: (index) => this.termAt(index) });
+    this.#repair.setRaftState({ committed: () => this.committed, termAt: (index) => this.termAt(index) });
     this.#startMs = machine.scheduler.nowMs;
   }
 
@@ -131,7 +131,7 @@ describe('who is asked', () => {
     const readings = [stage.read(5), stage.read(5)];
     await stage.runFor(2 * limits.repairRetryMs + fewMs);
     expect(stage.asked).toEqual(['n3 5 at 0', 'n2 5 at 1', 'n3 5 at 2']);
-    expect([stage.repair.damaged, stage.repair.repaired]).toEqual([1, 0]);
+    expect([stage.repair.damaged, stage.repair.repairedCount]).toEqual([1, 0]);
     stage.repair.receive(n2, stage.entry(5));
     // The answer comes twice.
     stage.repair.receive(n2, stage.entry(5));
@@ -142,7 +142,7 @@ describe('who is asked', () => {
       { hash: stage.entry(5).hash },
       { hash: stage.entry(5).hash },
     ]);
-    expect([stage.repair.damaged, stage.repair.repaired, stage.asked.length]).toEqual([0, 1, 3]);
+    expect([stage.repair.damaged, stage.repair.repairedCount, stage.asked.length]).toEqual([0, 1, 3]);
     expect(stage.log).toEqual([
       'warn: a log entry is damaged on this node, which gets it from another node by itself',
       'info: a damaged log entry was repaired',
@@ -167,11 +167,11 @@ describe('who is asked', () => {
     stage.read(5);
     await stage.runFor(fewMs);
     const lacking = (peer: NodeId): void =>
-      stage.repair.lacking(peer, { index: asIndex(5), hash: stage.entry(5).hash });
+      stage.repair.handleFetchMiss(peer, { index: asIndex(5), hash: stage.entry(5).hash });
     // Not the one that was asked, not what it was asked for.
     lacking(n2);
-    stage.repair.lacking(n3, { index: asIndex(5), hash: stage.entry(6).hash });
-    stage.repair.lacking(n3, { index: asIndex(6), hash: stage.entry(5).hash });
+    stage.repair.handleFetchMiss(n3, { index: asIndex(5), hash: stage.entry(6).hash });
+    stage.repair.handleFetchMiss(n3, { index: asIndex(6), hash: stage.entry(5).hash });
     await stage.runFor(fewMs);
     expect(stage.asked).toEqual(['n3 5 at 0']);
     lacking(n3);
@@ -217,7 +217,7 @@ describe('who is asked', () => {
       stage.read(5);
       await stage.runFor(fewMs);
       const meetLater = (left: number): void => {
-        if (left === 0) stage.repair.meet(asIndex(9), 'its checksum does not match');
+        if (left === 0) stage.repair.reportCorruption(asIndex(9), 'its checksum does not match');
         else queueMicrotask(() => meetLater(left - 1));
       };
       stage.onLog = (line) => {
@@ -256,7 +256,7 @@ describe('who is asked', () => {
       await stage.runFor(fewMs);
     }
     expect(readings.every(({ ended }) => ended !== null && 'hash' in ended)).toBe(true);
-    expect(stage.repair.repaired).toBe(6);
+    expect(stage.repair.repairedCount).toBe(6);
   });
 
   test('of neighbours the highest alone, as nothing intact names the others', async () => {
@@ -287,7 +287,7 @@ describe('who is asked', () => {
     stage.repair.receive(n3, stage.entry(5));
     await stage.runFor(fewMs);
     expect(stage.asked.map((asked) => asked.split(' ')[1])).toEqual(['5', '6', '5']);
-    expect([reading.ended, stage.repair.repaired]).toMatchObject([{ hash: stage.entry(5).hash }, 2]);
+    expect([reading.ended, stage.repair.repairedCount]).toMatchObject([{ hash: stage.entry(5).hash }, 2]);
   });
 
   test('nobody for what is not committed: that may be replaced, and is an error as before', async () => {
@@ -311,7 +311,7 @@ describe('who is asked', () => {
     stage.put(stage.entry(6));
     await stage.runFor(2 * limits.repairRetryMs);
     expect(reading.ended).toMatchObject({ hash: stage.entry(5).hash });
-    expect([stage.asked.length, stage.repair.damaged, stage.repair.repaired]).toEqual([1, 0, 0]);
+    expect([stage.asked.length, stage.repair.damaged, stage.repair.repairedCount]).toEqual([1, 0, 0]);
   });
 });
 
@@ -344,7 +344,7 @@ describe('what is believed', () => {
     stage.termAt = () => asTerm(2);
     stage.repair.receive(n2, stage.entry(5));
     await stage.runFor(fewMs);
-    expect([stage.repair.damaged, stage.repair.repaired]).toEqual([1, 0]);
+    expect([stage.repair.damaged, stage.repair.repairedCount]).toEqual([1, 0]);
     expect(stage.log.at(-1)).toBe(
       'warn: another node sent a wrong copy of a damaged log entry. This node drops it and asks again',
     );
@@ -389,7 +389,7 @@ describe('who waits', () => {
     stage.repair.receive(n2, stage.entry(5));
     await stage.runFor(fewMs);
     expect(long.ended).toMatchObject({ hash: stage.entry(5).hash });
-    expect(stage.repair.waitingFor(asIndex(5))).toBeNull();
+    expect(stage.repair.getRepairError(asIndex(5))).toBeNull();
   });
 
   test('is sent away when the log closes, and no question follows', async () => {
@@ -402,7 +402,7 @@ describe('who waits', () => {
     await stage.machine.wait(stage.repair.idle());
     await stage.runFor(5 * limits.repairRetryMs);
     expect(reading.ended).toMatchObject({ message: 'the log is closed' });
-    expect([stage.asked.length, stage.repair.repaired, stage.machine.scheduler.pending]).toEqual([1, 0, 0]);
+    expect([stage.asked.length, stage.repair.repairedCount, stage.machine.scheduler.pending]).toEqual([1, 0, 0]);
   });
 
   test('and a repair that cannot be written stops the node (rule A5)', async () => {
@@ -420,7 +420,7 @@ describe('who waits', () => {
 
 describe('a question of another node', () => {
   const answerOf = (stage: Stage, index: number, hash = stage.entry(1).hash): Promise<Entry | null> =>
-    stage.machine.wait(stage.repair.answer({ index: asIndex(index), hash }));
+    stage.machine.wait(stage.repair.handleFetch({ index: asIndex(index), hash }));
 
   test('is answered with exactly the entry it names, committed or not', async () => {
     const stage = await staged();
@@ -451,17 +451,17 @@ describe('a question of another node', () => {
       clock: stage.machine.platform.clock,
       logger: silentLogger,
       peers: () => [],
-      ask: () => false,
+      sendFetch: () => false,
       fatal: (error) => (stage.failure = error),
     });
-    expect(await repair.answer({ index: asIndex(5), hash: stage.entry(5).hash })).toBeNull();
+    expect(await repair.handleFetch({ index: asIndex(5), hash: stage.entry(5).hash })).toBeNull();
     expect(stage.failure).toBeNull();
   });
 
   test('waits for its next try while as many are being answered as may be', async () => {
     const stage = await staged();
     const named = { index: asIndex(5), hash: stage.entry(5).hash };
-    const answers = Array.from({ length: limits.repairsAtOnce + 2 }, () => stage.repair.answer(named));
+    const answers = Array.from({ length: limits.repairsAtOnce + 2 }, () => stage.repair.handleFetch(named));
     const given = await stage.machine.wait(Promise.all(answers));
     expect(given.filter((entry) => entry !== null)).toHaveLength(limits.repairsAtOnce);
   });

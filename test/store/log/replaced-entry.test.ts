@@ -19,7 +19,11 @@ async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: M
     BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), verifyBytes });
   const written = await machine.wait(open());
   await machine.wait(
-    written.found({ clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 }),
+    written.bootstrap({
+      clusterId: 'c1',
+      configuration: createVoterConfiguration([asReplicaId('n1#a')]),
+      formatLevel: 1,
+    }),
   );
   const old = entriesAfter(emptyLog, [1, 1, 1]);
   const [, second] = old;
@@ -49,12 +53,15 @@ test('where opening verifies it, the log ends with a replaced entry that is back
 test('where opening does not verify it, it is found where the terms of the log are, and removed', async () => {
   const { log, machine, entries } = await damaged(500);
   expect(log.last.index).toBe(entries.length);
-  await expect(machine.wait(log.termRuns())).rejects.toMatchObject({ index: 3, what: 'entry 4 does not follow it' });
+  await expect(machine.wait(log.readTermRuns())).rejects.toMatchObject({
+    index: 3,
+    what: 'entry 4 does not follow it',
+  });
   await expect(machine.wait(log.read(asIndex(3)))).rejects.toThrow(CorruptionError);
   const [, , third] = entries;
   if (third === undefined) throw new Error('there are more than three entries');
   await machine.wait(log.repair(third));
-  expect(await machine.wait(log.termRuns())).toEqual([
+  expect(await machine.wait(log.readTermRuns())).toEqual([
     { term: 1, first: 1 },
     { term: 2, first: 3 },
   ]);

@@ -21,7 +21,11 @@ test('truncated entries are gone from all files once the log has forgotten them'
     return BlockLog.open({ keyValue: await disk.openKeyValue('log') });
   };
   let log = await open();
-  await log.found({ clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 });
+  await log.bootstrap({
+    clusterId: 'c1',
+    configuration: createVoterConfiguration([asReplicaId('n1#a')]),
+    formatLevel: 1,
+  });
   const first = entriesAfter(emptyLog, [1, 1], kept);
   const last = getPosition(first[1] as Entry);
   log.stage({ sequence: 1, truncateFrom: null, entries: [...first, ...entriesAfter(last, [1, 1, 1], secret)] });
@@ -33,7 +37,7 @@ test('truncated entries are gone from all files once the log has forgotten them'
 
   log = await open();
   expect(log.compactor.hasReplaced).toBe(true);
-  await log.compactor.forgetReplaced();
+  await log.compactor.compactReplaced();
   expect(log.compactor.hasReplaced).toBe(false);
   expect(await wordsStored(dataDir, [secret, kept], { opens: false })).toEqual([kept]);
   expect((await log.readRange(asIndex(1), asIndex(3), 1e6)).map(({ term }) => term)).toEqual([1, 1, 2]);
@@ -45,8 +49,12 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   const dataDir = directoryForTest('repaired');
   const { disk, clock } = await openRealPlatform({ dataDir });
   const keyValue = await disk.openKeyValue('log');
-  const log = await BlockLog.open({ keyValue, cacheBytesMax: 0 });
-  await log.found({ clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 });
+  const log = await BlockLog.open({ keyValue, maxCacheBytes: 0 });
+  await log.bootstrap({
+    clusterId: 'c1',
+    configuration: createVoterConfiguration([asReplicaId('n1#a')]),
+    formatLevel: 1,
+  });
   const [entry] = entriesAfter(emptyLog, [1], secret) as [Entry];
   log.stage({ sequence: 1, truncateFrom: null, entries: [entry, ...entriesAfter(getPosition(entry), [1], kept)] });
   await log.flush();
@@ -56,15 +64,15 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   const copy = withPurgedPayload(entry, Buffer.from('nothing'), asIndex(9));
   const reader: LogReader = new LogReader({
     ...{ log, clock, logger: silentLogger, peers: () => [asNodeId('n2')] },
-    ask: (peer) => {
+    sendFetch: (peer) => {
       setImmediate(() => reader.receive(peer, copy));
       return true;
     },
     fatal: (error) => expect.unreachable(error.message),
   });
-  reader.judgeBy({ committed: () => asIndex(2), termAt: () => entry.term });
+  reader.setRaftState({ committed: () => asIndex(2), termAt: () => entry.term });
   expect((await reader.read(entry.index)).rewritten).toEqual(copy.rewritten);
-  await log.compactor.forgetReplaced();
+  await log.compactor.compactReplaced();
   reader.close();
   await log.close();
   expect(await wordsStored(dataDir, [secret, kept])).toEqual([kept]);

@@ -7,7 +7,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
-import { type LogPromise, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
+import { type DurableTail, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
 import { Machine } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
@@ -27,7 +27,7 @@ class Spoilt {
     const spoilt = new Spoilt(entries);
     await spoilt.machine.tell(async ({ platform }) => {
       const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
-      await log.found(founding);
+      await log.bootstrap(founding);
       log.stage({ sequence: 1, truncateFrom: null, entries });
       await log.flush();
     });
@@ -53,16 +53,16 @@ class Spoilt {
   }
 
   /** The promise of a hard state that was written when the log ended at `tail` and `commit` was committed. */
-  promise(tail: number, commit: number): LogPromise {
+  promise(tail: number, commit: number): DurableTail {
     const entry = this.entries[tail - 1];
     if (entry === undefined) throw new Error(`there is no entry ${tail}`);
     return { tail: getPosition(entry), commit: asIndex(commit) };
   }
 
-  open(promise: LogPromise | null, verifyBytes = 1e9): Promise<BlockLog> {
+  open(durableTail: DurableTail | null, verifyBytes = 1e9): Promise<BlockLog> {
     this.machine.crash('process');
     return this.machine.tell(async ({ platform }) =>
-      BlockLog.open({ keyValue: await platform.disk.openKeyValue('log'), promise, verifyBytes }),
+      BlockLog.open({ keyValue: await platform.disk.openKeyValue('log'), durableTail, verifyBytes }),
     );
   }
 }
@@ -87,7 +87,7 @@ describe('a fault of the tail inside of what was committed', () => {
     expect(spoilt.machine.disk.entries('log')).toEqual(before);
     await expect(spoilt.machine.wait(log.read(asIndex(7)))).rejects.toMatchObject({ index: 7 });
     expect((await spoilt.machine.wait(log.read(asIndex(6)))).hash).toBe(spoilt.entries[5]?.hash);
-    expect(await spoilt.machine.wait(log.termRuns())).toEqual([{ term: 1, first: 1 }]);
+    expect(await spoilt.machine.wait(log.readTermRuns())).toEqual([{ term: 1, first: 1 }]);
   });
 
   test('many in a row: holes, all of them', async () => {
@@ -229,7 +229,7 @@ test('whatever is damaged: while the log holds its promise, every entry is the t
             expect(index).toBeLessThanOrEqual(commit);
           } else expect(found).toMatchObject({ hash: entries[index - 1]?.hash });
         }
-        const runs = await spoilt.machine.wait(log.termRuns());
+        const runs = await spoilt.machine.wait(log.readTermRuns());
         expect(runs.filter(({ first }) => first <= tail)).toEqual(
           terms
             .slice(0, tail)
@@ -251,9 +251,9 @@ describe('right above the base of a trimmed log', () => {
     const tail = new VerifiedTail(getPosition(at(base)), { tail: getPosition(at(8)), commit: asIndex(8) });
     for (let index = 8; index > base; index -= 1) {
       if (lost.includes(index)) continue;
-      tail.take(asIndex(index), flipped.includes(index) ? { fault: 'a bit is flipped' } : at(index));
+      tail.add(asIndex(index), flipped.includes(index) ? { fault: 'a bit is flipped' } : at(index));
     }
-    tail.reachedBase();
+    tail.finishAtBase();
     return tail;
   }
   const holesOf = (tail: VerifiedTail): number[] => tail.holes.map(({ index }) => index);
@@ -274,8 +274,8 @@ describe('right above the base of a trimmed log', () => {
 
   test('an entry that does not chain to the base is none of this log', () => {
     const tail = new VerifiedTail({ ...getPosition(at(4)), hash: getPosition(at(3)).hash }, null);
-    for (let index = 8; index > 4; index -= 1) tail.take(asIndex(index), at(index));
-    tail.reachedBase();
+    for (let index = 8; index > 4; index -= 1) tail.add(asIndex(index), at(index));
+    tail.finishAtBase();
     expect([tail.end, tail.reason]).toEqual([
       null,
       'entry 5 of the log does not follow entry 4: the hash chain is broken',
@@ -286,9 +286,9 @@ describe('right above the base of a trimmed log', () => {
 test('what raises the format level goes with the end of the log that is cut off', () => {
   const entries = entriesAfter(emptyLog, [1, 1, 1]);
   const tail = new VerifiedTail(emptyLog, null);
-  tail.take(asIndex(3), { ...(entries[2] as Entry), kind: 'format-level' });
+  tail.add(asIndex(3), { ...(entries[2] as Entry), kind: 'format-level' });
   // The second one is missing.
-  tail.take(asIndex(1), entries[0] as Entry);
-  tail.reachedBase();
-  expect([tail.end?.index, tail.raises]).toEqual([1, []]);
+  tail.add(asIndex(1), entries[0] as Entry);
+  tail.finishAtBase();
+  expect([tail.end?.index, tail.formatLevelEntries]).toEqual([1, []]);
 });

@@ -15,7 +15,7 @@ const [first, second, third] = chain(3) as [Entry, Entry, Entry];
 /** The log starts after `first`, which is still on disk, and its journal has one entry. */
 async function openTrimmedLog(machine: Machine): Promise<BlockLog> {
   const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log') });
-  await log.found({ clusterId: 'c1', configuration, formatLevel: 1 });
+  await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
   log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
   await log.flush();
   const base = {
@@ -40,11 +40,11 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
   keepInJournal: (log) => log.journal.put(second),
   forgetInJournal: (log) => log.journal.deleteArchiveRange(asIndex(0), asIndex(9), new Set()),
   deleteTrimmed: (log) => log.compactor.deleteTrimmed(),
-  noteCleaning: (log) => log.compactor.noteCleaning({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
+  writePurgeRecord: (log) => log.compactor.writePurgeRecord({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
   // LevelDB may report a failed compaction only at the next write.
   forgetBefore: async (log) => {
-    await log.compactor.forgetBefore(second.index, second.index);
-    await log.compactor.forgetBefore(second.index, second.index);
+    await log.compactor.compactRange(second.index, second.index);
+    await log.compactor.compactRange(second.index, second.index);
     await log.journal.put(second);
   },
 };

@@ -1,0 +1,161 @@
+/**
+ * Finds the end of the log on disk at startup (rule F3). LevelDB can lose or alter data without reporting an error, so
+ * the tail of the log is verified: checksums, indexes, both hashes, the hash chain and the absence of gaps.
+ * `VerifiedTail` decides which entries to keep. Entries after the verified end are durably deleted and reported. The
+ * rest of the log is verified when it is read.
+ */
+import { limits } from '../../common/limits.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
+import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
+import { asIndex } from '../../raft/types.ts';
+import type { BaseRecord } from './base-record.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { decodeEntry, findHashError, getPosition } from './entry.ts';
+import { entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
+import { createReplacedMarker } from './replaced-entries.ts';
+import { type Hole, type DurableTail, VerifiedTail } from './verified-tail.ts';
+
+export interface OpenedLog {
+  /** The last verified entry, or the base if there is none. */
+  readonly verifiedEnd: LogPosition;
+  /** The entry time at `verifiedEnd`. */
+  readonly timeMs: number;
+  /** The number of entries deleted after `verifiedEnd`. */
+  readonly dropped: number;
+  /** The problem with the first deleted entry, or null. */
+  readonly reason: string | null;
+  /** Committed entries inside the log that are corrupt or missing, in descending order. */
+  readonly holes: readonly Hole[];
+  /** The verified configuration entries in ascending order. They include all that are not known to be committed. */
+  readonly configurations: readonly Entry[];
+  /** The verified entries that raise the format level, in ascending order. */
+  readonly formatLevelEntries: readonly Entry[];
+  /** The newest trim entries in ascending order. The disk may have lost their base records (rule F1). */
+  readonly trims: readonly Entry[];
+}
+
+export interface LogRecoveryOptions {
+  readonly base: BaseRecord;
+  /** From the hard state. If null, any corruption in the verified range truncates the log. */
+  readonly durableTail: DurableTail | null;
+  readonly verifyBytes: number;
+}
+
+const targetReadBytes = 4 * 1024 * 1024;
+const maxEntriesPerRead = 1_024;
+const maxDeletesPerBatch = 10_000;
+
+/**
+ * Verifies entries backward from the end of the log: the last `verifyBytes`, all entries above the hard state's commit
+ * index, and another `verifyBytes` below each corrupt entry. Throws `UnsupportedFormatError`, without deleting
+ * anything, if a newer version wrote an entry.
+ */
+export async function recoverLog(
+  keyValue: KeyValueStore,
+  { base, durableTail, verifyBytes }: LogRecoveryOptions,
+): Promise<OpenedLog> {
+  const tail = new VerifiedTail(base.position, durableTail);
+  let verifiedBytes = 0;
+  /** The index that the next lower key should have. */
+  let nextIndex = 0;
+  let reachedBase = true;
+  for await (const [key, value] of scanBackward(keyValue, base)) {
+    // Peers cannot repair entries that are not known to be committed, so all of those are verified now.
+    if (verifiedBytes >= verifyBytes && nextIndex <= (durableTail?.commit ?? Infinity)) {
+      reachedBase = false;
+      break;
+    }
+    const keyIndex = parseEntryKey(key);
+    const index = keyIndex === null ? null : asIndex(keyIndex);
+    nextIndex = (keyIndex ?? nextIndex) - 1;
+    const decoded = tryDecode(index, value);
+    if (!tail.add(index, decoded)) verifiedBytes = 0;
+    if (!('fault' in decoded)) verifiedBytes += value.length;
+  }
+  if (reachedBase) tail.finishAtBase();
+
+  const { end, reason, holes, staleEntries, configurations, formatLevelEntries } = tail;
+  const mayLackTrim = tail.lostSyncedEntries && !reachedBase;
+  const trims = [...(mayLackTrim ? await findOlderTrim(keyValue, base, asIndex(nextIndex)) : []), ...tail.trims];
+  const verifiedEnd = end === null ? base.position : getPosition(end);
+  const timeMs = end === null ? base.timeMs : end.timeMs;
+  if (staleEntries.length > 0) {
+    await keyValue.batch(
+      staleEntries.flatMap((index) => [{ type: 'del', key: entryKey(index) }, createReplacedMarker(index, index)]),
+      { sync: true },
+    );
+  }
+  const dropped = await deleteEntriesAbove(keyValue, verifiedEnd.index);
+  return { verifiedEnd, timeMs, dropped, reason, holes, configurations, formatLevelEntries, trims };
+}
+
+/**
+ * Returns the newest trim at or below `last`, as a list of at most one entry. A base record is written when its trim is
+ * applied, which can be `uncommittedBytesMax` after the entry. Corrupt entries are skipped: this search never shortens
+ * the log.
+ */
+async function findOlderTrim(keyValue: KeyValueStore, base: BaseRecord, last: LogIndex): Promise<Entry[]> {
+  let bytes = 0;
+  for await (const [key, value] of scanBackward(keyValue, base, entryKey(last + 1))) {
+    const index = parseEntryKey(key);
+    const entry = tryDecode(index === null ? null : asIndex(index), value);
+    if (!('fault' in entry) && entry.kind === 'trim') return [entry];
+    bytes += value.length;
+    if (bytes > limits.uncommittedBytesMax) break;
+  }
+  return [];
+}
+
+/** Returns the verified entry, or a description of the corruption. */
+function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonly fault: string } {
+  if (index === null) return { fault: 'its key is damaged' };
+  try {
+    const entry = decodeEntry(value, index);
+    const fault = findHashError(entry);
+    return fault === null ? entry : { fault };
+  } catch (error) {
+    if (error instanceof CorruptionError) return { fault: error.reason };
+    throw error;
+  }
+}
+
+/** Yields the keys and records above the base, newest first, reading about `targetReadBytes` at a time. */
+async function* scanBackward(
+  keyValue: KeyValueStore,
+  base: BaseRecord,
+  end: Uint8Array = entriesEnd,
+): AsyncGenerator<[Uint8Array, Uint8Array]> {
+  const gte = entryKey(base.position.index + 1);
+  let lt = end;
+  let limit = 1;
+  for (;;) {
+    const pairs = await keyValue.range({ gte, lt, reverse: true, limit });
+    yield* pairs;
+    const lowest = pairs.at(-1);
+    if (lowest === undefined || pairs.length < limit) return;
+    lt = lowest[0];
+    const meanBytes = 1 + pairs.reduce((sum, [, value]) => sum + value.length, 0) / pairs.length;
+    limit = Math.max(1, Math.min(maxEntriesPerRead, limit * 4, Math.floor(targetReadBytes / meanBytes)));
+  }
+}
+
+/**
+ * Deletes in descending order, so that a crash partway through leaves no new gap. Returns the number of deleted
+ * entries.
+ */
+export async function deleteEntriesAbove(keyValue: KeyValueStore, end: number): Promise<number> {
+  let dropped = 0;
+  for (;;) {
+    const keys = await keyValue.keys({
+      gte: entryKey(end + 1),
+      lt: entriesEnd,
+      reverse: true,
+      limit: maxDeletesPerBatch,
+    });
+    const [highest] = keys;
+    if (highest === undefined) return dropped;
+    const marker = createReplacedMarker(end + 1, parseEntryKey(highest) ?? Number.MAX_SAFE_INTEGER - 1);
+    await keyValue.batch([...keys.map((key) => ({ type: 'del' as const, key })), marker], { sync: true });
+    dropped += keys.length;
+  }
+}

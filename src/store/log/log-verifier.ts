@@ -1,0 +1,186 @@
+/**
+ * Verifies a whole log on disk without modifying it: the base record, and each entry's checksum, hashes, chain link,
+ * term, time, index and block. `BlockLog` runs the same checks on the entries that it opens and serves, but then
+ * repairs or truncates. This class only reports, and reports every problem.
+ *
+ * Entries are fetched individually, because a range read that hits an unreadable table would also skip intact entries.
+ */
+import type { Codec } from '../../platform/codec.ts';
+import { DiskError } from '../../platform/disk-error.ts';
+import { finish } from '../../platform/executor.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
+import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
+import { type BaseRecord, decodeBaseRecord } from './base-record.ts';
+import { BlockReader } from '../blocks/block-reader.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { decodeEntry, findHashError, getPosition } from './entry.ts';
+import type { Finding } from '../finding.ts';
+import { indexedBlock, type IndexedBlock, noBlock } from '../blocks/indexed-block.ts';
+import { Summarizer } from '../blocks/summariser.ts';
+import { baseKey, entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
+
+/** An intact entry, and the data that the index must contain for it. */
+export interface CheckedEntry {
+  readonly entry: Entry;
+  readonly block: IndexedBlock;
+}
+
+export interface LogVerifierOptions {
+  /** The name of this log in findings. */
+  readonly part?: 'log' | 'own log';
+  readonly keyValue: KeyValueStore;
+  readonly codec: Codec;
+  readonly onFinding: (finding: Finding) => void;
+}
+
+const entriesPerRead = 16;
+/**
+ * Only one block in this many is decompressed to compare its summary with its spans, which takes ten times as long as
+ * the other checks.
+ */
+const summaryCheckInterval = 16;
+
+export class LogVerifier {
+  readonly #options: LogVerifierOptions;
+  readonly #summarizer = new Summarizer();
+  readonly base: BaseRecord;
+  /** The index in the last entry key, or the base index if there are no entries. */
+  readonly last: LogIndex;
+  #previous: LogPosition | null;
+  #timeMs: number;
+  /** The start of the run of missing entries that has not been reported yet. */
+  #missingFrom: LogIndex | null = null;
+
+  private constructor(options: LogVerifierOptions, base: BaseRecord, last: LogIndex) {
+    this.#options = options;
+    this.base = base;
+    this.last = last;
+    this.#previous = base.position;
+    this.#timeMs = base.timeMs;
+  }
+
+  /**
+   * Finds both ends of the log. Returns null if the log was never bootstrapped, or if its base record is missing or
+   * corrupt.
+   */
+  static async open(options: LogVerifierOptions): Promise<LogVerifier | null> {
+    const { keyValue, onFinding, part = 'log' } = options;
+    const report = (where: string, what: string): void => onFinding({ part, where, what });
+    const record = await keyValue.get(baseKey).catch(captureDiskError);
+    const keys = await keyValue
+      .keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: 1 })
+      .catch(captureDiskError);
+    const lastKey = Array.isArray(keys) ? keys[0] : undefined;
+    if (keys instanceof DiskError) report('its keys', keys.message);
+    if (record === undefined) {
+      if (lastKey !== undefined) report('the base record', 'it is missing');
+      return null;
+    }
+    let base: BaseRecord;
+    try {
+      if (record instanceof DiskError) throw new CorruptionError('the base record', record.message);
+      base = decodeBaseRecord(record);
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error;
+      report('the base record', error.reason);
+      return null;
+    }
+    const last = lastKey === undefined ? null : parseEntryKey(lastKey);
+    if (lastKey !== undefined && last === null) report('the last key', 'it is none that any version writes');
+    return new LogVerifier(options, base, asIndex(Math.max(last ?? 0, base.position.index)));
+  }
+
+  /** Yields the entries from the base up to `to`, in order. `checked` is null for a missing or corrupt entry. */
+  async *entries(to: LogIndex = this.last): AsyncGenerator<{ index: LogIndex; checked: CheckedEntry | null }> {
+    for (let first = this.base.position.index + 1; first <= to; first += entriesPerRead) {
+      const indices = Array.from({ length: Math.min(entriesPerRead, to - first + 1) }, (_, n) => asIndex(first + n));
+      const records = await Promise.all(
+        indices.map((index) => this.#options.keyValue.get(entryKey(index)).catch(captureDiskError)),
+      );
+      for (const [i, index] of indices.entries()) yield { index, checked: this.#check(index, records[i]) };
+    }
+    this.#reportMissing(asIndex(to + 1));
+  }
+
+  #check(index: LogIndex, record: Uint8Array | DiskError | undefined): CheckedEntry | null {
+    if (record === undefined) {
+      this.#missingFrom ??= index;
+      this.#previous = null;
+      return null;
+    }
+    this.#reportMissing(index);
+    const entry = this.#decode(index, record);
+    if (entry === null) {
+      this.#previous = null;
+      return null;
+    }
+    const previous = this.#previous;
+    if (previous !== null) {
+      if (entry.previousHash !== previous.hash)
+        this.#report(index, `it does not follow entry ${previous.index}: the hash chain is broken`);
+      if (entry.term < previous.term)
+        this.#report(index, `its term ${entry.term} is below term ${previous.term} of entry ${previous.index}`);
+    }
+    if (entry.timeMs < this.#timeMs) this.#report(index, 'its time is before that of an entry below it');
+    this.#previous = getPosition(entry);
+    this.#timeMs = Math.max(this.#timeMs, entry.timeMs);
+    const block = this.#verifyBlock(entry);
+    return block === null ? null : { entry, block };
+  }
+
+  #decode(index: LogIndex, record: Uint8Array | DiskError): Entry | null {
+    try {
+      if (record instanceof DiskError) throw new CorruptionError(`entry ${index}`, record.message);
+      const entry = decodeEntry(record, index);
+      const reason = findHashError(entry);
+      if (reason === null) return entry;
+      this.#report(index, reason);
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error;
+      this.#report(index, error.reason);
+    }
+    return null;
+  }
+
+  #verifyBlock(entry: Entry): IndexedBlock | null {
+    if (entry.kind !== 'block') return noBlock;
+    const { codec } = this.#options;
+    try {
+      const reader = new BlockReader(entry.payload, codec);
+      reader.verifyFrames();
+      if (entry.index % summaryCheckInterval === 0 && !finish(reader.checkingSummary(this.#summarizer)))
+        this.#report(
+          entry.index,
+          'the summary of its block is not that of its spans, so searches can miss some of them',
+        );
+      const block = indexedBlock(entry, { codec, summariser: this.#summarizer });
+      return { ...block, fingerprints: [...block.fingerprints] };
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error;
+      this.#report(entry.index, `the block in it is damaged: ${error.reason}`);
+      return null;
+    }
+  }
+
+  #report(index: LogIndex, what: string): void {
+    this.#options.onFinding({ part: this.#options.part ?? 'log', where: `entry ${index}`, what });
+  }
+
+  #reportMissing(next: LogIndex): void {
+    const from = this.#missingFrom;
+    if (from === null) return;
+    this.#missingFrom = null;
+    const isRange = next - from > 1;
+    this.#options.onFinding({
+      part: this.#options.part ?? 'log',
+      where: isRange ? `entries ${from} to ${next - 1}` : `entry ${from}`,
+      what: isRange ? 'they are missing' : 'it is missing',
+    });
+  }
+}
+
+/** Returns a `DiskError` as a value so that it can be reported, and rethrows any other error. */
+function captureDiskError(error: unknown): DiskError {
+  if (error instanceof DiskError) return error;
+  throw error;
+}
