@@ -6,7 +6,7 @@
  */
 import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
-import { integerIn, numberIn, standsForOther } from '../query/filter/value-check.ts';
+import { parseCanonicalInteger, parseDecimal, canEqualNonString } from '../query/filter/value-predicates.ts';
 
 interface Bounds {
   readonly may: string;
@@ -145,7 +145,7 @@ function hasAttribute(key: string | null, test: ValueTest | StringTest): string 
 
 /** The texts of all plain values that equal this one: `1.50` is a text, and also the number 1.5. */
 function equalTexts(text: string, isText: boolean): readonly string[] {
-  const number = isText ? Number.NaN : numberIn(text);
+  const number = isText ? Number.NaN : parseDecimal(text);
   return Number.isNaN(number) ? [text] : [...new Set([text, String(number)])];
 }
 
@@ -186,7 +186,8 @@ function innerSql(test: ValueTest | StringTest): string {
 
 /** The scope has no column for its attributes, only its bytes. Nearly all scopes have none. */
 function inScope(key: string | null, test: ValueTest | StringTest): string {
-  const isOnlyText = test.kind === 'equals' && !standsForOther(test.text) && integerIn(test.text) === null;
+  const isOnlyText =
+    test.kind === 'equals' && !canEqualNonString(test.text) && parseCanonicalInteger(test.text) === null;
   const text = key ?? (isOnlyText ? test.text : null);
   // In bytes as text, DuckDB writes what is no ASCII as \xFF. 1A is the tag of an attribute.
   const sought = text === null ? String.raw`'\x1A'` : `CAST(encode(${textSql(text)}) AS VARCHAR)`;

@@ -3,7 +3,7 @@ import { limits } from '../common/limits.ts';
 import { statusCode as statusCodes, traceIdBytes } from '../otlp/constants.ts';
 import type { Services } from '../otlp/services.ts';
 import { readServiceName, SpanFields } from '../otlp/span-fields.ts';
-import { type StoredSpan, walkingSpans } from '../query/scan/block-spans.ts';
+import { type StoredSpan, visitBlockSpans } from '../query/scan/block-spans.ts';
 import { Visibility } from '../query/visibility.ts';
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { BlockReader } from '../store/blocks/block-reader.ts';
@@ -73,7 +73,7 @@ export function* readingFacts({ index, timeMs }: Entry, block: BlockReader): Gen
     found.spans += 1;
     if (statusCode === statusCodes.error) found.errors += 1;
   };
-  yield* walkingSpans(block, Visibility.all, take, new Uint8Array(limits.frameRawBytesTarget + 1));
+  yield* visitBlockSpans(block, Visibility.all, take, new Uint8Array(limits.frameRawBytesTarget + 1));
   return { index, timeMs, traces };
 }
 

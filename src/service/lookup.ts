@@ -23,7 +23,7 @@ import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
 import type { Executor } from '../platform/executor.ts';
 import { Semaphore } from '../platform/semaphore.ts';
-import { walkingTrace } from '../query/scan/block-spans.ts';
+import { visitTraceSpans } from '../query/scan/block-spans.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
@@ -280,7 +280,7 @@ class Lookup {
     const found = this.#found;
     const before = found.length;
     const block = new BlockReader(payload, options.codec);
-    yield* walkingTrace(block, request, ({ scope, bytes, fields }) => found.addCopy(scope, bytes, fields));
+    yield* visitTraceSpans(block, request, ({ scope, bytes, fields }) => found.addCopy(scope, bytes, fields));
     return found.length > before;
   }
 

@@ -5,7 +5,7 @@ import { type Limiter, Semaphore } from '../platform/semaphore.ts';
 import { CalledNames } from '../query/analysis/called-names.ts';
 import { CallSamples } from '../query/analysis/joined-calls.ts';
 import { createReadView, type PinnedLog, type ReadView, RebuiltWindowCache } from '../query/read-view.ts';
-import { QueryThrottle } from '../query/scan/pace.ts';
+import { QueryThrottle } from '../query/scan/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
 import type { LogGroup, NodeContext } from '../replication/log-group.ts';

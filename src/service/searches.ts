@@ -17,7 +17,7 @@ import { type ComparedSamples, type ComparedTraces, compareTraces } from '../que
 import { formatQuery } from '../query/language/format-query.ts';
 import type { Query, TraceCondition } from '../query/language/query.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
-import { hasChoices, ranked } from '../query/search/ranking.ts';
+import { areOperandIndexesValid, ensureRanked } from '../query/search/ranking.ts';
 import {
   type RankedSummary,
   search,
@@ -25,7 +25,7 @@ import {
   type SearchPosition,
   type SearchResults,
 } from '../query/search/search.ts';
-import { sampleSlices, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
+import { sampleSliceCount, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
@@ -252,7 +252,7 @@ export class Searches {
           ...view,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
           ...this.#remoteFor(request, files, findings, upTo),
-          emptyUntilMs:
+          emptyPageDeadlineMs:
             request.archive === undefined ? Math.min(beginMs + limits.searchStreamMs, deadlineMs) : deadlineMs,
         },
       );
@@ -288,12 +288,12 @@ export async function countOverTime(
   { fromMs, stepMs, count, time }: TimeSteps,
   options: SearchOptions,
 ): Promise<SampledOverTime> {
-  const joined = Math.ceil(count / sampleSlices);
+  const joined = Math.ceil(count / sampleSliceCount);
   const steps = { fromMs, stepMs: stepMs * joined, count: Math.ceil(count / joined), time };
   const sum = new StepSum(steps);
   const counter = new SpansOfTraces(query, time, sum);
   const sample = await sampleTraces(
-    { traces: query, time, most: limits.sampleTracesMax, visit: (spans) => counter.add(spans) },
+    { traces: query, time, maxTraces: limits.sampleTracesMax, visit: (spans) => counter.add(spans) },
     options,
   );
   return { steps, counted: sum.result(1), sample };
@@ -329,7 +329,7 @@ export function tokenOf(
   query: Query,
   { upTo, time, position }: Continuation & { readonly position: SearchPosition },
 ): string {
-  const { rankNs, traceId, driverToNs, choices } = position;
+  const { rankNs, traceId, scanToNs, operandIndexes } = position;
   const fields = [
     tokenVersion,
     hashOf(query),
@@ -338,8 +338,8 @@ export function tokenOf(
     time.toNs,
     rankNs,
     traceId,
-    driverToNs,
-    choices.join('.'),
+    scanToNs,
+    operandIndexes.join('.'),
   ];
   return Buffer.from(fields.join(' ')).toString('base64url');
 }
@@ -360,15 +360,15 @@ export function continuationOf({ query, after }: Pick<SearchRequest, 'query' | '
       'after belongs to another query: ask without it, or with the query of the page before',
     );
   const chosen = choices === '' ? [] : choices.split('.').map(Number);
-  if (!hasChoices(ranked(query.traces), chosen)) throw noPage();
+  if (!areOperandIndexesValid(ensureRanked(query.traces), chosen)) throw noPage();
   return {
     upTo: asIndex(Number(upTo)),
     time: { fromNs: BigInt(from), toNs: BigInt(to) },
     position: {
       rankNs: BigInt(rank),
       traceId,
-      driverToNs: BigInt(driverTo),
-      choices: chosen,
+      scanToNs: BigInt(driverTo),
+      operandIndexes: chosen,
     },
   };
 }

@@ -17,8 +17,8 @@ import type { FoundCalls } from '../query/analysis/joined-calls.ts';
 import type { Around, ServiceMapAnswer } from '../query/analysis/named-map.ts';
 import { everySpan, type TraceCondition } from '../query/language/query.ts';
 import type { ReadView } from '../query/read-view.ts';
-import { completeFrom } from '../query/scan/rollups.ts';
-import { oneStep, type TimeSteps } from '../query/scan/time-steps.ts';
+import { computeCompleteFromMs } from '../query/scan/rollups.ts';
+import { createSingleStep, type TimeSteps } from '../query/scan/time-steps.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../query/time-range.ts';
 import type { Consistency, Freshness, StatisticsRead } from './consistency.ts';
 import type { ReadViews } from './read-views.ts';
@@ -39,7 +39,7 @@ export class Statistics {
     return this.#read(asked, async (view) => {
       const { series, hasMore, counted, uncounted } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
-      return { fromMs, stepMs, series, counted, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
+      return { fromMs, stepMs, series, counted, summarisedFrom: computeCompleteFromMs(uncounted), ...moreIf(hasMore) };
     });
   }
 
@@ -56,11 +56,11 @@ export class Statistics {
       // Only names are needed, so the range can be rounded to whole minutes.
       const { series, hasMore, uncounted } = await countCalls(
         view,
-        oneStep(time.fromMs, time.toMs),
+        createSingleStep(time.fromMs, time.toMs),
         byOperation(service),
       );
       const operations = series.map(({ name, kind }) => ({ name, kind }));
-      return { operations, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
+      return { operations, summarisedFrom: computeCompleteFromMs(uncounted), ...moreIf(hasMore) };
     });
   }
 
@@ -117,7 +117,7 @@ export class Statistics {
     onProgress?: (partial: HistogramAnswer) => void,
   ): Promise<StatisticsRead<HistogramAnswer>> {
     const toResponse = ({ sample, uncounted, ...counts }: SpansOverTime): HistogramAnswer => {
-      const completeMs = completeFrom(uncounted);
+      const completeMs = computeCompleteFromMs(uncounted);
       const searchedTo = completeMs === null ? null : `${completeMs}000000`;
       return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
@@ -139,7 +139,7 @@ export class Statistics {
         query,
         grouped,
       );
-      return { groups, others, without, counted, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
+      return { groups, others, without, counted, summarisedFrom: computeCompleteFromMs(uncounted), ...moreIf(hasMore) };
     });
   }
 
@@ -152,7 +152,7 @@ export class Statistics {
     return this.#views.withView(asked, { kind: 'aggregation' }, async (view) => {
       const request = { condition: everySpan, time: steps.time, steps };
       const uncounted = await addRollups(view, await view.rollupWindows(steps.time), request, aggregator);
-      return { isDecided: uncounted !== null, summarisedFrom: completeFrom(uncounted ?? []) };
+      return { isDecided: uncounted !== null, summarisedFrom: computeCompleteFromMs(uncounted ?? []) };
     });
   }
 

@@ -5,14 +5,14 @@
 import { limits } from '../common/limits.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../query/filter/span-matcher.ts';
-import { TraceChecker, type TraceSummary } from '../query/filter/trace-check.ts';
+import { TraceMatcher, type TraceSummary } from '../query/filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
 import { everySpan, type Query } from '../query/language/query.ts';
 import type { ReadView } from '../query/read-view.ts';
-import { walkingSpans } from '../query/scan/block-spans.ts';
-import { OpenBlocks } from '../query/scan/open-blocks.ts';
-import { type FoundSpan, readTraceSpans } from '../query/scan/trace-spans.ts';
-import { ranked } from '../query/search/ranking.ts';
+import { visitBlockSpans } from '../query/scan/block-spans.ts';
+import { OpenBlockCache } from '../query/scan/block-cache.ts';
+import { type SpanSlice, readTraceSpans } from '../query/scan/trace-spans.ts';
+import { ensureRanked } from '../query/search/ranking.ts';
 import { allTime } from '../query/time-range.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
@@ -37,13 +37,13 @@ export class TraceTail {
   readonly #views: ReadViews;
   /** Meets a span of each trace that can match now, and did not before. */
   readonly #matcher: SpanMatcher;
-  readonly #checker: TraceChecker;
+  readonly #checker: TraceMatcher;
 
   /** Throws `bad-request` if a pattern of the query is wrong. */
   constructor({ traces }: Query, views: ReadViews) {
     this.#views = views;
     this.#matcher = compileSpanCondition(hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan);
-    this.#checker = new TraceChecker(ranked(traces), allTime);
+    this.#checker = new TraceMatcher(ensureRanked(traces), allTime);
   }
 
   /** What came after a place. Rejects as a search does, and with `NotInLogError` if it has expired. */
@@ -88,7 +88,7 @@ export class TraceTail {
   /** Adds the traces of which the block has a span that the query is about. */
   #finding(block: BlockReader, ids: Set<string>): Generator<void, void, void> {
     const matchers = new Map<Scope, ScopeMatcher>();
-    return walkingSpans(block, this.#views.visibility, ({ bytes, fields, scope }) => {
+    return visitBlockSpans(block, this.#views.visibility, ({ bytes, fields, scope }) => {
       const matcher = matchers.get(scope) ?? this.#matcher.forScope(scope);
       matchers.set(scope, matcher);
       if (!matcher.matches(bytes, fields)) return;
@@ -98,7 +98,7 @@ export class TraceTail {
   }
 
   async #check(ids: readonly string[], view: ReadView): Promise<TraceSummary[]> {
-    const blocks = new OpenBlocks(view.codec);
+    const blocks = new OpenBlockCache(view.codec);
     const traces: TraceSummary[] = [];
     for (const id of ids) {
       const traceId = Buffer.from(id, 'latin1');
@@ -109,10 +109,10 @@ export class TraceTail {
     return traces;
   }
 
-  *#checking(traceId: Buffer, spans: Generator<void, FoundSpan[], void>): Generator<void, TraceSummary | null, void> {
+  *#checking(traceId: Buffer, spans: Generator<void, SpanSlice[], void>): Generator<void, TraceSummary | null, void> {
     const checker = this.#checker;
-    yield* checker.check(yield* spans);
-    return checker.rank === null ? null : checker.summary(traceId.toString('hex'));
+    yield* checker.evaluate(yield* spans);
+    return checker.rank === null ? null : checker.summarize(traceId.toString('hex'));
   }
 }
 

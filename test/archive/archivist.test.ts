@@ -6,7 +6,7 @@ import type { ArchiveOptions } from '../../src/archive/archivist.ts';
 import { toError } from '../../src/common/errors.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
-import { walkingSpans } from '../../src/query/scan/block-spans.ts';
+import { visitBlockSpans } from '../../src/query/scan/block-spans.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { traceIdOf } from '../store/exports.ts';
@@ -36,7 +36,7 @@ class Archived extends StoreCluster {
     const spans: string[] = [];
     for (const { payload } of [...this.place.files.values()].flat())
       finish(
-        walkingSpans(new BlockReader(payload, simCodec), Visibility.all, ({ bytes, fields }) =>
+        visitBlockSpans(new BlockReader(payload, simCodec), Visibility.all, ({ bytes, fields }) =>
           spans.push(bytes.toString('hex', fields.start, fields.end)),
         ),
       );

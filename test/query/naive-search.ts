@@ -13,7 +13,7 @@ import type {
   ValueTest,
 } from '../../src/query/language/query.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
-import type { TraceSummary } from '../../src/query/filter/trace-check.ts';
+import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 
 /** A span with what stands around it, as OTLP JSON has it: defaults are left out. */
 export interface NaiveSpan extends Attributed {

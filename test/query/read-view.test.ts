@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { CountedNode, nowMs } from '../store/index/counted-node.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
 import { Visibility } from '../../src/query/visibility.ts';
-import { stepsBetween } from '../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { hourMs } from '../../src/common/units.ts';
@@ -22,7 +22,7 @@ test('each span counts once while a window of an hour with rollups awaits its pu
   const shared = windows.filter(({ hour }, at) => hour !== null && hour.sum === windows[at - 1]?.hour?.sum);
   expect(shared).not.toEqual([]);
   const fromMs = Math.floor(nowMs / hourMs) * hourMs - 4 * hourMs;
-  const steps = stepsBetween(fromMs, fromMs + 14 * hourMs, hourMs);
+  const steps = createStepsBetween(fromMs, fromMs + 14 * hourMs, hourMs);
   const count = async (unpurged: readonly LogIndex[]): Promise<readonly number[]> => {
     const pinned: PinnedLog = {
       name: '',

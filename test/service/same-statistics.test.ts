@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { asNodeId } from '../../src/raft/types.ts';
 import { byOperation, byService } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
-import { stepsBetween } from '../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { RollupLabels, Rollup } from '../../src/store/blocks/rollups.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
@@ -14,7 +14,7 @@ import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './stor
 
 const everything = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
 const ever = { fromNs: 0n, toNs: (1n << 64n) - 1n };
-const eachMinute = { ...stepsBetween(epochMs, epochMs + minuteMs, minuteMs), time: ever };
+const eachMinute = { ...createStepsBetween(epochMs, epochMs + minuteMs, minuteMs), time: ever };
 const few = { nowMs: epochMs, services: 3, versions: 2, operations: 4, addresses: 6 };
 
 /** A cluster, and what clients sent to it. */
@@ -64,7 +64,7 @@ class Stage {
 
   /** What the node answers, as text. */
   async answers({ opened: { statistics } }: ClusterNode): Promise<string> {
-    const steps = stepsBetween(epochMs - 10 * minuteMs, epochMs + 10 * minuteMs, minuteMs);
+    const steps = createStepsBetween(epochMs - 10 * minuteMs, epochMs + 10 * minuteMs, minuteMs);
     const asked = [
       () => statistics.callRates(null, steps, byService),
       () => statistics.callRates(null, steps, byOperation('service 1')),

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { MapEdge } from '../../src/common/http-answers.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { stepsWithin } from '../../src/query/scan/time-steps.ts';
+import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { ServiceMapAnswer } from '../../src/query/analysis/named-map.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -97,7 +97,7 @@ test('has all calls, is the same on each node and after each reload, and its que
   for (const node of [n1, n2, n3]) expect(await mapAt(cluster, node)).toEqual(map);
   expect(map.edges.map(({ query }) => query)).toContain('service:accounts to:ledger.bank.svc');
   for (const { query = '', calls: count } of map.edges) {
-    const steps = stepsWithin(time, 60_000);
+    const steps = createStepsWithin(time, 60_000);
     const found = n2.opened.statistics.histogram(null, steps, parseQuery(query).traces);
     const { counts } = (await cluster.scheduler.complete(found)).answer;
     expect([query, counts.reduce((sum, one) => sum + one, 0)]).toEqual([query, count]);

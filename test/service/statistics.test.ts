@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Mode } from '../../src/raft/types.ts';
 import { byService } from '../../src/query/aggregate/call-rates.ts';
-import { stepsBetween } from '../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { StatisticsRead } from '../../src/service/consistency.ts';
 import { type ClusterNode, smallExport, StoreCluster } from './store-cluster.ts';
 
@@ -19,7 +19,7 @@ async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly 
 }
 
 /** One step for all times. */
-const ever = stepsBetween(0, 1e14, 1e14);
+const ever = createStepsBetween(0, 1e14, 1e14);
 
 const asked = async <Answer extends object>(
   { scheduler }: StoreCluster,

@@ -1,7 +1,7 @@
 /** Clients of a simulated cluster that send spans of many minutes, and ask any node how many there are (invariant Q6). */
 import { byService } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
-import { stepsWithin } from '../../src/query/scan/time-steps.ts';
+import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { ClientOptions, Target } from './client.ts';
 import {
   allMinutes,
@@ -72,7 +72,10 @@ export class CountClients {
     const isLast = name === 'at last';
     const asked = apWatch === null || (!isLast && random.below(4) === 0) ? 'linearizable' : null;
     const before = { all: spans.asks(null), applied: spans.asks(target.store.cluster.replicaStatus?.applied ?? 0) };
-    const read = await ask(target, target.store.statistics.callRates(asked, stepsWithin(time, minuteMs), byService));
+    const read = await ask(
+      target,
+      target.store.statistics.callRates(asked, createStepsWithin(time, minuteMs), byService),
+    );
     const isWhole = read !== null && read.answer.summarisedFrom === null;
     note({ client: name, node: target.id, what: 'count', startMs, outcome: isWhole ? 'ok' : 'refused' });
     if (!isWhole) return null;

@@ -209,7 +209,7 @@ export class DeletionClients {
     spanId: string,
     asked: 'stale' | 'linearizable',
   ): Promise<{ readonly isShown: boolean } | null> {
-    const test = { kind: 'equals', text: spanId, isText: true } as const;
+    const test = { kind: 'equals', text: spanId, isString: true } as const;
     const traces = { kind: 'some', spans: { kind: 'attribute', key: 'span', test } } as const;
     const request = { query: { traces, lastMs: null }, time: always, limit: 2, after: null, workMs: 400 };
     const page = target.store.searches.page(request, asked);

@@ -3,7 +3,7 @@
  * finds its trace, and pages from changing nodes hold every trace once. Spans that have expired may be missing.
  */
 import type { TraceCondition } from '../../src/query/language/query.ts';
-import type { TraceSummary } from '../../src/query/filter/trace-check.ts';
+import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { Searches, SearchRequest } from '../../src/service/searches.ts';
 import type { ClientOptions, Target } from './client.ts';

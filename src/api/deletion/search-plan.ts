@@ -24,8 +24,8 @@ import type {
   TraceCondition,
   ValueTest,
 } from '../../query/language/query.ts';
-import { compileText } from '../../query/filter/text-check.ts';
-import { integerIn, numberIn } from '../../query/filter/value-check.ts';
+import { compileStringTest } from '../../query/filter/string-predicates.ts';
+import { parseCanonicalInteger, parseDecimal } from '../../query/filter/value-predicates.ts';
 import { createGap } from './gaps.ts';
 
 /** A condition on a value that redaction can change. */
@@ -247,9 +247,9 @@ function isDecidedByHash(condition: ValueCondition): boolean {
   // An address is derived from one of several attributes, depending on their values.
   if (condition.kind === 'text' || condition.kind === 'to' || condition.test.kind !== 'equals') return false;
   const { test } = condition;
-  if (!('isString' in test) || test.isString || integerIn(test.text) !== null) return true;
+  if (!('isString' in test) || test.isString || parseCanonicalInteger(test.text) !== null) return true;
   // `1.50` also matches the double 1.5. Its hash cannot be searched for, because the unequal string "1.5" has it too.
-  const number = numberIn(test.text);
+  const number = parseDecimal(test.text);
   return Number.isNaN(number) || String(number) === test.text;
 }
 
@@ -263,7 +263,7 @@ function mayBeRemoved(condition: ValueCondition, rules: RedactionRules): boolean
 
 function passesWhenAbsent(condition: ValueCondition): boolean {
   if (condition.kind === 'attribute' || condition.kind === 'text' || condition.kind === 'operation') return false;
-  return compileText(condition.test)(new Uint8Array(0), 0, 0);
+  return compileStringTest(condition.test)(new Uint8Array(0), 0, 0);
 }
 
 /** Whether a text that passes the test can owe that to the digits of a card number. */

@@ -10,7 +10,7 @@ import { spanKinds } from '../../query/language/keywords.ts';
 import { mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
 import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
-import { endOf, stepsBetween } from '../../query/scan/time-steps.ts';
+import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
 import { allIn, booleanIn, integerIn, type Parameters, requiredIn } from '../query/parameters.ts';
@@ -48,7 +48,7 @@ export async function monitorRoutes(
       // Each value is about some time before it, so the first one needs earlier calls.
       const ratePerMs = Math.min(integerIn(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
       const joined = Math.max(1, Math.round(ratePerMs / stepMs));
-      const steps = stepsBetween(fromMs - (joined - 1) * stepMs, toMs, stepMs);
+      const steps = createStepsBetween(fromMs - (joined - 1) * stepMs, toMs, stepMs);
       const { answer, ...freshness } = await store
         .readsFor(principal.services)
         .statistics.callRates(null, steps, groupingFor(storedService(service), kindsIn(query), isByOperation));
@@ -65,7 +65,7 @@ export async function monitorRoutes(
             // As Jaeger writes it.
             gaugeValue: { doubleValue: measure(calls) ?? 'NaN' },
             // oxlint-disable-next-line no-restricted-globals -- It writes a time, and does not read the clock.
-            timestamp: new Date(endOf({ ...steps, count: joined + at })).toISOString(),
+            timestamp: new Date(getStepsEndMs({ ...steps, count: joined + at })).toISOString(),
           })),
         })),
       };

@@ -8,10 +8,10 @@ import type { SpanCondition } from '../../query/language/query.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { readStored } from '../../query/traceql/stored-span.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
-import { spanKey } from '../../query/scan/block-spans.ts';
+import { computeSpanKey } from '../../query/scan/block-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { TraceSummary } from '../../query/filter/trace-check.ts';
-import type { FoundSpan } from '../../query/scan/trace-spans.ts';
+import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
+import type { SpanSlice } from '../../query/scan/trace-spans.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { findAtOnce, type FoundAtOnce } from '../query/find-at-once.ts';
 import { ofService } from './service-names.ts';
@@ -58,15 +58,15 @@ export async function findTraces(
   return { ...found, traces };
 }
 
-function* countingOrphans(spans: readonly FoundSpan[]): Generator<void, number, void> {
+function* countingOrphans(spans: readonly SpanSlice[]): Generator<void, number, void> {
   const fields = new SpanFields();
   const ids = new Set<number>();
   const parents: number[] = [];
   for (const [at, { bytes, start, end }] of spans.entries()) {
     if (at % spansPerStep === 0) yield;
     fields.read(bytes, start, end);
-    ids.add(spanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
-    if (!fields.isRoot(bytes)) parents.push(spanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));
+    ids.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
+    if (!fields.isRoot(bytes)) parents.push(computeSpanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));
   }
   return parents.filter((parent) => !ids.has(parent)).length;
 }

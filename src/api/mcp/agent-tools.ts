@@ -10,7 +10,7 @@ import { sumTraceUsage } from '../../query/analysis/trace-calls.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { Query } from '../../query/language/query.ts';
 import { mayBeNonString } from '../../query/language/keywords.ts';
-import { oneStep, stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
+import { createSingleStep, createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
 import { parseQueryText } from '../query/query-text.ts';
@@ -64,7 +64,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
     const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
     const calls = wantedCalls({ kind: 'some', spans });
     if (calls === null) return [];
-    const steps = oneStep(0, clock.nowMs() + dayMs);
+    const steps = createSingleStep(0, clock.nowMs() + dayMs);
     const { usage, searchedToNs } = await reads.searches.usage({ calls, steps, by: 'model', costOf }, null);
     const since = searchedToNs === null ? '' : ` since ${timeText(searchedToNs)}`;
     const lines = usage.map((one) => `- ${quoted(one.model ?? 'unknown')}: ${usedText(one, 'model')}`);
@@ -117,7 +117,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
       if (calls === null)
         throw badRequest('Calls are counted one by one: leave out braces and conditions about traces.');
       const time = parseRange({}, clock.nowMs(), asked.lastMs);
-      const steps = stepsWithin(time, wholeStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
+      const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const { usage, searchedToNs, hasMore } = await reads.searches.usage({ calls, steps, by, costOf }, null);
       const of = by === 'tool' ? 'tools' : 'models';
       const reach =

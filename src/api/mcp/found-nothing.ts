@@ -10,7 +10,7 @@ import { formatQuery } from '../../query/language/format-query.ts';
 import { formatQueryDuration } from '../../query/language/format-value.ts';
 import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { byService } from '../../query/aggregate/call-rates.ts';
-import { oneStep } from '../../query/scan/time-steps.ts';
+import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { quoted } from './outline.ts';
 
@@ -65,12 +65,12 @@ interface KnownNames {
 type Time = Parameters<typeof unknownName>[2];
 
 async function servicesIn({ statistics }: TraceReads, { lastMs, nowMs }: Time): Promise<KnownNames> {
-  const { answer } = await statistics.callRates(null, oneStep(nowMs - lastMs, nowMs), byService);
+  const { answer } = await statistics.callRates(null, createSingleStep(nowMs - lastMs, nowMs), byService);
   return { names: answer.series.map(({ name }) => name), isAll: answer.summarisedFrom === null && !answer.more };
 }
 
 async function namesOfCalls({ searches }: TraceReads, by: AgentKeyword, { lastMs, nowMs }: Time): Promise<KnownNames> {
-  const asked = { calls: allCalls, steps: oneStep(nowMs - lastMs, nowMs), by, costOf: () => null };
+  const asked = { calls: allCalls, steps: createSingleStep(nowMs - lastMs, nowMs), by, costOf: () => null };
   const { usage, searchedToNs, hasMore } = await searches.usage(asked, null);
   return {
     names: [...new Set(usage.flatMap(({ value }) => value ?? []))],

@@ -17,8 +17,8 @@ import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import type { Query } from '../../query/language/query.ts';
 import { byOperation, byService, type CallSeries } from '../../query/aggregate/call-rates.ts';
-import { stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
-import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
+import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import { TraceTurns } from '../../query/analysis/trace-turns.ts';
 import type { SearchPageEnd } from '../../service/searches.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
@@ -114,7 +114,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     async ({ last: age, service }) => {
       const { fromMs, toMs } = lastOf(age);
       const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
-      const steps = stepsWithin(time, wholeStepMs(toMs - fromMs));
+      const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
       const grouping = service === undefined ? byService : byOperation(service);
       const { series, summarisedFrom, more } = (await reads.statistics.callRates(null, steps, grouping)).answer;
       const reach = reachOf(summarisedFrom) + describeLimit(more);

@@ -17,11 +17,11 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Entry, Term } from '../../raft/types.ts';
 import type { LogConsumer } from '../../replication/replica/log-consumer.ts';
-import { spanKey, type StoredSpan, walkingSpans } from '../../query/scan/block-spans.ts';
+import { computeSpanKey, type StoredSpan, visitBlockSpans } from '../../query/scan/block-spans.ts';
 import { placeOf } from '../../query/analysis/named-map.ts';
 import { spanKinds, statuses } from '../../query/language/keywords.ts';
 import { systemIn, systemKeys } from '../../query/analysis/service-map.ts';
-import { textAt } from '../../query/filter/text-check.ts';
+import { decodeUtf8Range } from '../../query/filter/string-predicates.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { DurationsByLabels, registerHistogram, registerMetric } from './histogram.ts';
@@ -161,7 +161,7 @@ export class ServiceGraph implements LogConsumer {
 
   *#counting(block: BlockReader): Generator<void, void, void> {
     const services = new Map<Scope, string>();
-    yield* walkingSpans(block, Visibility.all, (span) => {
+    yield* visitBlockSpans(block, Visibility.all, (span) => {
       let service = services.get(span.scope);
       if (service === undefined) {
         service = Buffer.from(readServiceName(span.scope.resourceBytes)).toString();
@@ -176,7 +176,7 @@ export class ServiceGraph implements LogConsumer {
     const tookMs = fields.durationNs / nsPerMsNumber;
     const side = { service, tookMs, hasFailed: statusCode === error };
     const called = kind === kinds.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
-    const operation = textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
+    const operation = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
     const labels = [
       `SPAN_KIND_${(spanKinds[kind] ?? 'unspecified').toUpperCase()}`,
       `STATUS_CODE_${(statuses[statusCode] ?? 'unset').toUpperCase()}`,
@@ -186,14 +186,14 @@ export class ServiceGraph implements LogConsumer {
     this.#calls.add(tookMs, service, isFull ? 'other' : operation, ...labels);
     const database = kind === kinds.client ? systemIn(bytes, attributes, systemKeys.database) : null;
     if (database !== null) this.#connect(side, { ...side, service: database }, 'database');
-    const key = spanKey(bytes, traceIdOffset, spanIdOffset);
+    const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
     const sinceMs = this.#options.clock.nowMs();
-    const caller: Caller = { ...side, address: textAt(called, 0, called.length), state: 'open', sinceMs };
+    const caller: Caller = { ...side, address: decodeUtf8Range(called, 0, called.length), state: 'open', sinceMs };
     this.#callers.set(key, caller);
     if (database === null && caller.address !== '') this.#open.push(caller);
     for (const { isConsumer, ...other } of this.#called.get(key) ?? []) this.#answer(caller, other, isConsumer);
     if ((kind !== kinds.server && kind !== kinds.consumer) || fields.isRoot(bytes)) return;
-    const parent = spanKey(bytes, traceIdOffset, parentSpanIdOffset);
+    const parent = computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset);
     const parentSpan = this.#callers.get(parent);
     const isConsumer = kind === kinds.consumer;
     if (parentSpan !== undefined) this.#answer(parentSpan, side, isConsumer);

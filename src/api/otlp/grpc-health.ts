@@ -19,7 +19,7 @@ export interface HealthOptions {
   readonly services: readonly string[];
 }
 
-/** Returns the response to `Check`. Throws `not-found` for an unknown service. */
+/** Returns the response to `SeriesPredicate`. Throws `not-found` for an unknown service. */
 export function checkHealth(request: Uint8Array, options: HealthOptions): Uint8Array {
   const status = getServingStatus(decodeServiceName(request), options);
   if (status === servingStatus.serviceUnknown)

@@ -81,7 +81,7 @@ async function groupsInTraces(
     const spans = new SpansOfTraces(traces, steps.time, sums);
 
     const sample = await sampleTraces(
-      { traces, time: steps.time, most: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
+      { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
       options,
     );
     return { found: sums.result(1), isAll: sample.isAll };

@@ -7,7 +7,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { search } from '../../query/search/search.ts';
 import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../query/aggregate/call-rates.ts';
-import { oneStep } from '../../query/scan/time-steps.ts';
+import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';
 
@@ -126,8 +126,9 @@ export class Listings {
   }
 
   async #series(grouping: Grouping): Promise<readonly CallSeries[]> {
-    return (await this.#readAll((fromMs, toMs) => this.#statistics.callRates(null, oneStep(fromMs, toMs), grouping)))
-      .series;
+    return (
+      await this.#readAll((fromMs, toMs) => this.#statistics.callRates(null, createSingleStep(fromMs, toMs), grouping))
+    ).series;
   }
 
   /** Reads the statistics of all time. If that times out, it reads those of the last day. */

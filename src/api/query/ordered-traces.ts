@@ -1,8 +1,8 @@
 /** The longest or the oldest traces of a time. They are one page, because all others have to be known before the first. */
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { longestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
-import { oldestTraces } from '../../query/search/oldest-traces.ts';
+import { findLongestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
+import { findOldestTraces } from '../../query/search/oldest-traces.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { SearchRequest } from '../../service/searches.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
@@ -20,6 +20,6 @@ export async function orderedTraces(
     // They look into parts of the time, and what matches does so in all of it.
     const all: typeof options =
       visit === undefined ? options : { ...options, visit: (id, spans, rankNs) => visit(id, spans, rankNs, time) };
-    return durations === null ? oldestTraces(wanted, all) : longestTraces(wanted, durations, all);
+    return durations === null ? findOldestTraces(wanted, all) : findLongestTraces(wanted, durations, all);
   });
 }

@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
-import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { FoundTrace, RankedTrace } from '../../common/http-answers.ts';
 import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';

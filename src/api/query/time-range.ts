@@ -1,7 +1,12 @@
 /** The parameters `from`, `to`, `step`, `over` and `upTo` of requests that ask about a time, or about durations. */
 import { badRequest } from '../../common/errors.ts';
 import { durationUnits } from '../../query/language/keywords.ts';
-import { stepsWithin, type TimeSteps, usualStepMs, usualSteps } from '../../query/scan/time-steps.ts';
+import {
+  createStepsWithin,
+  type TimeSteps,
+  chooseDefaultStepMs,
+  createDefaultSteps,
+} from '../../query/scan/time-steps.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 
 /** ns since the Unix epoch; `fromNs < toNs`. */
@@ -113,7 +118,7 @@ export function parseStepLength(step: unknown): number {
 
 /** Rounds a step up to whole minutes, and raises it until the range has at most `stepsMax` steps. */
 function fitStep(stepMs: number | null, range: AskedRange): number {
-  if (stepMs === null) return usualStepMs(range);
+  if (stepMs === null) return chooseDefaultStepMs(range);
   const leastMs = wholeMinutes(Number((range.toNs - range.fromNs) / nsPerMs) / (stepsMax - 1));
   return Math.max(leastMs, wholeMinutes(stepMs));
 }
@@ -127,11 +132,11 @@ export function resolveSteps(
   { step, stepsFrom: firstNs }: { readonly step: number | null; readonly stepsFrom: bigint | null },
   range: AskedRange,
 ): TimeSteps {
-  if (step === null && firstNs === null) return usualSteps(range);
+  if (step === null && firstNs === null) return createDefaultSteps(range);
   const stepMs = fitStep(step, range);
-  if (firstNs === null) return stepsWithin(range, stepMs);
+  if (firstNs === null) return createStepsWithin(range, stepMs);
   if (firstNs <= range.fromNs && firstNs + BigInt(stepMs) * nsPerMs > range.fromNs)
-    return stepsWithin(range, stepMs, Number(firstNs / nsPerMs));
+    return createStepsWithin(range, stepMs, Number(firstNs / nsPerMs));
   throw badRequest('stepsFrom must be before from, by less than a step: correct it, or leave it out');
 }
 

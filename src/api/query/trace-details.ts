@@ -2,7 +2,7 @@
  * What a list says of each trace if it is asked to: the values of some attributes (`columns`), the spans that match, and what an AI
  * agent did (`turns`).
  */
-import { MatchingSpans, type SpanOrder } from '../../query/search/matching-spans.ts';
+import { MatchingSpanCollector, type SpanOrder } from '../../query/search/matching-spans.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { TraceColumns } from '../../query/search/trace-columns.ts';
 import { TraceTurns } from '../../query/analysis/trace-turns.ts';
@@ -29,10 +29,11 @@ export function detailsIn(
   query: QueryParameters<typeof routes.searchTraces>,
   { order, traces, prices }: Listed,
 ): TraceDetails {
-  const { columns: names, matching: most } = query;
+  const { columns: names, matching: maxSpansPerTrace } = query;
   const turns = query.turns ? new TraceTurns(prices.costOf.bind(prices)) : null;
   const columns = names.length === 0 ? null : new TraceColumns(names);
-  const spans = most === 0 ? null : new MatchingSpans(traces, { order, most, columns: names });
+  const spans =
+    maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });
   if (columns === null && spans === null && turns === null) return { visiting: {}, take: () => ({}) };
   return {
     visiting: {
@@ -45,7 +46,7 @@ export function detailsIn(
     take: (traceId) => {
       const turn = turns?.of(traceId) ?? null;
       return {
-        ...(columns === null ? {} : { columns: columns.of(traceId) }),
+        ...(columns === null ? {} : { columns: columns.get(traceId) }),
         ...spans?.take(traceId),
         ...(turn === null ? {} : { turn }),
       };

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../otlp/agents/turn.ts';
-import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendJsonStream } from '../http/streaming.ts';

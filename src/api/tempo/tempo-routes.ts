@@ -2,7 +2,7 @@
  * `/tempo/`: the HTTP API of Grafana Tempo, as far as Grafana uses it (docs/grafana.md). Errors are plain text, which Grafana
  * shows.
  */
-import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { AnsweredSet, AnsweredSpan } from '../../query/traceql/answer.ts';
 import type { FoundTrace } from '../../query/traceql/find-traces.ts';
 import type { Note } from '../../query/traceql/run.ts';

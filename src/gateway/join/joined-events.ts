@@ -21,12 +21,12 @@ import { routes } from '../../api/v1/routes.ts';
 import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
 import { sentEvents } from '../../common/sent-events.ts';
 import { Pause } from '../../platform/pause.ts';
-import { TraceChecker } from '../../query/filter/trace-check.ts';
+import { TraceMatcher } from '../../query/filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { extractFromMessages } from '../../query/scan/trace-spans.ts';
-import { ranked } from '../../query/search/ranking.ts';
+import { ensureRanked } from '../../query/search/ranking.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { clientSignal } from '../client-signal.ts';
 import { AskedCells, type Parameters, silentCell } from './asked-cells.ts';
@@ -235,7 +235,7 @@ function checkedTail(
   cells: AskedCells,
   { executor }: Pick<JoinOptions, 'executor'>,
 ): Wanted['translate'] {
-  const checker = new TraceChecker(ranked(condition), allTime);
+  const checker = new TraceMatcher(ensureRanked(condition), allTime);
   return async (json) => {
     const { traces, skipped, truncated } = JSON.parse(json) as TailNews;
     const found: object[] = [];
@@ -243,11 +243,11 @@ function checkedTail(
       const id = Buffer.from(traceId, 'hex');
       try {
         const { slices } = await readWhole(cells, id, new Map());
-        await executor.run(checker.check(await executor.run(extractFromMessages(slices, id, Visibility.all))));
+        await executor.run(checker.evaluate(await executor.run(extractFromMessages(slices, id, Visibility.all))));
       } finally {
         cells.release();
       }
-      if (checker.rank !== null) found.push(traceBody(checker.summary(traceId)));
+      if (checker.rank !== null) found.push(traceBody(checker.summarize(traceId)));
     }
     if (found.length === 0 && skipped === 0 && truncated === undefined) return null;
     return JSON.stringify({ traces: found, skipped, ...(truncated === undefined ? {} : { truncated }) });

@@ -18,7 +18,7 @@ import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
 import type { TimeSteps } from '../../query/scan/time-steps.ts';
-import type { FoundSpan } from '../../query/scan/trace-spans.ts';
+import type { SpanSlice } from '../../query/scan/trace-spans.ts';
 import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
 import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
@@ -142,11 +142,11 @@ export class JoinedSearches implements NodeSearches {
   sample(
     asked: Consistency | null,
     time: TimeRangeNs,
-    most: number,
-    visit: (spans: readonly FoundSpan[]) => Iterable<void>,
+    maxTraces: number,
+    visit: (spans: readonly SpanSlice[]) => Iterable<void>,
   ): Promise<TraceSample> {
     return this.within(limits.sampleMs, asked, (options) =>
-      sampleTraces({ traces: { kind: 'some', spans: everySpan }, time, most, visit }, options),
+      sampleTraces({ traces: { kind: 'some', spans: everySpan }, time, maxTraces, visit }, options),
     );
   }
 
@@ -232,7 +232,7 @@ export class JoinedSearches implements NodeSearches {
         },
       },
     });
-    return { ...view, emptyUntilMs: until(limits.searchStreamMs) };
+    return { ...view, emptyPageDeadlineMs: until(limits.searchStreamMs) };
   }
 }
 

@@ -20,7 +20,12 @@ import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { formatGroupKey } from '../../query/language/group-key.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
-import { oneStep, stepsWithin, type TimeSteps, usualSteps } from '../../query/scan/time-steps.ts';
+import {
+  createSingleStep,
+  createStepsWithin,
+  type TimeSteps,
+  createDefaultSteps,
+} from '../../query/scan/time-steps.ts';
 import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
@@ -48,7 +53,7 @@ export function joinedStatistics(
     callRates: (asked, steps, grouping) => read(asked, (cells) => ratesOf(cells, steps, grouping)),
     operations: (asked, { fromMs, toMs }, service) =>
       read(asked, async (cells) => {
-        const rates = await ratesOf(cells, oneStep(fromMs, toMs), byOperation(service));
+        const rates = await ratesOf(cells, createSingleStep(fromMs, toMs), byOperation(service));
         const { series, fromMs: _from, stepMs: _step, counted: _counted, ...rest } = rates;
         return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
       }),
@@ -117,7 +122,7 @@ export function joinedStatistics(
       if (isAll && 2 * map.spans >= spansOf(answers))
         return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs };
     }
-    const steps = usualSteps(time);
+    const steps = createDefaultSteps(time);
     const rates = await inSteps<CallRatesAnswer>(cells, '/api/v1/services', steps);
     const spans = rates.map(({ series }) =>
       Array.from({ length: steps.count }, (_, step) => sumCounts(series.map(({ calls }) => calls[step] ?? 0))),
@@ -177,7 +182,7 @@ function inSteps<Body>(
 ): Promise<Body[]> {
   const from = digitsOf(time.fromNs);
   const asked = { ...parameters, from, to: digitsOf(time.toNs), step: stepMs };
-  if (stepsWithin(time, stepMs).fromMs === fromMs) return cells.jsonWith(path, asked, added);
+  if (createStepsWithin(time, stepMs).fromMs === fromMs) return cells.jsonWith(path, asked, added);
   const stepsFrom = nsText(fromMs);
   // Nodes before version 0.4.0 count all of the first step.
   return cells.jsonWith(path, { ...asked, from: stepsFrom }, { ...added, from, stepsFrom });

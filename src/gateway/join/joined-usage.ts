@@ -11,7 +11,7 @@ import { UsageSums } from '../../query/analysis/usage-sums.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import type { ReadView } from '../../query/read-view.ts';
-import { OpenBlocks } from '../../query/scan/open-blocks.ts';
+import { OpenBlockCache } from '../../query/scan/block-cache.ts';
 import { readTraceSpans } from '../../query/scan/trace-spans.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
@@ -59,7 +59,7 @@ async function countTotals(
   view: ReadView,
 ): Promise<object> {
   const { executor, clock, untilMs: deadlineMs } = view;
-  const blocks = new OpenBlocks(view.codec);
+  const blocks = new OpenBlockCache(view.codec);
   const counter = new ModelCallCounter(wanted, sums, ({ isTotal }) => isTotal);
   const count = async (traceId: string): Promise<void> => {
     const spans = await executor.run(await readTraceSpans(view, Buffer.from(traceId, 'hex'), blocks));

@@ -19,15 +19,15 @@ import { Summarizer } from '../../store/blocks/summariser.ts';
 import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
 import { sumCounts } from '../counts.ts';
 import { compilePruner } from '../filter/pruning.ts';
-import { RowVerdicts } from '../filter/row-verdicts.ts';
+import { RollupFilter } from '../filter/rollup-filter.ts';
 import { longServiceCondition } from '../language/long-service.ts';
 import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
-import type { TakeSpan } from '../scan/block-scan.ts';
+import type { SpanVisitor } from '../scan/block-scan.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
-import { readBlockRollups, rollupSource, visitRollups } from '../scan/rollups.ts';
+import { readBlockRollups, getRollupSource, visitRollups } from '../scan/rollups.ts';
 import { planSample, type Sample } from '../scan/sample.ts';
 import { scanConcurrency, SpanScan, type SpanSelection } from '../scan/span-scan.ts';
-import { CountedMinutes, type TimeSteps } from '../scan/time-steps.ts';
+import { MinuteCoverage, type TimeSteps } from '../scan/time-steps.ts';
 import { WholeHours } from '../scan/whole-hours.ts';
 import { countedOnce, countRepeated, countRepeatedByScan, SeenSpans } from './repeated-spans.ts';
 import { ScannedRows } from './scanned-rows.ts';
@@ -66,7 +66,7 @@ export type Aggregated<Result> = Result & {
   readonly counted: Counted;
   /** Null unless the result is estimated from a sample. */
   readonly sample: Sample | null;
-  /** The result lacks spans with these start times. See `completeFrom`. */
+  /** The result lacks spans with these start times. See `computeCompleteFromMs`. */
   readonly uncounted: readonly Pick<ViewWindow, 'times'>[];
 };
 
@@ -111,7 +111,7 @@ export async function addRollups(
   aggregator: Aggregator<unknown>,
 ): Promise<readonly RollupWindow[] | null> {
   const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
-  const minutes = new CountedMinutes(time);
+  const minutes = new MinuteCoverage(time);
   const windowsAtEdges = new Set<RollupWindow>();
   const sourcesWithUnlabeled = new Set<object>();
   let isDecided = true;
@@ -119,7 +119,7 @@ export async function addRollups(
   const addBatch = function* (rollups: Rollups, window: RollupWindow | null): Generator<void, boolean, void> {
     const isCounted = (minute: number): boolean => window === null || minutes.isWhole(minute);
     const { labels, rows } = rollups;
-    const verdicts = pruner && new RowVerdicts(pruner, rollups);
+    const verdicts = pruner && new RollupFilter(pruner, rollups);
     yield* aggregator.beginRollups?.({ labels, rows }, isCounted) ?? [];
     let visited = 0;
     for (const row of rows) {
@@ -133,7 +133,7 @@ export async function addRollups(
       if (window !== null && !isWhole) windowsAtEdges.add(window);
       else if (series !== null)
         isDecided = match?.isDecided !== false && aggregator.addRollup(series, match?.row ?? row) !== false;
-      else if (aggregator.addUnlabeled === undefined) sourcesWithUnlabeled.add(rollupSource(window as RollupWindow));
+      else if (aggregator.addUnlabeled === undefined) sourcesWithUnlabeled.add(getRollupSource(window as RollupWindow));
       else if (view.visibility.allowsLabels(null)) isDecided = aggregator.addUnlabeled(row) !== false;
       if (!isDecided) return false;
     }
@@ -145,12 +145,17 @@ export async function addRollups(
     if (scanned !== null) await view.executor.run(addBatch(scanned, null));
   };
 
-  const uncounted = await visitRollups(view, windows, steps === undefined ? null : WholeHours.of(steps), addBatch);
+  const uncounted = await visitRollups(
+    view,
+    windows,
+    steps === undefined ? null : WholeHours.forSteps(steps),
+    addBatch,
+  );
   if (!isDecided) return null;
   if (sourcesWithUnlabeled.size > 0) {
     const scan = new SpanScan(view, { kind: 'and', of: [condition, longServiceCondition] }, minutes.whole);
     const { blocks, spans } = await scan.plan(
-      windows.filter((window) => sourcesWithUnlabeled.has(rollupSource(window))),
+      windows.filter((window) => sourcesWithUnlabeled.has(getRollupSource(window))),
     );
     if (spans <= limits.countedSpansMax) await addSpans(scan, blocks);
     else if (aggregator.addSpan === undefined) aggregator.hasMore = true;
@@ -172,9 +177,9 @@ function countRepeatedRollups(
   aggregator: Aggregator<unknown>,
 ): Promise<number> {
   const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
-  const minutes = new CountedMinutes(time);
+  const minutes = new MinuteCoverage(time);
   const countMatches = function* (rollups: Rollups): Generator<void, number, void> {
-    const verdicts = pruner && new RowVerdicts(pruner, rollups);
+    const verdicts = pruner && new RollupFilter(pruner, rollups);
     let spans = 0;
     for (const row of rollups.rows) {
       if (!minutes.isWhole(row.minute) && !minutes.isEdge(row.minute)) continue;
@@ -194,7 +199,7 @@ function countRepeatedRollups(
 }
 
 const addOnce =
-  (seen: SeenSpans, aggregator: Aggregator<unknown>): TakeSpan =>
+  (seen: SeenSpans, aggregator: Aggregator<unknown>): SpanVisitor =>
   (scope, bytes, fields) => {
     if (seen.isNew(scope, bytes, fields)) aggregator.addSpan?.(scope, bytes, fields);
   };

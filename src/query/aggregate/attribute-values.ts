@@ -7,12 +7,12 @@ import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/c
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import { toDataView } from '../../store/record.ts';
-import { isAt, textAt } from '../filter/text-check.ts';
+import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
 import type { ReadView, RollupWindow } from '../read-view.ts';
 import type { StoredSpan } from '../scan/block-spans.ts';
-import { completeFrom } from '../scan/rollups.ts';
+import { computeCompleteFromMs } from '../scan/rollups.ts';
 import type { BlockSpans } from '../scan/sample.ts';
-import { attributeNameReader, sampleListing } from '../scan/summaries.ts';
+import { createAttributeNameReader, sampleListing } from '../scan/summaries.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import {
   compareStrings,
@@ -136,7 +136,7 @@ class AttributeValues {
       if (bytes[from] === keyTag && bytes[from + 1] !== key.length && key.length < 0x80) continue;
       const type = canonicalType(bytes, from, to);
       if (type !== 0) {
-        if (bytes[from + 1] === key.length && isAt(key, bytes, from + 2))
+        if (bytes[from + 1] === key.length && hasBytesAt(key, bytes, from + 2))
           (found ??= []).push(textOf(type, bytes.subarray(from, to)));
         continue;
       }
@@ -223,7 +223,7 @@ export async function listAttributeNames(
   service: string | null,
 ): Promise<AttributeNameList> {
   const names = new AttributeNames();
-  const readNames = service === null ? attributeNameReader(view) : null;
+  const readNames = service === null ? createAttributeNameReader(view) : null;
   if (readNames === null) {
     const sample = await sampleListing(view, { time, service }, (spans) =>
       visitAttributes(spans, (bytes, attributes) => noteNames(bytes, attributes, names)),
@@ -237,7 +237,11 @@ export async function listAttributeNames(
     if (!summary.isWhole) unsummarised.push(window);
     await view.executor.run(names.adding(summary, time));
   }
-  return { attributes: names.attributes, summarisedFrom: completeFrom(unsummarised), ...moreIf(names.hasMore) };
+  return {
+    attributes: names.attributes,
+    summarisedFrom: computeCompleteFromMs(unsummarised),
+    ...moreIf(names.hasMore),
+  };
 }
 
 export function mergeAttributeNames(results: readonly AttributeNameList[]): AttributeNameList {
@@ -279,8 +283,8 @@ function noteNames(bytes: Uint8Array, { length, start, end }: AttributeRanges, n
     const type = canonicalType(bytes, from, to);
     if (type === 0) {
       const { key, types } = canonicalValues(bytes, from, to);
-      names.note(textAt(key, 0, key.length), types);
-    } else names.note(textAt(bytes, from + 2, from + 2 + (bytes[from + 1] as number)), type);
+      names.note(decodeUtf8Range(key, 0, key.length), types);
+    } else names.note(decodeUtf8Range(bytes, from + 2, from + 2 + (bytes[from + 1] as number)), type);
   }
 }
 
@@ -294,7 +298,7 @@ export function textOf(type: number, message: Uint8Array): string {
   switch (type) {
     case valueTypes.text: {
       const length = reader.readLength();
-      return textAt(message, reader.offset, reader.offset + length);
+      return decodeUtf8Range(message, reader.offset, reader.offset + length);
     }
     case valueTypes.double:
       return String(toDataView(message).getFloat64(reader.offset, true));

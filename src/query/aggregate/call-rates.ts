@@ -19,7 +19,7 @@ import { isLongService } from '../language/long-service.ts';
 import { spanKinds } from '../language/keywords.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
+import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import {
   addBucketCounts,
@@ -210,7 +210,7 @@ class CallRates implements Aggregator<CallSeriesList> {
     const series = this.#batch[row.series]?.open ?? null;
     if (series === null) return;
     const { calls, errors, fineDurations } = series;
-    const step = stepAt(this.#steps, row.minute * minuteMs);
+    const step = findStepIndex(this.#steps, row.minute * minuteMs);
     const spans = countRollupSpans(row);
     this.spans += spans;
     calls[step] = (calls[step] as number) + spans;

@@ -2,13 +2,13 @@
 import { getResourceAttributes, getScopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
-import { AttributeCheck } from '../filter/attribute-check.ts';
+import { AttributeMatcher } from '../filter/attribute-matcher.ts';
 import type { GroupField, GroupKey } from '../language/group-key.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { ScannedRows } from './scanned-rows.ts';
-import { undecodable } from '../filter/summary-check.ts';
-import { textAt } from '../filter/text-check.ts';
-import { integerOf } from '../filter/value-check.ts';
+import { replacementCharacter } from '../filter/summary-predicates.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { joinInt64 } from '../filter/value-predicates.ts';
 
 /** The groups of a span, each once. Empty: it has only values that no group can have. null: it lacks the attribute. */
 export type GroupTexts = readonly string[] | null;
@@ -42,7 +42,7 @@ export function textOfLabels(field: GroupField, labels: RollupLabels): string | 
   };
   const text = texts[field];
   // Different names can look the same.
-  return text?.includes(undecodable) === true ? null : text;
+  return text?.includes(replacementCharacter) === true ? null : text;
 }
 
 class FieldValues implements GroupValues {
@@ -64,42 +64,42 @@ class FieldValues implements GroupValues {
 
 class AttributeTexts implements GroupValues {
   readonly #found = new Set<string>();
-  readonly #values: AttributeCheck;
-  readonly #exists: AttributeCheck;
+  readonly #values: AttributeMatcher;
+  readonly #exists: AttributeMatcher;
   readonly #shared = new WeakMap<Scope, GroupTexts>();
 
   constructor(key: string) {
     const note = (text: string): boolean => {
-      if (text.length <= valueCharactersMax && !text.includes(undecodable)) this.#found.add(text);
+      if (text.length <= valueCharactersMax && !text.includes(replacementCharacter)) this.#found.add(text);
       // So the search for a value that passes goes on to the next.
       return false;
     };
-    this.#values = new AttributeCheck(key, {
-      text: (bytes, start, end) => note(textAt(bytes, start, end)),
+    this.#values = new AttributeMatcher(key, {
+      string: (bytes, start, end) => note(decodeUtf8Range(bytes, start, end)),
       bool: (value) => note(String(value)),
-      integer: (high, low) => note(String(integerOf(high, low))),
+      integer: (high, low) => note(String(joinInt64(high, low))),
       // Adding zero turns negative zero into zero. No query finds NaN or an infinity.
       double: (value) => Number.isFinite(value) && note(String(value + 0)),
     });
-    this.#exists = new AttributeCheck(key, null);
+    this.#exists = new AttributeMatcher(key, null);
   }
 
   ofSpan(scope: Scope, bytes: Buffer, { attributes }: SpanFields): GroupTexts {
     let shared = this.#shared.get(scope);
     if (shared === undefined) this.#shared.set(scope, (shared = this.#inScope(scope)));
     this.#found.clear();
-    this.#values.passes(bytes, attributes);
+    this.#values.matches(bytes, attributes);
     const own = [...this.#found];
     if (own.length > 0) return (shared ?? none).length === 0 ? own : [...new Set([...own, ...(shared ?? none)])];
-    return shared ?? (this.#exists.passes(bytes, attributes) ? none : null);
+    return shared ?? (this.#exists.matches(bytes, attributes) ? none : null);
   }
 
   #inScope({ resourceBytes, scopeBytes }: Scope): GroupTexts {
     const [resource, scope] = [getResourceAttributes(resourceBytes), getScopeAttributes(scopeBytes)];
     this.#found.clear();
-    this.#values.passes(resourceBytes, resource);
-    this.#values.passes(scopeBytes, scope);
-    const exists = this.#exists.passes(resourceBytes, resource) || this.#exists.passes(scopeBytes, scope);
+    this.#values.matches(resourceBytes, resource);
+    this.#values.matches(scopeBytes, scope);
+    const exists = this.#exists.matches(resourceBytes, resource) || this.#exists.matches(scopeBytes, scope);
     return exists ? [...this.#found] : null;
   }
 }

@@ -21,7 +21,7 @@ import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { GroupKey } from '../language/group-key.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
+import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import { type GroupTexts, groupValues, type GroupValues, namesOfOthers, textOfLabels } from './group-values.ts';
 import {
@@ -146,7 +146,7 @@ export class GroupSums implements Aggregator<SpanGroups> {
     if (labels.isOthers && namesOfOthers.has(key.field)) this.hasMore = true;
     const text = textOfLabels(key.field, labels);
     this.#add(text === null ? [] : [text], {
-      step: stepAt(steps, row.minute * minuteMs),
+      step: findStepIndex(steps, row.minute * minuteMs),
       durations: toDurationHistogram(row),
       isError: labels.status === statusCodes.error,
       spans: countRollupSpans(row),
@@ -156,7 +156,7 @@ export class GroupSums implements Aggregator<SpanGroups> {
   addSpan(scope: Scope, bytes: Buffer, fields: SpanFields): void {
     const { startNs, durationNs, statusCode } = fields;
     this.#add(this.#values.ofSpan(scope, bytes, fields), {
-      step: stepAt(this.#grouped.steps, Number(startNs / nsPerMs)),
+      step: findStepIndex(this.#grouped.steps, Number(startNs / nsPerMs)),
       durations: singleDuration(durationNs),
       isError: statusCode === statusCodes.error,
       spans: 1,

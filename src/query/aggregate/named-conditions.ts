@@ -5,7 +5,7 @@
 import type { AttributeRanges } from '../../otlp/span-fields.ts';
 import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Labels } from '../../store/blocks/series-labels.ts';
-import { textAt } from '../filter/text-check.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
@@ -110,7 +110,7 @@ class NamedConditions {
       const keyEnd = from + 2 + (bytes[from + 1] as number);
       const text = textOf(type, bytes.subarray(from, to));
       if (!text.toLowerCase().startsWith(this.#text)) continue;
-      const key = textAt(bytes, from + 2, keyEnd);
+      const key = decodeUtf8Range(bytes, from + 2, keyEnd);
       // The service is found by its name.
       if (key === 'service.name') continue;
       const isString = type === valueTypes.text;

@@ -9,7 +9,7 @@ import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
 import { sumCounts } from '../counts.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
-import { spanKey } from '../scan/block-spans.ts';
+import { computeSpanKey } from '../scan/block-spans.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 
@@ -102,7 +102,7 @@ export class SeenSpans {
     }
     // Both ends of a call can have the same id. The order of attributes can differ, so it must not matter.
     const content = `${end - start} ${sumOfBytes(bytes, start, end)} ${ofScope}`;
-    const key = `${spanKey(bytes, traceIdOffset, spanIdOffset)} ${content}`;
+    const key = `${computeSpanKey(bytes, traceIdOffset, spanIdOffset)} ${content}`;
     if (this.#seen.has(key)) return false;
     if (this.#seen.size < this.#most) this.#seen.add(key);
     return true;

@@ -8,7 +8,7 @@ import { getResourceAttributes, readServiceName, readServiceVersion, type SpanFi
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { fineBucketOf, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
-import { textAt } from '../filter/text-check.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 
 /** More than any number of series. */
 const seriesMax = 2 ** 24;
@@ -82,7 +82,7 @@ export class ScannedRows implements Rollups {
       this.#series.set(key, series);
       const { service, version } = place;
       const bits = { kind, status, isRoot };
-      const operation = textAt(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + nameBytesMax));
+      const operation = decodeUtf8Range(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + nameBytesMax));
       const isCut = fields.nameLength > nameBytesMax;
       this.labels.push(
         service === null
@@ -113,4 +113,4 @@ export class ScannedRows implements Rollups {
 
 /** null: the text is so long that blocks do not keep it. */
 const keptText = (text: Uint8Array, bytesMax = nameBytesMax): string | null =>
-  text.length > bytesMax ? null : textAt(text, 0, text.length);
+  text.length > bytesMax ? null : decodeUtf8Range(text, 0, text.length);

@@ -12,10 +12,10 @@ import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.t
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { TakeSpan } from '../scan/block-scan.ts';
+import type { SpanVisitor } from '../scan/block-scan.ts';
 import type { Sample } from '../scan/sample.ts';
-import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import { addBucketCounts, addCounts, mergeCounted, mergeOptionalSamples, mergeProgress } from './merge.ts';
@@ -45,7 +45,7 @@ export class StepSum implements Aggregator<CountedOverTime> {
   }
 
   addRollup({ status }: RollupLabels, { minute, buckets, counts }: Rollup): void {
-    const step = stepAt(this.#steps, minute * minuteMs);
+    const step = findStepIndex(this.#steps, minute * minuteMs);
     if (step < 0) return;
     // A week has millions of buckets, and `entries` would make an object for each.
     for (let at = 0; at < buckets.length; at += 1)
@@ -53,7 +53,7 @@ export class StepSum implements Aggregator<CountedOverTime> {
   }
 
   addSpan(_: Scope, __: Buffer, { startNs, durationNs, statusCode }: SpanFields): void {
-    const step = stepAt(this.#steps, Number(startNs / nsPerMs));
+    const step = findStepIndex(this.#steps, Number(startNs / nsPerMs));
     if (step >= 0) this.#add(step, bucketOf(durationNs), statusCode === statusCodes.error, 1);
   }
 
@@ -118,18 +118,18 @@ const spansPerStep = 64;
 export class SpansOfTraces {
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
-  readonly #sum: { readonly addSpan: TakeSpan };
+  readonly #sum: { readonly addSpan: SpanVisitor };
   readonly #fields = new SpanFields();
 
   /** Throws a PatternError if the query has a pattern that is wrong or too large. */
-  constructor(query: TraceCondition, time: TimeRangeNs, sum: { readonly addSpan: TakeSpan }) {
+  constructor(query: TraceCondition, time: TimeRangeNs, sum: { readonly addSpan: SpanVisitor }) {
     this.#matcher = compileSpanCondition(getPrimarySpanCondition(query));
     this.#time = time;
     this.#sum = sum;
   }
 
   /** A job that can pause. */
-  *add(spans: readonly FoundSpan[]): Generator<void, void, void> {
+  *add(spans: readonly SpanSlice[]): Generator<void, void, void> {
     const fields = this.#fields;
     const { fromNs, toNs } = this.#time;
     for (const [at, { scope, bytes, start, end }] of spans.entries()) {

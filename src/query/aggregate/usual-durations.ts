@@ -15,7 +15,7 @@ import { formatQuery } from '../language/format-query.ts';
 import { spanKinds } from '../language/keywords.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { completeFrom } from '../scan/rollups.ts';
+import { computeCompleteFromMs } from '../scan/rollups.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregator } from './aggregate.ts';
 import { mergeByKey, mergeMore, mergeSummarisedFrom, moreIf, type Summarised } from './merge.ts';
@@ -52,7 +52,7 @@ export async function computeBaselines(view: ReadView, time: TimeRangeMs, query:
     request,
     () => new UsualDurations(query),
   );
-  return { ...range, operations, all, counted, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
+  return { ...range, operations, all, counted, summarisedFrom: computeCompleteFromMs(uncounted), ...moreIf(hasMore) };
 }
 
 /** All results must cover the same time range. */
@@ -94,7 +94,7 @@ class UsualDurations implements Aggregator<Baselines> {
   }
 
   selects(labels: RollupLabels | null): boolean {
-    return labels === null || this.#pruner.decide(labels.isOthers ? { ...labels, isCut: true } : labels) !== false;
+    return labels === null || this.#pruner.evaluate(labels.isOthers ? { ...labels, isCut: true } : labels) !== false;
   }
 
   beginRollups({ labels }: Rollups): Iterable<void> {

@@ -13,10 +13,10 @@ import { buildCallCondition, usageReportCondition } from '../language/agent-keyw
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { isTraceScoped } from '../language/implicit-groups.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
-import type { TakeSpan } from '../scan/block-scan.ts';
+import type { SpanVisitor } from '../scan/block-scan.ts';
 import { scanSpans } from '../scan/span-scan.ts';
-import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { readShort } from '../traceql/stored-span.ts';
@@ -94,13 +94,13 @@ export async function agentUsage(asked: AskedUsage, options: SearchOptions): Pro
 export class ModelCallCounter {
   readonly #asked: AskedUsage;
   readonly #sums: UsageSums;
-  readonly #accepts: (call: TraceCall<FoundSpan>, traceId: string) => boolean;
+  readonly #accepts: (call: TraceCall<SpanSlice>, traceId: string) => boolean;
   readonly #matcher: SpanMatcher;
   readonly #fields = new SpanFields();
   /** Two instrumentations without a common parent span put the same call into two traces. */
   readonly #responses = new Map<string, Pick<ReportingSpan, 'name' | 'startNs' | 'endNs'>>();
 
-  constructor(asked: AskedUsage, sums: UsageSums, accepts: (call: TraceCall<FoundSpan>, traceId: string) => boolean) {
+  constructor(asked: AskedUsage, sums: UsageSums, accepts: (call: TraceCall<SpanSlice>, traceId: string) => boolean) {
     this.#asked = asked;
     this.#sums = sums;
     this.#accepts = accepts;
@@ -108,7 +108,7 @@ export class ModelCallCounter {
   }
 
   /** A job that can pause. */
-  *add(traceId: string, spans: readonly FoundSpan[]): Generator<void, void, void> {
+  *add(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
     const { steps, by, costOf } = this.#asked;
     for (const call of findTraceCalls(yield* readCallSpans(spans))) {
       const [{ startNs }] = call.spans;
@@ -120,17 +120,17 @@ export class ModelCallCounter {
       )
         continue;
       const value = by === 'trace' ? traceId : by === 'tool' ? null : call[by];
-      this.#sums.addCall(toUsage(call, value, costOf), stepAt(steps, Number(startNs / nsPerMs)));
+      this.#sums.addCall(toUsage(call, value, costOf), findStepIndex(steps, Number(startNs / nsPerMs)));
       yield;
     }
   }
 
-  #matches({ scope, bytes, start, end }: FoundSpan): boolean {
+  #matches({ scope, bytes, start, end }: SpanSlice): boolean {
     this.#fields.read(bytes, start, end);
     return this.#matcher.forScope(scope).matches(bytes, this.#fields);
   }
 
-  #isRepeated({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<FoundSpan>): boolean {
+  #isRepeated({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<SpanSlice>): boolean {
     if (responseId === null) return false;
     const known = this.#responses.get(responseId);
     if (known !== undefined && known.name !== name && overlaps(known, { startNs, endNs })) return true;
@@ -143,12 +143,12 @@ async function countToolCalls({ calls, steps, costOf }: AskedUsage, options: Sea
   const { time } = steps;
   const sums = new UsageSums(steps.count);
   const seen = new SeenSpans(limits.countedSpansToldApart);
-  const addSpan: TakeSpan = (scope, bytes, fields) => {
+  const addSpan: SpanVisitor = (scope, bytes, fields) => {
     if (!seen.isNew(scope, bytes, fields)) return;
     const span = toCallSpan(readShort({ scope, bytes, start: fields.start, end: fields.end }), null);
     if (span.metadata?.kind !== 'tool') return;
     const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, costOf);
-    sums.addCall(usage, stepAt(steps, Number(span.startNs / nsPerMs)));
+    sums.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
   };
   const condition: SpanCondition = { kind: 'and', of: [calls.condition, buildCallCondition('tool')] };
   const spans = new SpansOfTraces({ kind: 'some', spans: condition }, time, { addSpan });

@@ -10,7 +10,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
@@ -97,7 +97,7 @@ async function answerersIn(
 ): Promise<readonly Answerer[]> {
   const matcher = compileSpanCondition(spans);
   const byTrace = new Map<string, readonly Answerer[]>();
-  const visit = function* (traceId: string, trace: readonly FoundSpan[]): Generator<void, void, void> {
+  const visit = function* (traceId: string, trace: readonly SpanSlice[]): Generator<void, void, void> {
     byTrace.set(traceId, yield* answering(trace, matcher));
   };
   const found = search({ traces: { kind: 'some', spans }, time, limit: callsMin, after: null }, { ...options, visit });
@@ -114,7 +114,7 @@ interface TraceSpan {
 }
 
 /** Who answered the calls in a trace. A job that can pause. */
-function* answering(trace: readonly FoundSpan[], matcher: SpanMatcher): Generator<void, Answerer[], void> {
+function* answering(trace: readonly SpanSlice[], matcher: SpanMatcher): Generator<void, Answerer[], void> {
   const fields = new SpanFields();
   const services = new Map<Scope, string>();
   const calls: (TraceSpan & Omit<Answerer, 'service'>)[] = [];

@@ -2,10 +2,10 @@
 import { limits } from '../../common/limits.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { textAt } from '../filter/text-check.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { getPrimarySpanCondition, narrowQuery } from '../language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -34,12 +34,12 @@ export interface ComparedSamples {
 export async function compareTraces(compared: ComparedTraces, options: SearchOptions): Promise<ComparedSamples> {
   const { inside, outside, time, isAlike, isGiven } = compared;
   const found = new TraceDifferences();
-  const most = limits.comparedTracesMax;
+  const maxTraces = limits.comparedTracesMax;
   const samples = isAlike
     ? await sampleAlike(compared, found, options)
     : await Promise.all([
-        sampleTraces({ traces: inside, time, most, visit: (spans) => found.add('inside', spans) }, options),
-        sampleTraces({ traces: outside, time, most, visit: (spans) => found.add('outside', spans) }, options),
+        sampleTraces({ traces: inside, time, maxTraces, visit: (spans) => found.add('inside', spans) }, options),
+        sampleTraces({ traces: outside, time, maxTraces, visit: (spans) => found.add('outside', spans) }, options),
       ]);
   const differences = await options.executor.run(found.comparing(isGiven));
   return { inside: samples[0], outside: samples[1], differences };
@@ -56,7 +56,7 @@ async function sampleAlike(
     {
       traces: inside,
       time,
-      most: limits.comparedTracesMax,
+      maxTraces: limits.comparedTracesMax,
       *visit(spans) {
         operations.add(spans);
         yield* found.add('inside', spans);
@@ -73,12 +73,12 @@ async function sampleAlike(
     const now = options.clock.monotonicMs();
     return now + Math.max(0, options.untilMs - now) / turns;
   };
-  const sampleOthers = (traces: TraceCondition, most: number, turns: number): Promise<TraceSample> =>
+  const sampleOthers = (traces: TraceCondition, maxTraces: number, turns: number): Promise<TraceSample> =>
     sampleTraces(
       {
         traces,
         time,
-        most,
+        maxTraces,
         visit(spans, traceId) {
           // It can have several of the operations.
           if (seen.has(traceId)) return [];
@@ -112,14 +112,17 @@ class OperationCounts {
     return [...this.#counts.values()].toSorted((one, other) => other.traces - one.traces);
   }
 
-  add(spans: readonly FoundSpan[]): void {
+  add(spans: readonly SpanSlice[]): void {
     const fields = this.#fields;
     for (const { scope, bytes, start, end } of spans) {
       fields.read(bytes, start, end);
       if (!this.#matcher.forScope(scope).matches(bytes, fields)) continue;
       const service = readServiceName(scope.resourceBytes);
       const { nameOffset, nameLength } = fields;
-      this.#count(textAt(service, 0, service.length), textAt(bytes, nameOffset, nameOffset + nameLength));
+      this.#count(
+        decodeUtf8Range(service, 0, service.length),
+        decodeUtf8Range(bytes, nameOffset, nameOffset + nameLength),
+      );
       return;
     }
   }

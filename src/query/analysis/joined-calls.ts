@@ -16,13 +16,13 @@ import { sumCounts } from '../counts.ts';
 import { everySpan } from '../language/query.ts';
 import type { ReadView, ScanPlatform } from '../read-view.ts';
 import {
-  type AdjacentBlock,
-  adjacentBlocks,
-  type BlockPart,
+  type RunBlock,
+  selectBlockRuns,
+  type BlockRole,
   type BlockVisitor,
-  lookAtBlocks,
-} from '../scan/adjacent-blocks.ts';
-import { usualSteps } from '../scan/time-steps.ts';
+  visitBlockRuns,
+} from '../scan/block-runs.ts';
+import { createDefaultSteps } from '../scan/time-steps.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
 import { type JoinedCalls, ServiceMap } from './service-map.ts';
@@ -49,7 +49,7 @@ export class CallSamples {
   /** Once `isOver` returns true, the blocks that were read by then are the sample. */
   async find(view: ReadView, time: TimeRangeNs, isOver: () => boolean = () => false): Promise<FoundCalls> {
     const windows = await view.rollupWindows(time);
-    const blocks = adjacentBlocks(windows, this.#runBytes);
+    const blocks = selectBlockRuns(windows, this.#runBytes);
     const weigh = async (map: ServiceMap): Promise<FoundCalls> => {
       const weights = new SpanWeights(map.sampled, time);
       // The weights prorate partial minutes, which saves scanning them.
@@ -57,20 +57,25 @@ export class CallSamples {
         fromNs: time.fromNs - (time.fromNs % nsPerMinute),
         toNs: time.toNs - (time.toNs % nsPerMinute) + nsPerMinute - 1n,
       };
-      await addRollups(view, windows, { condition: everySpan, time: wholeMinutes, steps: usualSteps(time) }, weights);
+      await addRollups(
+        view,
+        windows,
+        { condition: everySpan, time: wholeMinutes, steps: createDefaultSteps(time) },
+        weights,
+      );
       const of = Math.round(weights.spans);
       return { ...map.result(weights), sample: { spans: Math.min(map.spans, of), of }, firstMs: map.firstMs };
     };
-    if (blocks.some(({ part }) => part !== 'all')) return this.#sampled(blocks, view, isOver, weigh);
+    if (blocks.some(({ role }) => role !== 'all')) return this.#sampled(blocks, view, isOver, weigh);
     const sample = new CallSample(view.visibility, time);
     return sample.look(blocks, view, isOver, async (map) => {
-      if (sample.looked < blocks.length) return weigh(map);
+      if (sample.visitedBlocks < blocks.length) return weigh(map);
       return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs: map.firstMs };
     });
   }
 
   async #sampled(
-    blocks: readonly AdjacentBlock[],
+    blocks: readonly RunBlock[],
     view: ReadView,
     isOver: () => boolean,
     weigh: UseSample,
@@ -91,7 +96,7 @@ export class CallSamples {
 type UseSample = (map: ServiceMap) => Promise<FoundCalls>;
 
 class CallSample implements BlockVisitor {
-  looked = 0;
+  visitedBlocks = 0;
   readonly #map: ServiceMap;
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -101,24 +106,24 @@ class CallSample implements BlockVisitor {
 
   /** Looks at the rest of the blocks, which are always the same. Until `use` is done, no other request adds to the sample. */
   look(
-    blocks: readonly AdjacentBlock[],
+    blocks: readonly RunBlock[],
     platform: ScanPlatform,
     isOver: () => boolean,
     use: UseSample,
   ): Promise<FoundCalls> {
     const turn = this.#turn.then(async () => {
-      await lookAtBlocks(blocks, platform, this, isOver);
+      await visitBlockRuns(blocks, platform, this, isOver);
       return use(this.#map);
     });
     this.#turn = turn.catch(() => undefined);
     return turn;
   }
 
-  add(block: BlockReader, part: BlockPart, { timeMs }: Entry): Iterator<void, void, void> {
+  add(block: BlockReader, part: BlockRole, { timeMs }: Entry): Iterator<void, void, void> {
     return this.#map.add(block, part, timeMs);
   }
 
-  runEnds(): void {
+  finishRun(): void {
     this.#map.join();
   }
 }

@@ -14,10 +14,10 @@ import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { bucketOf } from '../../store/blocks/summariser.ts';
 import { addToBucket } from '../counts.ts';
-import { isAt, textAt } from '../filter/text-check.ts';
-import type { BlockPart } from '../scan/adjacent-blocks.ts';
-import { spanKey, type StoredSpan, walkingTraces } from '../scan/block-spans.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
+import type { BlockRole } from '../scan/block-runs.ts';
+import { computeSpanKey, type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
 import { type SampledSeries, SampledSpans, type SpanWeights } from './span-weights.ts';
@@ -34,7 +34,7 @@ interface KnownSpan {
 }
 
 interface CalledSpan extends Call, KnownSpan {
-  /** See `spanKey`. */
+  /** See `computeSpanKey`. */
   readonly parent: number;
   /** The same of the span itself, if it serves a call. Some clients use one id for both sides. */
   readonly served: number | null;
@@ -76,7 +76,7 @@ export class ServiceMap {
   readonly #time: TimeRangeNs;
   readonly #kinds = new Map<string, MapNode['kind']>();
   readonly #edges = new Map<string, OpenEdge>();
-  /** Of the blocks since the last `join`, by `spanKey`. */
+  /** Of the blocks since the last `join`, by `computeSpanKey`. */
   readonly #known = new Map<number, KnownSpan>();
   /** Those that name the address that they called. */
   readonly #addressed = new Set<number>();
@@ -89,24 +89,24 @@ export class ServiceMap {
   }
 
   /** A job that can pause. */
-  *add(block: BlockReader, part: BlockPart, timeMs: number): Generator<void, void, void> {
+  *add(block: BlockReader, part: BlockRole, timeMs: number): Generator<void, void, void> {
     const before = this.spans;
     const names = new Map<Scope, string>();
     const isMeant = (trace: Fingerprint): boolean => part === 'all' || trace % sampledTraces === 0;
-    yield* walkingTraces(block, this.#visibility, isMeant, (span) => {
+    yield* visitSelectedTraces(block, this.#visibility, isMeant, (span) => {
       let service = names.get(span.scope);
       if (service === undefined) {
         const name = readServiceName(span.scope.resourceBytes);
-        service = textAt(name, 0, name.length);
+        service = decodeUtf8Range(name, 0, name.length);
         names.set(span.scope, service);
       }
-      this.#addSpan(span, service, part !== 'beside');
+      this.#addSpan(span, service, part !== 'margin');
     });
     if (this.spans > before) this.firstMs = Math.min(this.firstMs ?? timeMs, timeMs);
   }
 
   /** The same for a whole trace. */
-  *addTrace(spans: readonly FoundSpan[]): Generator<void, void, void> {
+  *addTrace(spans: readonly SpanSlice[]): Generator<void, void, void> {
     const fields = new SpanFields();
     for (const [at, { scope, bytes, start, end }] of spans.entries()) {
       if (at % spansPerStep === 0) yield;
@@ -120,7 +120,7 @@ export class ServiceMap {
   #addSpan({ bytes, fields }: StoredSpan, service: string, counts: boolean): void {
     const { traceIdOffset, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind, statusCode, attributes } =
       fields;
-    const key = spanKey(bytes, traceIdOffset, spanIdOffset);
+    const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
     const series = this.sampled.seriesOf(service, bytes, fields);
     this.#known.set(key, { service, series });
     const isAddressed = readPeerAddress(bytes, fields).length > 0;
@@ -148,7 +148,7 @@ export class ServiceMap {
         ...call,
         service,
         series,
-        parent: spanKey(bytes, traceIdOffset, parentSpanIdOffset),
+        parent: computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset),
         served,
       });
     }
@@ -245,9 +245,10 @@ export function systemIn(bytes: Uint8Array, ranges: AttributeRanges, keys: reado
   for (const key of keys)
     for (let at = 0; at < ranges.length; at += 1) {
       const [start, end] = [ranges.start[at] as number, ranges.end[at] as number];
-      if (bytes[start + 1] !== key.length || !isAt(key, bytes, start + 2)) continue;
+      if (bytes[start + 1] !== key.length || !hasBytesAt(key, bytes, start + 2)) continue;
       // SDKs send short texts in this form, and it has two tags and two lengths before the text.
-      if (canonicalType(bytes, start, end) === valueTypes.text) return textAt(bytes, start + 2 + key.length + 4, end);
+      if (canonicalType(bytes, start, end) === valueTypes.text)
+        return decodeUtf8Range(bytes, start + 2 + key.length + 4, end);
     }
   return null;
 }

@@ -8,7 +8,7 @@ import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
 import { countRollupSpans } from '../counts.ts';
-import { textAt } from '../filter/text-check.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { isLongService } from '../language/long-service.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 
@@ -42,7 +42,7 @@ export class SampledSpans {
     let group = this.#groups.get(key);
     if (group === undefined)
       this.#groups.set(key, (group = { series: new Map(), isLong: isLongService(service), spans: 0 }));
-    const operation = textAt(bytes, nameOffset, nameOffset + Math.min(nameLength, nameBytesMax));
+    const operation = decodeUtf8Range(bytes, nameOffset, nameOffset + Math.min(nameLength, nameBytesMax));
     let series = group.series.get(operation);
     if (series === undefined) {
       group.series.set(operation, (series = { number: this.#series, group, spans: 0 }));

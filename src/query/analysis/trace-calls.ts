@@ -15,7 +15,7 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import { walkTree } from '../../otlp/span-tree.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import { readShort } from '../traceql/stored-span.ts';
 import { keptValue, together } from './usage-sums.ts';
 
@@ -51,9 +51,9 @@ export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<
 });
 
 /** Decodes only the spans that can affect the calls. The others just connect the tree. A job that can pause. */
-export function* readCallSpans(spans: readonly FoundSpan[]): Generator<void, CallSpan<FoundSpan>[], void> {
+export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, CallSpan<SpanSlice>[], void> {
   const fields = new SpanFields();
-  const result: CallSpan<FoundSpan>[] = [];
+  const result: CallSpan<SpanSlice>[] = [];
   for (const [at, source] of spans.entries()) {
     if (at % spansPerStep === 0) yield;
     const { scope, bytes, start, end } = source;

@@ -15,10 +15,10 @@ import {
 import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { textOf, valueBytesMax } from '../aggregate/attribute-values.ts';
-import { textAt } from '../filter/text-check.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import { signedLikelihoodRoot } from './likelihood-ratio.ts';
 
 export interface TraceDifference {
@@ -121,7 +121,7 @@ export class TraceDifferences {
   readonly #counters = new Set<string>();
 
   /** Counts a trace. A job that can pause. */
-  *add(side: Side, spans: readonly FoundSpan[]): Generator<void, void, void> {
+  *add(side: Side, spans: readonly SpanSlice[]): Generator<void, void, void> {
     this.#traces[side] += 1;
     const trace = this.#traces.inside + this.#traces.outside;
     const note = (key: string): boolean => this.#note(key, side, trace);
@@ -338,7 +338,7 @@ function conditionOf(trait: string): SpanCondition | null {
   }
   const type = trait.codePointAt(0) ?? 0;
   const { key } = canonicalValues(bytes, 0, bytes.length);
-  const [name, text] = [textAt(key, 0, key.length), textOf(type, bytes)];
+  const [name, text] = [decodeUtf8Range(key, 0, key.length), textOf(type, bytes)];
   if (!isSound(name, text)) return null;
   return { kind: 'attribute', key: name, test: { kind: 'equals', text, isString: type === valueTypes.text } };
 }

@@ -10,7 +10,7 @@ import { hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { type CallSpan, type CostOf, findTraceCalls, isBillable, priceCall, toCallSpan } from './trace-calls.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import { readShort, readStored } from '../traceql/stored-span.ts';
 
 const spansPerStep = 64;
@@ -24,7 +24,7 @@ const calls = compileSpanCondition({ kind: 'or', of: [usageReportCondition, buil
 
 /** A call of a model, a tool or an agent. Its texts are read again when they are needed. */
 interface FoundCall {
-  readonly found: FoundSpan;
+  readonly found: SpanSlice;
   readonly startNs: bigint;
   readonly facts: CallMetadata;
   /** null: it did not fail. */
@@ -41,10 +41,10 @@ export class TraceTurns {
   }
 
   /** Takes the spans of a trace that a search has found: see `SearchOptions`. */
-  readonly visit = (traceId: string, spans: readonly FoundSpan[]): Iterable<void, void> =>
+  readonly visit = (traceId: string, spans: readonly SpanSlice[]): Iterable<void, void> =>
     this.#reading(traceId, spans);
 
-  *#reading(traceId: string, spans: readonly FoundSpan[]): Generator<void, void, void> {
+  *#reading(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
     if (spans.length > spansMax || !(yield* this.#hasCalls(spans))) return;
     const all: FoundCall[] = [];
     const tree: CallSpan<null>[] = [];
@@ -60,7 +60,7 @@ export class TraceTurns {
     this.#found.set(traceId, { ...(yield* asked(all)), ...this.#summed(all, tree) });
   }
 
-  *#hasCalls(spans: readonly FoundSpan[]): Generator<void, boolean, void> {
+  *#hasCalls(spans: readonly SpanSlice[]): Generator<void, boolean, void> {
     for (const [at, { scope, bytes, start, end }] of spans.entries()) {
       if (at % spansPerStep === 0) yield;
       this.#fields.read(bytes, start, end);
@@ -91,7 +91,7 @@ export class TraceTurns {
   }
 }
 
-const foundCall = (found: FoundSpan, span: DecodedSpan, facts: CallMetadata): FoundCall => ({
+const foundCall = (found: SpanSlice, span: DecodedSpan, facts: CallMetadata): FoundCall => ({
   found,
   facts,
   startNs: span.startTimeUnixNano,

@@ -1,6 +1,6 @@
 /**
- * The conditions that consist of no others, each described once: how a query says it, what the summary of a block tells about
- * it, and how a stored span is checked. Their combinations are in format-query.ts, pruning.ts and span-matcher.ts.
+ * Implements each kind of leaf condition in one place: how it is formatted, how it prunes blocks by their summaries,
+ * and how it matches a stored span. format-query.ts, pruning.ts and span-matcher.ts handle the boolean operators.
  */
 import { addressKeys, hasAddress } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
@@ -9,231 +9,245 @@ import { readScope, readSpan } from '../../otlp/read-trace.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
 import { type AttributeRanges, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { AttributeCheck } from './attribute-check.ts';
+import { AttributeMatcher } from './attribute-matcher.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
 import type { LeafCondition, ValueTest } from '../language/query.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import {
-  type Check,
-  codeCheck,
-  compileAnyAttribute,
-  compileAttribute,
-  compileLabel,
-  compileName,
+  type SeriesPredicate,
+  compareCode,
+  compileAnyAttributeTest,
+  compileAttributeTest,
+  compileLabelTest,
+  compileNameTest,
   maybe,
   no,
-  type SummaryCheck,
+  type SummaryPredicate,
   yes,
-} from './summary-check.ts';
-import { compileText, isAt } from './text-check.ts';
-import { beginsNumber, holds, standsForOther } from './value-check.ts';
-import { WrittenText } from './written-text.ts';
+} from './summary-predicates.ts';
+import { compileStringTest, hasBytesAt } from './string-predicates.ts';
+import { isNumericPrefix, applyComparison, canEqualNonString } from './value-predicates.ts';
+import { FullTextMatcher } from './full-text-matcher.ts';
 
-interface Description {
-  /** As `parseQuery` reads it. */
-  readonly text: () => string;
-  /** Adds the shards of the filters that it needs to `shards`. */
-  readonly inSummary: (shards: Set<number>) => SummaryCheck;
-  readonly inSpan: () => ScopeCheck;
-  /** What a check of a span costs, roughly. 0: a number, 1: a text, 2: a walk through the attributes. */
+interface ConditionHandler {
+  /** Formats the condition in query syntax. */
+  readonly format: () => string;
+  /** Also adds the value filter shards that the predicate needs to `shards`. */
+  readonly compileForSummary: (shards: Set<number>) => SummaryPredicate;
+  readonly compileForSpan: () => ScopePredicate;
+  /**
+   * The relative cost of testing a span: 0 compares a number, 1 compares a string, and 2 iterates over the attributes.
+   */
   readonly cost: 0 | 1 | 2;
-  /** A text that a matching span has in its bytes, or in those of its resource or scope. Absent: none is known. */
-  readonly needle?: Buffer | null;
+  /** Bytes that every matching span contains, either itself or in its resource or scope, if any are known. */
+  readonly requiredSubstring?: Buffer | null;
 }
 
-/** What a condition comes to for the spans of a scope. true or false: the same for all of them. */
-export type ScopeCheck = (scope: ScopeFacts) => boolean | SpanMatch;
+/** Partially evaluates a condition for a scope. Returns a boolean if the scope decides it for all of its spans. */
+export type ScopePredicate = (scope: DecodedScope) => boolean | ResidualPredicate;
 
-export interface ScopeFacts extends Scope {
+export interface DecodedScope extends Scope {
   readonly service: Uint8Array;
   readonly resource: AttributeRanges;
   readonly scope: AttributeRanges;
 }
 
-export interface SpanMatch {
-  /** A text that every matching span of the scope has in its bytes; null if none is known. */
-  readonly needle: Buffer | null;
-  /** `fields` has read the span in `bytes`. */
+export interface ResidualPredicate {
+  /** Bytes that every matching span of the scope contains, or null if none are known. */
+  readonly requiredSubstring: Buffer | null;
+  /** `fields` must already have been read from the span in `bytes`. */
   matches(bytes: Uint8Array, fields: SpanFields): boolean;
 }
 
 const noBytes = new Uint8Array(0);
-/** Who said what stands in the span itself. */
-const noScope = readScope({ resourceBytes: noBytes, scopeBytes: noBytes });
+/** GenAI messages are in the span itself, so decoding them needs no real scope. */
+const emptyScope = readScope({ resourceBytes: noBytes, scopeBytes: noBytes });
 
 export const conditionKinds: {
-  readonly [Kind in LeafCondition['kind']]: (condition: LeafCondition & { readonly kind: Kind }) => Description;
+  readonly [Kind in LeafCondition['kind']]: (condition: LeafCondition & { readonly kind: Kind }) => ConditionHandler;
 } = {
   service: ({ test }) => ({
-    text: () => `service:${formatStringTest(test)}`,
-    inSummary: () => {
-      const check = compileName(test);
-      return byRow(({ labels }) => (labels === null ? maybe : check(labels.service)));
+    format: () => `service:${formatStringTest(test)}`,
+    compileForSummary: () => {
+      const predicate = compileNameTest(test);
+      return toSummaryPredicate(({ labels }) => (labels === null ? maybe : predicate(labels.service)));
     },
-    inSpan: () => {
-      const check = compileText(test);
-      return ({ service }) => check(service, 0, service.length);
+    compileForSpan: () => {
+      const predicate = compileStringTest(test);
+      return ({ service }) => predicate(service, 0, service.length);
     },
     cost: 0,
   }),
   operation: ({ test }) => ({
-    text: () => `operation:${formatStringTest(test)}`,
-    inSummary: () => {
-      const check = compileName(test);
-      return byRow(({ labels }) => (labels === null || labels.isCut ? maybe : check(labels.operation)));
+    format: () => `operation:${formatStringTest(test)}`,
+    compileForSummary: () => {
+      const predicate = compileNameTest(test);
+      return toSummaryPredicate(({ labels }) =>
+        labels === null || labels.isCut ? maybe : predicate(labels.operation),
+      );
     },
-    inSpan: () => {
-      const check = compileText(test);
-      return bySpan((bytes, { nameOffset, nameLength }) => check(bytes, nameOffset, nameOffset + nameLength));
+    compileForSpan: () => {
+      const predicate = compileStringTest(test);
+      return toScopePredicate((bytes, { nameOffset, nameLength }) =>
+        predicate(bytes, nameOffset, nameOffset + nameLength),
+      );
     },
     cost: 1,
   }),
   version: ({ test }) => ({
-    text: () => `version:${formatStringTest(test)}`,
-    inSummary: compileLabel(test, ['service.version'], ({ version = null, isOthers }) =>
+    format: () => `version:${formatStringTest(test)}`,
+    compileForSummary: compileLabelTest(test, ['service.version'], ({ version = null, isOthers }) =>
       isOthers === true ? null : version,
     ),
-    inSpan: () => {
-      const check = compileText(test);
+    compileForSpan: () => {
+      const predicate = compileStringTest(test);
       return ({ resourceBytes, resource }) => {
         const version = readServiceVersion(resourceBytes, resource);
-        return check(version, 0, version.length);
+        return predicate(version, 0, version.length);
       };
     },
     cost: 0,
   }),
   to: ({ test }) => ({
-    text: () => `to:${formatStringTest(test)}`,
-    inSummary: compileLabel(test, addressKeys, ({ kind, to = null, isOthers }) =>
+    format: () => `to:${formatStringTest(test)}`,
+    compileForSummary: compileLabelTest(test, addressKeys, ({ kind, to = null, isOthers }) =>
       hasAddress(kind) ? (isOthers === true ? null : to) : '',
     ),
-    inSpan: () => {
-      const check = compileText(test);
-      return bySpan((bytes, fields) => {
+    compileForSpan: () => {
+      const predicate = compileStringTest(test);
+      return toScopePredicate((bytes, fields) => {
         const address = readPeerAddress(bytes, fields);
-        return check(address, 0, address.length);
+        return predicate(address, 0, address.length);
       });
     },
     cost: 2,
   }),
   'span-kind': ({ value }) => ({
-    text: () => `kind:${spanKinds[value] ?? 'unspecified'}`,
-    inSummary: () => byRow(({ labels }) => (labels === null ? maybe : codeCheck(labels.kind, value, 7))),
-    inSpan: () => bySpan((_, { kind }) => kind === value),
+    format: () => `kind:${spanKinds[value] ?? 'unspecified'}`,
+    compileForSummary: () =>
+      toSummaryPredicate(({ labels }) => (labels === null ? maybe : compareCode(labels.kind, value, 7))),
+    compileForSpan: () => toScopePredicate((_, { kind }) => kind === value),
     cost: 0,
   }),
   status: ({ value }) => ({
-    text: () => (value === 2 ? 'error' : `status:${statuses[value] ?? 'unset'}`),
-    inSummary: () => byRow(({ labels }) => (labels === null ? maybe : codeCheck(labels.status, value, 3))),
-    inSpan: () => bySpan((_, { statusCode }) => statusCode === value),
+    format: () => (value === 2 ? 'error' : `status:${statuses[value] ?? 'unset'}`),
+    compileForSummary: () =>
+      toSummaryPredicate(({ labels }) => (labels === null ? maybe : compareCode(labels.status, value, 3))),
+    compileForSpan: () => toScopePredicate((_, { statusCode }) => statusCode === value),
     cost: 0,
   }),
   'trace-id': ({ id }) => ({
-    text: () => `trace:${id}`,
-    // The search finds the blocks of a trace in the index of ids.
-    inSummary: () => byRow(() => maybe),
-    inSpan: () => {
-      const bytesOfId = Buffer.from(id, 'hex');
-      return bySpan((bytes, { traceIdOffset }) => isAt(bytesOfId, bytes, traceIdOffset));
+    format: () => `trace:${id}`,
+    // Summaries have no trace IDs. A search looks them up in the trace index instead.
+    compileForSummary: () => toSummaryPredicate(() => maybe),
+    compileForSpan: () => {
+      const idBytes = Buffer.from(id, 'hex');
+      return toScopePredicate((bytes, { traceIdOffset }) => hasBytesAt(idBytes, bytes, traceIdOffset));
     },
     cost: 0,
   }),
   text: ({ text, by }) => {
-    const written = new WrittenText(text);
-    const needle = written.common.length >= needleBytesMin ? written.common : null;
-    const ofSpan: SpanMatch = {
-      needle,
+    const fullText = new FullTextMatcher(text);
+    const requiredSubstring = fullText.commonSubstring.length >= minSubstringBytes ? fullText.commonSubstring : null;
+    const residual: ResidualPredicate = {
+      requiredSubstring,
       matches: (bytes, { start, end }) =>
-        written.isIn(span, bytes, start, end) &&
-        (by === undefined || containsMessageText(readSpan(noScope, bytes, start, end), text, by)),
+        fullText.matches(span, bytes, start, end) &&
+        (by === undefined || containsMessageText(readSpan(emptyScope, bytes, start, end), text, by)),
     };
     return {
-      text: () =>
+      format: () =>
         `${by === undefined ? 'text' : by === null ? 'said' : `said.${by}`}:${formatStringTest({ kind: 'equals', text })}`,
-      // No summary knows what is inside of values.
-      inSummary: () => byRow(() => maybe),
-      inSpan:
+      // Summaries cannot prune by substring.
+      compileForSummary: () => toSummaryPredicate(() => maybe),
+      compileForSpan:
         () =>
         ({ resourceBytes, scopeBytes }) =>
           (by === undefined &&
-            (written.isIn(resourceSpans, resourceBytes, 0, resourceBytes.length) ||
-              written.isIn(scopeSpans, scopeBytes, 0, scopeBytes.length))) ||
-          ofSpan,
+            (fullText.matches(resourceSpans, resourceBytes, 0, resourceBytes.length) ||
+              fullText.matches(scopeSpans, scopeBytes, 0, scopeBytes.length))) ||
+          residual,
       cost: 2,
-      needle,
+      requiredSubstring,
     };
   },
   root: () => ({
-    text: () => 'root',
-    inSummary: () => byRow(({ labels }) => (labels === null ? maybe : labels.isRoot ? yes : no)),
-    inSpan: () => bySpan((bytes, fields) => fields.isRoot(bytes)),
+    format: () => 'root',
+    compileForSummary: () => toSummaryPredicate(({ labels }) => (labels === null ? maybe : labels.isRoot ? yes : no)),
+    compileForSpan: () => toScopePredicate((bytes, fields) => fields.isRoot(bytes)),
     cost: 0,
   }),
   duration: ({ compare, ns }) => ({
-    text: () => `${compare}${formatQueryDuration(ns)}`,
-    inSummary: () => {
-      const asked = Number(ns);
+    format: () => `${compare}${formatQueryDuration(ns)}`,
+    compileForSummary: () => {
+      const thresholdNs = Number(ns);
       const needsLonger = compare !== '<' && compare !== '<=';
-      // 104 days: no number is exact above that.
-      if (!Number.isSafeInteger(asked))
-        return byRow(({ longestNs }) => (needsLonger && longestNs < asked ? no : maybe));
-      return byRow(({ shortestNs, longestNs }) => {
-        if (compare === '=' && shortestNs < longestNs) return asked < shortestNs || asked > longestNs ? no : maybe;
-        const isMet = holds(longestNs, compare, asked);
-        return isMet === holds(shortestNs, compare, asked) ? (isMet ? yes : no) : maybe;
+      // Above 2^53 ns (104 days), a number is no longer exact.
+      if (!Number.isSafeInteger(thresholdNs))
+        return toSummaryPredicate(({ longestNs }) => (needsLonger && longestNs < thresholdNs ? no : maybe));
+      return toSummaryPredicate(({ shortestNs, longestNs }) => {
+        if (compare === '=' && shortestNs < longestNs)
+          return thresholdNs < shortestNs || thresholdNs > longestNs ? no : maybe;
+        const isMet = applyComparison(longestNs, compare, thresholdNs);
+        return isMet === applyComparison(shortestNs, compare, thresholdNs) ? (isMet ? yes : no) : maybe;
       });
     },
-    inSpan: () => {
+    compileForSpan: () => {
       const high = Number(ns >> 32n);
       const low = Number(ns & 0xffff_ffffn);
-      return bySpan((_, fields) => holds(compareDuration(fields, high, low), compare, 0));
+      return toScopePredicate((_, fields) => applyComparison(compareDuration(fields, high, low), compare, 0));
     },
     cost: 0,
   }),
   attribute: ({ key, test }) => ({
-    text: () => formatAttributeTest(key, '=', test),
-    inSummary: (shards) => (key === null ? compileAnyAttribute(test, shards) : compileAttribute(key, test, shards)),
-    inSpan: () => {
-      const check = AttributeCheck.of(key, test);
-      const ofSpan: SpanMatch = {
-        needle: needleOf(test),
-        matches: (bytes, { attributes }) => check.passes(bytes, attributes),
+    format: () => formatAttributeTest(key, '=', test),
+    compileForSummary: (shards) =>
+      key === null ? compileAnyAttributeTest(test, shards) : compileAttributeTest(key, test, shards),
+    compileForSpan: () => {
+      const predicate = AttributeMatcher.compile(key, test);
+      const residual: ResidualPredicate = {
+        requiredSubstring: findRequiredSubstring(test),
+        matches: (bytes, { attributes }) => predicate.matches(bytes, attributes),
       };
       return ({ resourceBytes, resource, scopeBytes, scope }) =>
-        check.passes(resourceBytes, resource) || check.passes(scopeBytes, scope) || ofSpan;
+        predicate.matches(resourceBytes, resource) || predicate.matches(scopeBytes, scope) || residual;
     },
     cost: 2,
-    needle: needleOf(test),
+    requiredSubstring: findRequiredSubstring(test),
   }),
 };
 
-export const describe = (condition: LeafCondition): Description =>
-  (conditionKinds[condition.kind] as (one: LeafCondition) => Description)(condition);
+export const getConditionHandler = (condition: LeafCondition): ConditionHandler =>
+  (conditionKinds[condition.kind] as (leaf: LeafCondition) => ConditionHandler)(condition);
 
-/** What is the same in all windows. */
-const byRow =
-  (check: Check): SummaryCheck =>
+/** Wraps a predicate that does not depend on the window. */
+const toSummaryPredicate =
+  (predicate: SeriesPredicate): SummaryPredicate =>
   () =>
-    check;
+    predicate;
 
-/** What is the same in all scopes. */
-function bySpan(matches: SpanMatch['matches']): ScopeCheck {
-  const match = { needle: null, matches };
-  return () => match;
+/** Wraps a predicate that does not depend on the scope. */
+function toScopePredicate(matches: ResidualPredicate['matches']): ScopePredicate {
+  const residual = { requiredSubstring: null, matches };
+  return () => residual;
 }
 
-/** Shorter texts are in too many spans. */
-const needleBytesMin = 4;
+/** Shorter substrings occur in too many spans to be selective. */
+const minSubstringBytes = 4;
 
-/** The text that an attribute has if it passes the test; null if another value can pass, too. */
-function needleOf(test: ValueTest): Buffer | null {
+/** Returns the bytes that every passing attribute contains, or null if a non-string value could pass too. */
+function findRequiredSubstring(test: ValueTest): Buffer | null {
   if (test.kind !== 'equals' && test.kind !== 'prefix') return null;
-  const isOnlyText = test.kind === 'prefix' ? !beginsNumber(test) : test.isString || !standsForOther(test.text);
+  const matchesOnlyStrings =
+    test.kind === 'prefix' ? !isNumericPrefix(test) : test.isString || !canEqualNonString(test.text);
   const text = Buffer.from(test.text);
-  return isOnlyText && text.length >= needleBytesMin ? text : null;
+  return matchesOnlyStrings && text.length >= minSubstringBytes ? text : null;
 }
 
-/** Negative if the span is shorter than high * 2^32 + low ns, 0 if it is as long, positive if it is longer. */
+/**
+ * Compares the span's duration with high * 2^32 + low ns. The result is negative if the span is shorter, and 0 if
+ * equal.
+ */
 function compareDuration({ startHigh, startLow, endHigh, endLow }: SpanFields, high: number, low: number): number {
   const borrow = endLow < startLow ? 1 : 0;
   const durationHigh = endHigh - startHigh - borrow;

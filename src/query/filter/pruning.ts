@@ -1,21 +1,30 @@
 /**
- * Which blocks of an index window may hold spans that meet a condition (rule S1). The summaries only say "no" or "maybe";
- * the spans in a block decide. Must always hold: a block with a span that meets the condition is a candidate.
+ * Prunes the blocks of an index window by their summaries, using three-valued logic. Pruning may have false positives,
+ * which the scan removes, but never false negatives (rule S1): a block with a matching span is always a candidate.
  */
 import { type Labels, longestNs } from '../../store/blocks/block-summary.ts';
 import { serviceHash } from '../../store/blocks/summariser.ts';
 import { type SummarisedBlock, unknownBlock, type WindowSummary } from '../../store/index/window-summary.ts';
-import { describe } from './condition-kinds.ts';
+import { getConditionHandler } from './condition-kinds.ts';
 import type { SpanCondition } from '../language/query.ts';
-import { type Check, maybe, no, type Outcome, type Row, type SummaryCheck, undecodable, yes } from './summary-check.ts';
+import {
+  type SeriesPredicate,
+  maybe,
+  no,
+  type Ternary,
+  type SeriesStats,
+  type SummaryPredicate,
+  replacementCharacter,
+  yes,
+} from './summary-predicates.ts';
 
 export interface Candidate {
   readonly block: SummarisedBlock;
-  /** Bit n: such a span may be in a frame whose number modulo 8 is n. */
+  /** A bitmask. Bit n is set if a frame whose number modulo 8 is n may contain a matching span. */
   readonly frames: number;
 }
 
-/** In ns; both can be the duration of a span. */
+/** Inclusive bounds on span durations. */
 export interface DurationBounds {
   readonly shortestNs: number;
   readonly longestNs: number;
@@ -23,18 +32,16 @@ export interface DurationBounds {
 
 export interface Pruner {
   /**
-   * Whether all spans with these labels meet the condition (true), none does (false), or some may (null). `durations`: of these
-   * spans; absent: any.
+   * Returns true if all spans with these labels meet the condition, false if none does, and null if the labels cannot
+   * decide. `durations`, if given, bounds the durations of those spans.
    */
-  readonly decide: (labels: Labels | null, durations?: DurationBounds) => boolean | null;
-  /** The shards of the filters that the condition needs, ascending. */
+  readonly evaluate: (labels: Labels | null, durations?: DurationBounds) => boolean | null;
+  /** The value filter shards that the condition needs, in ascending order. */
   readonly filterShards: readonly number[];
-  /** Whether the window has any candidate without filters. It takes less time than `candidates`. A job that can pause. */
-  mayHaveAny(window: WindowSummary): Generator<void, boolean, void>;
-  /**
-   * The candidates in a window. Without `filters`, by number of the shard, more blocks are candidates. A job that can pause.
-   */
-  candidates(
+  /** Whether the window has any candidate before value filters are applied. Cheaper than `findCandidates`. */
+  hasCandidates(window: WindowSummary): Generator<void, boolean, void>;
+  /** Returns the candidate blocks of a window. `filters` holds the value filters by shard. Null prunes without them. */
+  findCandidates(
     window: WindowSummary,
     filters: ReadonlyMap<number, Uint8Array> | null,
   ): Generator<void, Candidate[], void>;
@@ -43,23 +50,23 @@ export interface Pruner {
 export function compilePruner(condition: SpanCondition): Pruner {
   const shards = new Set<number>();
   const compiled = compile(condition, shards);
-  const ofLabels = compiled([], null);
+  const labelPredicate = compiled([], null);
   return {
-    decide: (labels, durations) => {
-      const outcome = ofLabels({ ...anyRow, ...durations, labels });
-      return outcome === maybe ? null : outcome === yes;
+    evaluate: (labels, durations) => {
+      const result = labelPredicate({ ...unknownSeries, ...durations, labels });
+      return result === maybe ? null : result === yes;
     },
-    filterShards: [...shards].toSorted((one, other) => one - other),
-    *mayHaveAny(window) {
-      for (const candidate of candidatesIn(window, compiled(window.names, null))) {
+    filterShards: [...shards].toSorted((a, b) => a - b),
+    *hasCandidates(window) {
+      for (const candidate of scanCandidates(window, compiled(window.names, null))) {
         if (candidate !== null) return true;
         yield;
       }
       return false;
     },
-    *candidates(window, filters) {
+    *findCandidates(window, filters) {
       const candidates: Candidate[] = [];
-      for (const candidate of candidatesIn(window, compiled(window.names, filters))) {
+      for (const candidate of scanCandidates(window, compiled(window.names, filters))) {
         if (candidate === null) yield;
         else candidates.push(candidate);
       }
@@ -68,108 +75,119 @@ export function compilePruner(condition: SpanCondition): Pruner {
   };
 }
 
-/** Labels, and blocks, that are looked at without a pause. */
-const labelsPerStep = 64;
-const blocksPerStep = 8;
+const labelsPerYield = 64;
+const blocksPerYield = 8;
 
-const anyRow: Row = { labels: null, service: 0, shortestNs: 0, longestNs: Infinity, block: unknownBlock, filterAt: 0 };
+const unknownSeries: SeriesStats = {
+  labels: null,
+  service: 0,
+  shortestNs: 0,
+  longestNs: Infinity,
+  block: unknownBlock,
+  filterOffset: 0,
+};
 
-/** Yields null where it can pause. */
-function* candidatesIn({ labels, blocks }: WindowSummary, check: Check): Generator<Candidate | null, void, void> {
-  const services = serviceHashes(labels);
-  const row = { ...anyRow };
-  // A window has some hundred labels, and thousands of series with them. So the labels are asked about first.
+/** Yields candidates, and null wherever the caller may pause. */
+function* scanCandidates(
+  { labels, blocks }: WindowSummary,
+  predicate: SeriesPredicate,
+): Generator<Candidate | null, void, void> {
+  const services = computeServiceHashes(labels);
+  const stats = { ...unknownSeries };
+  // A window has a few hundred label sets, which recur in thousands of series, so evaluate each label set first.
   const isPossible = new Uint8Array(labels.length);
-  // `entries` would make two objects for each.
-  for (let at = 0; at < labels.length; at += 1) {
-    row.labels = labels[at] as Labels | null;
-    row.service = services[at] as number;
-    isPossible[at] = check(row) === no ? 0 : 1;
-    if (at % labelsPerStep === 0) yield null;
+  // An indexed loop, because `entries` would allocate two objects per element.
+  for (let index = 0; index < labels.length; index += 1) {
+    stats.labels = labels[index] as Labels | null;
+    stats.service = services[index] as number;
+    isPossible[index] = predicate(stats) === no ? 0 : 1;
+    if (index % labelsPerYield === 0) yield null;
   }
-  for (let number = 0; number < blocks.length; number += 1) {
-    if (number % blocksPerStep === 0) yield null;
-    const block = blocks[number] as SummarisedBlock;
-    // First the block as a whole: most searches end here for most blocks.
-    row.block = block;
-    row.labels = null;
-    row.service = 0;
-    row.longestNs = Infinity;
+  for (let blockIndex = 0; blockIndex < blocks.length; blockIndex += 1) {
+    if (blockIndex % blocksPerYield === 0) yield null;
+    const block = blocks[blockIndex] as SummarisedBlock;
+    // Test the block as a whole first, which prunes most blocks in most searches.
+    stats.block = block;
+    stats.labels = null;
+    stats.service = 0;
+    stats.longestNs = Infinity;
     let frames = 0;
-    if (check(row) !== no)
-      for (let at = 0; at < block.series.length; at += 1) {
-        const series = block.series[at] as number;
+    if (predicate(stats) !== no)
+      for (let index = 0; index < block.series.length; index += 1) {
+        const series = block.series[index] as number;
         if (isPossible[series] === 0) continue;
-        row.labels = labels[series] as Labels | null;
-        row.service = services[series] as number;
-        row.longestNs = longestNs(block.longest[at] as number);
-        if (check(row) !== no) frames |= block.frames[at] as number;
+        stats.labels = labels[series] as Labels | null;
+        stats.service = services[series] as number;
+        stats.longestNs = longestNs(block.longest[index] as number);
+        if (predicate(stats) !== no) frames |= block.frames[index] as number;
       }
     if (frames !== 0) yield { block, frames };
-    row.filterAt += block.shardBytes;
+    stats.filterOffset += block.shardBytes;
   }
 }
 
-/** By label; 0 for any labels, and for a service whose name is no UTF-8: its hash is not known here. */
-function serviceHashes(labels: WindowSummary['labels']): number[] {
+/**
+ * Returns the service hash of each label set. It is 0 (unknown) for null labels and for names that are not valid UTF-8.
+ */
+function computeServiceHashes(labels: WindowSummary['labels']): number[] {
   const hashes = new Map<string, number>();
-  return labels.map((each) => {
-    if (each === null || each.service.includes(undecodable)) return 0;
-    let hash = hashes.get(each.service);
-    if (hash === undefined) hashes.set(each.service, (hash = serviceHash(Buffer.from(each.service))));
+  return labels.map((series) => {
+    if (series === null || series.service.includes(replacementCharacter)) return 0;
+    let hash = hashes.get(series.service);
+    if (hash === undefined) hashes.set(series.service, (hash = serviceHash(Buffer.from(series.service))));
     return hash;
   });
 }
 
-function compile(condition: SpanCondition, shards: Set<number>): SummaryCheck {
+function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicate {
   switch (condition.kind) {
     case 'and':
     case 'or': {
-      const compiled = condition.of.map((each) => compile(each, shards));
+      const compiled = condition.of.map((operand) => compile(operand, shards));
       const isAnd = condition.kind === 'and';
       return (names, filters) => {
-        const checks = compiled.map((each) => each(names, filters));
-        return isAnd ? lowestOf(checks) : highestOf(checks);
+        const predicates = compiled.map((operand) => operand(names, filters));
+        return isAnd ? combineAnd(predicates) : combineOr(predicates);
       };
     }
     case 'not': {
       const compiled = compile(condition.of, shards);
       return (names, filters) => {
-        const check = compiled(names, filters);
-        return (row) => (yes - check(row)) as Outcome;
+        const predicate = compiled(names, filters);
+        return (stats) => (yes - predicate(stats)) as Ternary;
       };
     }
     case 'checked': {
       const compiled = compile(condition.of, shards);
       return (names, filters) => {
-        const check = compiled(names, filters);
-        return (row) => (check(row) === no ? no : maybe);
+        const predicate = compiled(names, filters);
+        return (stats) => (predicate(stats) === no ? no : maybe);
       };
     }
     default:
-      return describe(condition).inSummary(shards);
+      return getConditionHandler(condition).compileForSummary(shards);
   }
 }
 
-function lowestOf(checks: readonly Check[]): Check {
-  return (row) => {
-    let lowest: Outcome = yes;
-    for (const check of checks) {
-      const outcome = check(row);
-      if (outcome === no) return no;
-      if (outcome < lowest) lowest = outcome;
+function combineAnd(predicates: readonly SeriesPredicate[]): SeriesPredicate {
+  return (stats) => {
+    let lowest: Ternary = yes;
+    for (const predicate of predicates) {
+      const result = predicate(stats);
+      if (result === no) return no;
+      if (result < lowest) lowest = result;
     }
     return lowest;
   };
 }
 
-function highestOf(checks: readonly Check[]): Check {
-  return (row) => {
-    let highest: Outcome = no;
-    for (const check of checks) {
-      const outcome = check(row);
-      if (outcome === yes) return yes;
-      if (outcome > highest) highest = outcome;
+function combineOr(predicates: readonly SeriesPredicate[]): SeriesPredicate {
+  return (stats) => {
+    let highest: Ternary = no;
+    for (const predicate of predicates) {
+      const result = predicate(stats);
+      if (result === yes) return yes;
+      if (result > highest) highest = result;
     }
     return highest;
   };

@@ -1,60 +1,64 @@
 /**
- * Checks a stored span against a condition, in the span's own bytes. Whatever the index says of a block, this check
- * decides what a search finds.
+ * Evaluates a condition directly on the protobuf bytes of a stored span. The index only prunes; this evaluation
+ * determines what a search returns.
  */
 import { getResourceAttributes, getScopeAttributes, readServiceName, type SpanFields } from '../../otlp/span-fields.ts';
 import { ScopeTable, type Scope } from '../../store/blocks/scope-table.ts';
-import { describe, type ScopeCheck, type ScopeFacts, type SpanMatch } from './condition-kinds.ts';
+import {
+  getConditionHandler,
+  type ScopePredicate,
+  type DecodedScope,
+  type ResidualPredicate,
+} from './condition-kinds.ts';
 import type { SpanCondition } from '../language/query.ts';
 
 export interface SpanMatcher {
   /**
-   * A text that a matching span has in its bytes, or in those of its resource or scope; null if none is known. Most blocks
-   * that a filter does not exclude have no such text.
+   * Bytes that every matching span contains, either itself or in its resource or scope, or null if none are known. Most
+   * of the false positives of the value filters lack them.
    */
   readonly needle: Buffer | null;
-  /** What the condition comes to for the spans of this resource and scope. */
+  /** Specializes the condition for the spans of one resource and scope. */
   forScope(scope: Scope): ScopeMatcher;
 }
 
-export interface ScopeMatcher extends SpanMatch {
-  /** `none`: no span of the scope matches, so the caller can skip them. `all`: every span does. */
+export interface ScopeMatcher extends ResidualPredicate {
+  /** With `none`, no span of the scope matches, so the caller can skip them. With `all`, every span matches. */
   readonly verdict: 'none' | 'all' | 'some';
 }
 
-/** Matchers that are kept for scopes that occur again. */
-const scopesKeptMax = 4_096;
+const maxCachedScopes = 4_096;
 
-/** Throws a QuorateError if the condition has a pattern that is wrong or too large. */
+/** Throws a PatternError if the condition has an invalid or oversized pattern. */
 export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
   const compiled = compile(condition);
-  // Most blocks hold the same few resources and scopes, with few spans each. To read them again for every block would
-  // take longer than to check the spans.
-  const known = new ScopeTable();
+  // Most blocks repeat the same few resources and scopes, with few spans each. Decoding them again for every block
+  // would cost more than testing the spans.
+  const scopeTable = new ScopeTable();
   const matchers: ScopeMatcher[] = [];
   return {
-    needle: needleIn(condition),
+    needle: findRequiredSubstring(condition),
     forScope(scope) {
-      const before = matchers[known.find(scope)];
-      if (before !== undefined) return before;
-      const matcher = matcherOf(compiled(factsOf(scope)));
-      if (matchers.length < scopesKeptMax) matchers[known.add(copyOf(scope))] = matcher;
+      const cached = matchers[scopeTable.find(scope)];
+      if (cached !== undefined) return cached;
+      const matcher = toScopeMatcher(compiled(decodeScope(scope)));
+      if (matchers.length < maxCachedScopes) matchers[scopeTable.add(copyScope(scope))] = matcher;
       return matcher;
     },
   };
 }
 
-/** The scope without the block that its bytes lie in. */
-function copyOf({ resourceBytes, scopeBytes }: Scope): Scope {
+/** Copies the bytes, so that the cache does not retain the whole block. */
+function copyScope({ resourceBytes, scopeBytes }: Scope): Scope {
   return { resourceBytes: Uint8Array.from(resourceBytes), scopeBytes: Uint8Array.from(scopeBytes) };
 }
 
-function matcherOf(outcome: boolean | SpanMatch): ScopeMatcher {
-  if (typeof outcome !== 'boolean') return { verdict: 'some', ...outcome };
-  return { verdict: outcome ? 'all' : 'none', needle: null, matches: () => outcome };
+function toScopeMatcher(result: boolean | ResidualPredicate): ScopeMatcher {
+  if (typeof result !== 'boolean') return { verdict: 'some', ...result };
+  return { verdict: result ? 'all' : 'none', requiredSubstring: null, matches: () => result };
 }
 
-function factsOf({ resourceBytes, scopeBytes }: Scope): ScopeFacts {
+function decodeScope({ resourceBytes, scopeBytes }: Scope): DecodedScope {
   const resource = getResourceAttributes(resourceBytes);
   return {
     resourceBytes,
@@ -65,72 +69,80 @@ function factsOf({ resourceBytes, scopeBytes }: Scope): ScopeFacts {
   };
 }
 
-function compile(condition: SpanCondition): ScopeCheck {
+function compile(condition: SpanCondition): ScopePredicate {
   switch (condition.kind) {
     case 'and':
-      return compileAll(condition.of, false);
+      return compileOperands(condition.of, false);
     case 'or':
-      return compileAll(condition.of, true);
+      return compileOperands(condition.of, true);
     case 'not': {
       const compiled = compile(condition.of);
       return (scope) => {
-        const outcome = compiled(scope);
-        if (typeof outcome === 'boolean') return !outcome;
-        return { needle: null, matches: (bytes, fields) => !outcome.matches(bytes, fields) };
+        const result = compiled(scope);
+        if (typeof result === 'boolean') return !result;
+        return { requiredSubstring: null, matches: (bytes, fields) => !result.matches(bytes, fields) };
       };
     }
     case 'checked': {
       const compiled = compile(condition.of);
       return (scope) => {
-        const outcome = compiled(scope);
-        if (outcome === false) return false;
+        const result = compiled(scope);
+        if (result === false) return false;
         const passes = (bytes: Uint8Array, fields: SpanFields): boolean => condition.passes(scope, bytes, fields);
-        const { needle = null } = condition;
-        if (outcome === true) return { needle, matches: passes };
+        const { requiredSubstring = null } = condition;
+        if (result === true) return { requiredSubstring, matches: passes };
         return {
-          needle: needle ?? outcome.needle,
-          matches: (bytes, fields) => outcome.matches(bytes, fields) && passes(bytes, fields),
+          requiredSubstring: requiredSubstring ?? result.requiredSubstring,
+          matches: (bytes, fields) => result.matches(bytes, fields) && passes(bytes, fields),
         };
       };
     }
     default:
-      return describe(condition).inSpan();
+      return getConditionHandler(condition).compileForSpan();
   }
 }
 
-function needleIn(condition: SpanCondition): Buffer | null {
-  if (condition.kind === 'checked') return condition.needle ?? needleIn(condition.of);
-  if (!('of' in condition)) return describe(condition).needle ?? null;
-  const needles = condition.kind === 'and' ? condition.of.map(needleIn) : [];
-  return needles.reduce<Buffer | null>(
-    (longest, needle) => ((needle?.length ?? 0) > (longest?.length ?? 0) ? needle : longest),
+function findRequiredSubstring(condition: SpanCondition): Buffer | null {
+  if (condition.kind === 'checked') return condition.requiredSubstring ?? findRequiredSubstring(condition.of);
+  if (!('of' in condition)) return getConditionHandler(condition).requiredSubstring ?? null;
+  const substrings = condition.kind === 'and' ? condition.of.map(findRequiredSubstring) : [];
+  return substrings.reduce<Buffer | null>(
+    (longest, requiredSubstring) =>
+      (requiredSubstring?.length ?? 0) > (longest?.length ?? 0) ? requiredSubstring : longest,
     null,
   );
 }
 
-/** `decisive` is the outcome of one condition that decides the whole: false for `and`, true for `or`. */
-function compileAll(conditions: readonly SpanCondition[], decisive: boolean): ScopeCheck {
-  const compiled = conditions.toSorted((a, b) => costOf(a) - costOf(b)).map(compile);
+/**
+ * `shortCircuit` is the operand value that decides the result: false for `and`, true for `or`. Cheap operands run
+ * first.
+ */
+function compileOperands(conditions: readonly SpanCondition[], shortCircuit: boolean): ScopePredicate {
+  const compiled = conditions.toSorted((a, b) => estimateCost(a) - estimateCost(b)).map(compile);
   return (scope) => {
-    const checks: SpanMatch[] = [];
-    for (const one of compiled) {
-      const outcome = one(scope);
-      if (outcome === decisive) return decisive;
-      if (typeof outcome !== 'boolean') checks.push(outcome);
+    const residuals: ResidualPredicate[] = [];
+    for (const predicate of compiled) {
+      const result = predicate(scope);
+      if (result === shortCircuit) return shortCircuit;
+      if (typeof result !== 'boolean') residuals.push(result);
     }
-    if (checks.length < 2) return checks[0] ?? !decisive;
+    if (residuals.length < 2) return residuals[0] ?? !shortCircuit;
     return {
-      needle: decisive ? null : (checks.find(({ needle }) => needle !== null)?.needle ?? null),
+      requiredSubstring: shortCircuit
+        ? null
+        : (residuals.find(({ requiredSubstring }) => requiredSubstring !== null)?.requiredSubstring ?? null),
       matches: (bytes, fields) => {
-        for (const check of checks) if (check.matches(bytes, fields) === decisive) return decisive;
-        return !decisive;
+        for (const residual of residuals) if (residual.matches(bytes, fields) === shortCircuit) return shortCircuit;
+        return !shortCircuit;
       },
     };
   };
 }
 
-/** What a check costs, roughly. A pattern takes longer than any other condition, and one of another language longer still. */
-function costOf(condition: SpanCondition): number {
+/**
+ * Returns the relative cost of a condition. Patterns cost more than other leaves, and `checked` predicates more still.
+ */
+function estimateCost(condition: SpanCondition): number {
   if ('of' in condition) return condition.kind === 'checked' ? 4 : 2;
-  return 'test' in condition && condition.test.kind === 'pattern' ? 3 : describe(condition).cost;
+  return 'test' in condition && condition.test.kind === 'pattern' ? 3 : getConditionHandler(condition).cost;
 }

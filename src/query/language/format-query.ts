@@ -1,6 +1,6 @@
 /** Formats a query AST as the shortest string that `parseQuery` maps back to it. */
 import { findAgentKeyword } from './agent-keywords.ts';
-import { describe } from '../filter/condition-kinds.ts';
+import { getConditionHandler } from '../filter/condition-kinds.ts';
 import { formatAttributeTest, formatQueryDuration, formatValueTest } from './format-value.ts';
 import { applyImplicitGroups } from './implicit-groups.ts';
 import type { Query, SpanCondition, TraceCondition } from './query.ts';
@@ -57,7 +57,7 @@ function formatSpanCondition(condition: SpanCondition, parent: ParentOperator): 
     case 'checked':
       return formatSpanCondition(condition.of, parent);
     default:
-      return describe(condition).text();
+      return getConditionHandler(condition).format();
   }
 }
 

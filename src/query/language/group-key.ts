@@ -5,7 +5,7 @@
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import type { SpanCondition } from './query.ts';
 import { escapes, quote, spanKinds, statuses } from './keywords.ts';
-import { integerIn, numberIn } from '../filter/value-check.ts';
+import { parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';
 
 const fieldConditions = {
   service: (text) => ({ kind: 'service', test: { kind: 'equals', text } }),
@@ -71,7 +71,7 @@ const mayBeTruncated = (text: string): boolean => Buffer.byteLength(text) > name
  */
 function isCanonicalNonString(text: string): boolean {
   if (!/^[-\dtf]/.test(text)) return false;
-  if (text === 'true' || text === 'false' || String(numberIn(text)) === text) return true;
-  const integer = integerIn(text);
+  if (text === 'true' || text === 'false' || String(parseDecimal(text)) === text) return true;
+  const integer = parseCanonicalInteger(text);
   return integer !== null && BigInt.asIntN(64, integer) === integer;
 }

@@ -19,7 +19,7 @@ export function tokenizeQuery(source: QuerySource): Token[] {
     const punctuation = readPunctuation(source, start);
     if (punctuation === null) {
       const previous = tokens.at(-1);
-      const term = termParser.read(start, previous?.kind === 'spans' ? previous.value : null);
+      const term = termParser.parse(start, previous?.kind === 'spans' ? previous.value : null);
       tokens.push({ ...term, isTopLevel: open.length === 0 });
       continue;
     }

@@ -60,7 +60,7 @@ export function parseQuery(text: string): Query {
   const validPatterns = new Map<string, number>();
   const tryParse = (candidate: string): Query | ParseError => {
     try {
-      return new QueryParser(candidate, validPatterns).query();
+      return new QueryParser(candidate, validPatterns).parse();
     } catch (error) {
       if (error instanceof ParseError) return error;
       throw error;
@@ -113,7 +113,7 @@ class QueryParser {
     this.#tokens = tokenizeQuery(this.#source);
   }
 
-  query(): Query {
+  parse(): Query {
     const [last, second] = this.#extractTopLevel('last');
     if (second !== undefined) throw new ParseError(second, 'Write `last:` only once.', [this.#source.without(second)]);
     const { patternBytes } = this.#source;
@@ -302,7 +302,7 @@ class QueryParser {
 /** Wraps span conditions in braces. Each trace-scoped keyword gets its own pair. */
 function wrapInBraces(bare: string): string {
   try {
-    const ast = new QueryParser(bare, new Map()).query();
+    const ast = new QueryParser(bare, new Map()).parse();
     if (ast.traces.kind === 'some') return `{${bare}}`;
     return ast.traces.kind === 'or' ? `(${formatQuery(ast)})` : formatQuery(ast);
   } catch (error) {

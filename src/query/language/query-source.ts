@@ -166,18 +166,18 @@ export class QuerySource {
   }
 
   /** Reads the quoted string at `start`, or returns null if there is no quote. */
-  readQuoted(at: number): Word | null {
-    const quoteMark = this.text[at];
-    if (quoteMark !== '"' && quoteMark !== "'") return this.#readAlternativeQuotes(at);
-    const { text: raw, end } = this.match(quoteMark === '"' ? /"(?:[^"\\]|\\.)*"/sy : /'(?:[^'\\]|\\.)*'/sy, at);
+  readQuoted(start: number): Word | null {
+    const quoteMark = this.text[start];
+    if (quoteMark !== '"' && quoteMark !== "'") return this.#readAlternativeQuotes(start);
+    const { text: raw, end } = this.match(quoteMark === '"' ? /"(?:[^"\\]|\\.)*"/sy : /'(?:[^'\\]|\\.)*'/sy, start);
     if (raw === '') {
-      const wordEnd = this.#findWordEnd(at + 1);
-      const curly = this.text.slice(at).search(/[\u2018-\u201f]/);
+      const wordEnd = this.#findWordEnd(start + 1);
+      const curly = this.text.slice(start).search(/[\u2018-\u201f]/);
       throw new ParseError(
-        { start: at, end: this.text.length },
+        { start, end: this.text.length },
         `The quote does not end. Write \`${quoteMark}\` at the end of the text.`,
         [
-          ...(curly === -1 ? [] : [this.with({ start: at + curly, end: at + curly + 1 }, quoteMark)]),
+          ...(curly === -1 ? [] : [this.with({ start: start + curly, end: start + curly + 1 }, quoteMark)]),
           this.with({ start: wordEnd, end: wordEnd }, quoteMark),
         ],
       );
@@ -185,13 +185,13 @@ export class QuerySource {
     const unknown = raw.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
     if (unknown !== undefined) {
       const fix = raw.replaceAll(/\\(.)/gs, (pair, character: string) => (escapes.has(character) ? pair : `\\${pair}`));
-      const start = at + unknown.index;
-      throw new ParseError({ start, end: start + 2 }, 'In quotes, write a backslash as `\\\\`.', [
-        this.with({ start: at, end }, fix),
+      const escapeStart = start + unknown.index;
+      throw new ParseError({ start: escapeStart, end: escapeStart + 2 }, 'In quotes, write a backslash as `\\\\`.', [
+        this.with({ start, end }, fix),
       ]);
     }
     const text = raw.slice(1, -1).replaceAll(/\\(.)/gs, (_, character: string) => escapes.get(character) ?? character);
-    return { start: at, end, text, isQuoted: true };
+    return { start, end, text, isQuoted: true };
   }
 
   /** Reads a string in typographic quotes or backticks, in which backslashes are literal. */

@@ -42,7 +42,7 @@ export type SpanCondition =
       readonly of: SpanCondition;
       readonly passes: SpanPredicate;
       /** A byte sequence that every span accepted by `passes` contains, if one is known. */
-      readonly needle?: Buffer | null;
+      readonly requiredSubstring?: Buffer | null;
     };
 
 export const everySpan: SpanCondition = { kind: 'and', of: [] };

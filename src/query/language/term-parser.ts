@@ -15,7 +15,7 @@ import {
   type Value,
   type Word,
 } from './query-source.ts';
-import { integerIn } from '../filter/value-check.ts';
+import { parseCanonicalInteger } from '../filter/value-predicates.ts';
 import {
   fieldKeywords,
   foreignOperators,
@@ -80,7 +80,7 @@ export class TermParser {
   /**
    * Parses the term at `start`, which is not a space, bracket or minus. `previous` is the value of the preceding term.
    */
-  read(start: number, previous: Value | null): Term {
+  parse(start: number, previous: Value | null): Term {
     const key = this.#source.readQuoted(start) ?? this.#source.match(/[^\s"'(){}:=!<>~]*/y, start);
     const operator = this.#source.match(/[:=!<>~]*/y, key.end);
     if (operator.text === '') return this.#parseBareWord(key, previous);
@@ -362,7 +362,7 @@ export class TermParser {
     const number = value.kind === 'text' && /^[-+]?[\d.]/.test(value.text) ? Number(value.text) : Number.NaN;
     // Adding zero turns negative zero into zero.
     if (Number.isFinite(number) && !value.isQuoted)
-      return Number.isSafeInteger(number) ? number + 0 : (integerIn(value.text) ?? number);
+      return Number.isSafeInteger(number) ? number + 0 : (parseCanonicalInteger(value.text) ?? number);
     throw new ParseError(
       value,
       `An attribute is compared with a number, such as 5 or 0.25. The duration of a span has no name: \`>200ms\`.`,

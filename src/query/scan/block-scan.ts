@@ -1,57 +1,56 @@
-/** Finds the spans that meet a condition and start in some time, in the bytes of one block after the other. */
+/** Scans the bytes of a block for the spans that meet a condition and start in a time range. */
 import { limits } from '../../common/limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
-import { NeedleFinder } from '../filter/needle-finder.ts';
+import { SubstringFinder } from '../filter/substring-finder.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import type { OpenBlock } from './open-blocks.ts';
+import type { OpenBlock } from './block-cache.ts';
 
-/** `fields` has read the span in `bytes`, and holds the next one afterwards. */
-export type TakeSpan = (scope: Scope, bytes: Buffer, fields: SpanFields) => void;
+/** `fields` describes the span in `bytes`, and is overwritten after the call. */
+export type SpanVisitor = (scope: Scope, bytes: Buffer, fields: SpanFields) => void;
 
-/** Spans that are checked without a pause. */
-const spansPerStep = 32;
+const spansPerYield = 32;
 
 export class BlockScan {
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
   readonly #fields = new SpanFields();
-  /** For a frame that is only looked through. */
-  readonly #room = new Uint8Array(limits.frameRawBytesTarget + 1);
+  /** The buffer for decompressing frames that are only searched for the required substring. */
+  readonly #scratch = new Uint8Array(limits.frameRawBytesTarget + 1);
 
-  /** Throws a PatternError if the condition has a pattern that is wrong or too large. */
+  /** Throws a PatternError if the condition has an invalid or oversized pattern. */
   constructor(condition: SpanCondition, time: TimeRangeNs) {
     this.#matcher = compileSpanCondition(condition);
     this.#time = time;
   }
 
-  /** `frames`: see `Candidate`. A job that can pause. */
-  *searching(block: OpenBlock, frames: number, take: TakeSpan): Generator<void, void, void> {
-    const numbers = yield* block.framesWith(this.#matcher.needle, frames, this.#room);
-    if (numbers.length === 0) return;
+  /** `frames` is the bitmask from `Candidate`. */
+  *scan(block: OpenBlock, frames: number, visit: SpanVisitor): Generator<void, void, void> {
+    const frameNumbers = yield* block.findFrames(this.#matcher.needle, frames, this.#scratch);
+    if (frameNumbers.length === 0) return;
     const { scopes } = block.reader;
     const matchers: ScopeMatcher[] = [];
     const fields = this.#fields;
     const { fromNs, toNs } = this.#time;
     let spans = 0;
-    for (const number of numbers) {
-      const { raw, end } = block.frame(number);
+    for (const frameNumber of frameNumbers) {
+      const { raw, end } = block.frame(frameNumber);
       const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
-      const needles = new NeedleFinder(bytes);
+      const substrings = new SubstringFinder(bytes);
       for (const cursor = new SpanCursor(raw, 0, end); cursor.next();) {
         spans += 1;
-        if (spans % spansPerStep === 0) yield;
+        if (spans % spansPerYield === 0) yield;
         const scope = scopes[cursor.scope] as Scope;
         const matcher = (matchers[cursor.scope] ??= this.#matcher.forScope(scope));
         if (matcher.verdict === 'none') continue;
-        if (matcher.needle !== null && !needles.isIn(matcher.needle, cursor)) continue;
+        if (matcher.requiredSubstring !== null && !substrings.contains(matcher.requiredSubstring, cursor)) continue;
         fields.read(bytes, cursor.start, cursor.end);
         if (matcher.verdict === 'some' && !matcher.matches(bytes, fields)) continue;
         const startNs = fields.startNs;
-        if (startNs >= fromNs && startNs <= toNs) take(scope, bytes, fields);
+        if (startNs >= fromNs && startNs <= toNs) visit(scope, bytes, fields);
       }
       yield;
     }

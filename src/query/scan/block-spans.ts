@@ -1,6 +1,6 @@
 /**
- * The way from a block to its spans, in the bytes they are stored in: for lookups, searches and statistics. See `SpanCursor`
- * for the layout.
+ * Iterates over the spans of a block without decoding them, for lookups, searches and statistics. `SpanCursor`
+ * describes the layout.
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockReader, OpenSlices } from '../../store/blocks/block-reader.ts';
@@ -12,100 +12,100 @@ import { Visibility } from '../visibility.ts';
 export interface StoredSpan {
   readonly bytes: Buffer;
   readonly fields: SpanFields;
-  /** The same object for all spans of the block that have this resource and scope. */
+  /** All spans of a block that have the same resource and scope share this object. */
   readonly scope: Scope;
 }
 
-/** Patterns can take long for a single span. */
-const spansPerStep = 16;
+/** Low, because matching a pattern can be slow even for a single span. */
+const spansPerYield = 16;
 
 /**
- * Calls `take` for each visible span. The object that it gets holds the next span afterwards. A job that can pause.
- * Throws `DamagedError` or `WireError`. With `room`, the bytes of a span may also be gone once `take` returns.
+ * Calls `visit` for each visible span. Its argument is overwritten after the call, and so are the span's bytes if
+ * `scratch` is given. Throws a `CorruptionError` or a `WireError`.
  */
-export function walkingSpans(
+export function visitBlockSpans(
   block: BlockReader,
   visibility: Visibility,
-  take: (span: StoredSpan) => void,
-  room?: Uint8Array,
+  visit: (span: StoredSpan) => void,
+  scratch?: Uint8Array,
 ): Generator<void, void, void> {
-  return walking(block.frames(room), visibility, take);
+  return visitSlices(block.frames(scratch), visibility, visit);
 }
 
-/** The same for the spans of some traces. */
-export function walkingTraces(
+/** Like `visitBlockSpans`, for the traces whose fingerprint `isSelected` accepts. */
+export function visitSelectedTraces(
   block: BlockReader,
   visibility: Visibility,
-  isMeant: (fingerprint: Fingerprint) => boolean,
-  take: (span: StoredSpan) => void,
+  isSelected: (fingerprint: Fingerprint) => boolean,
+  visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
   const slices = function* (): Generator<OpenSlices, void, void> {
-    for (const slice of block.slices()) if (isMeant(slice.fingerprint)) yield slice;
+    for (const slice of block.slices()) if (isSelected(slice.fingerprint)) yield slice;
   };
-  return walking(slices(), visibility, take);
+  return visitSlices(slices(), visibility, visit);
 }
 
-/** The same for the spans in some of the frames. */
-export function walkingFrames(
+/** Like `visitBlockSpans`, for all spans in the given frames, regardless of visibility. */
+export function visitFrameSpans(
   block: BlockReader,
   frames: readonly number[],
-  take: (span: StoredSpan) => void,
+  visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
   const slices = function* (): Generator<OpenSlices, void, void> {
     for (const frame of frames) yield { ...block.frame(frame), start: 0, scopes: block.scopes };
   };
-  return walking(slices(), Visibility.all, take);
+  return visitSlices(slices(), Visibility.all, visit);
 }
 
-/** The same for the spans of one trace. `opener`: see `BlockReader.slicesOf`. */
-export function walkingTrace(
+/** Like `visitBlockSpans`, for the spans of one trace. `opener` can supply frames that are already decompressed. */
+export function visitTraceSpans(
   block: BlockReader,
   { traceId, visibility }: { readonly traceId: Uint8Array; readonly visibility: Visibility },
-  take: (span: StoredSpan) => void,
+  visit: (span: StoredSpan) => void,
   opener?: Pick<BlockReader, 'frame'>,
 ): Generator<void, void, void> {
-  return walking(block.slicesOf(computeFingerprint(traceId), opener), visibility, (span) => {
-    const at = span.fields.traceIdOffset;
+  return visitSlices(block.slicesOf(computeFingerprint(traceId), opener), visibility, (span) => {
+    const offset = span.fields.traceIdOffset;
     // Two traces can share a fingerprint.
-    for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[at + byte] !== traceId[byte]) return;
-    take(span);
+    for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[offset + byte] !== traceId[byte]) return;
+    visit(span);
   });
 }
 
-function* walking(
+function* visitSlices(
   slices: Iterable<OpenSlices>,
   visibility: Visibility,
-  take: (span: StoredSpan) => void,
+  visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
   const fields = new SpanFields();
   const { isRestricted } = visibility;
-  const areVisible: boolean[] = [];
+  const isScopeVisible: boolean[] = [];
   for (const { raw, start, end, scopes } of slices) {
     const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
     const cursor = new SpanCursor(raw, start, end);
     for (let span = 1; cursor.next(); span += 1) {
-      if (span % spansPerStep === 0) yield;
+      if (span % spansPerYield === 0) yield;
       const scope = scopeAt(scopes, cursor.scope);
-      if (isRestricted && !(areVisible[cursor.scope] ??= visibility.allowsScope(scope))) continue;
+      if (isRestricted && !(isScopeVisible[cursor.scope] ??= visibility.allowsScope(scope))) continue;
       fields.read(bytes, cursor.start, cursor.end);
-      take({ bytes, fields, scope });
+      visit({ bytes, fields, scope });
     }
     yield;
   }
 }
 
-/** 53 bits made of a trace id and a span id. Two spans of a sample share them in about one sample of a million. */
-export function spanKey(bytes: Uint8Array, traceIdAt: number, spanIdAt: number): number {
-  const high = uint32At(bytes, spanIdAt) ^ Math.imul(uint32At(bytes, traceIdAt + 8), 0x85ebca6b);
-  const low = uint32At(bytes, spanIdAt + 4) ^ Math.imul(uint32At(bytes, traceIdAt + 12), 0x9e3779b1);
+/** Hashes a trace ID and a span ID into 53 bits. About one sample in a million contains a collision. */
+export function computeSpanKey(bytes: Uint8Array, traceIdOffset: number, spanIdOffset: number): number {
+  const high = readWord(bytes, spanIdOffset) ^ Math.imul(readWord(bytes, traceIdOffset + 8), 0x85ebca6b);
+  const low = readWord(bytes, spanIdOffset + 4) ^ Math.imul(readWord(bytes, traceIdOffset + 12), 0x9e3779b1);
   return (high & 0x1f_ffff) * 2 ** 32 + (low >>> 0);
 }
 
-function uint32At(bytes: Uint8Array, at: number): number {
+function readWord(bytes: Uint8Array, offset: number): number {
   return (
-    ((bytes[at] as number) << 24) |
-    ((bytes[at + 1] as number) << 16) |
-    ((bytes[at + 2] as number) << 8) |
-    (bytes[at + 3] as number)
+    ((bytes[offset] as number) << 24) |
+    ((bytes[offset + 1] as number) << 16) |
+    ((bytes[offset + 2] as number) << 8) |
+    (bytes[offset + 3] as number)
   );
 }

@@ -8,7 +8,7 @@ import type { BlockAddress, HourlyRollups, ReadView, RollupWindow, ViewWindow } 
 import type { WholeHours } from './whole-hours.ts';
 
 /** Identifies the rollups that cover a window. All windows of an hour share theirs. */
-export const rollupSource = (window: RollupWindow): object => window.hour ?? window;
+export const getRollupSource = (window: RollupWindow): object => window.hour ?? window;
 
 /**
  * Runs a job on the visible rollups of each window, until one returns false. Hourly rollups are used for `hours`.
@@ -29,20 +29,20 @@ export async function visitRollups(
     const { hour } = window;
     let hasPartial: boolean | null = null;
     if (hours !== null && hour !== null) {
-      const known = visitedHours.get(hour);
-      if (known === undefined) {
+      const cached = visitedHours.get(hour);
+      if (cached === undefined) {
         const rows = await hour.readRollups();
-        hasPartial = rows && hours.hasCut(rows);
+        hasPartial = rows && hours.hasPartial(rows);
         visitedHours.set(hour, hasPartial);
-        if (rows !== null && !(await run(hours.whole(rows), window))) break;
-      } else hasPartial = known;
-      if (hasPartial === false || (hasPartial === true && !hours.mayHaveCut(window.times))) continue;
+        if (rows !== null && !(await run(hours.selectWhole(rows), window))) break;
+      } else hasPartial = cached;
+      if (hasPartial === false || (hasPartial === true && !hours.mayHavePartial(window.times))) continue;
     }
     const rows = await window.readRollups();
     if (rows === null) {
       const hasExpired = (await window.summary()) === null;
       if (!hasExpired) uncounted.push(window);
-    } else if (!(await run(hours !== null && hasPartial === true ? hours.cut(rows) : rows, window))) break;
+    } else if (!(await run(hours !== null && hasPartial === true ? hours.selectPartial(rows) : rows, window))) break;
   }
   return uncounted;
 }
@@ -51,21 +51,21 @@ export async function visitRollups(
 export async function readBlockRollups(
   view: ReadView,
   { source, index }: BlockAddress,
-  summariser: Summarizer,
+  summarizer: Summarizer,
 ): Promise<Rollups | null> {
   const entry = await source.read(index);
   if (entry?.kind !== 'block') return null;
-  return view.visibility.filterRollups((await countedBlock(entry, summariser, view)).rows);
+  return view.visibility.filterRollups((await countedBlock(entry, summarizer, view)).rows);
 }
 
 /**
  * Returns the time in ms from which a result is complete although it lacks the spans of `uncounted`: the first minute
  * after the newest of them. Returns null if nothing is missing.
  */
-export function completeFrom(uncounted: readonly Pick<ViewWindow, 'times'>[]): number | null {
+export function computeCompleteFromMs(uncounted: readonly Pick<ViewWindow, 'times'>[]): number | null {
   // Spans from clocks that are far ahead would make the whole result look incomplete.
-  const newestStart = ({ near, far }: SpanTimes): number => (near.min <= near.max ? near.max : far.max);
+  const getNewestStart = ({ near, far }: SpanTimes): number => (near.min <= near.max ? near.max : far.max);
   // Spreading the windows into Math.max could exceed the argument limit.
-  const newest = uncounted.reduce((latest, { times }) => Math.max(latest, newestStart(times)), 0);
+  const newest = uncounted.reduce((latest, { times }) => Math.max(latest, getNewestStart(times)), 0);
   return uncounted.length === 0 ? null : minuteMs * (Math.floor(newest / minuteMs) + 1);
 }

@@ -1,37 +1,39 @@
 /**
  * Deterministic sampling. The order of a sample depends only on the log, never on chance, and every prefix of it is
- * spread evenly. A sample that the deadline cuts short is therefore smaller, but not skewed.
+ * spread evenly. A sample that is truncated by the deadline is therefore smaller, but not biased.
  */
 import { limits } from '../../common/limits.ts';
 import type { Entry } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { BlockAddress, ReadView } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { type StoredSpan, walkingSpans } from './block-spans.ts';
+import { type StoredSpan, visitBlockSpans } from './block-spans.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
 import { SpanScan, type SpanSelection } from './span-scan.ts';
-import type { FoundSpan } from './trace-spans.ts';
+import type { SpanSlice } from './trace-spans.ts';
 
-/** The number of blocks that were sampled, and of those that could have been. */
+/** The number of blocks that were sampled, and the number that were eligible. */
 export interface Sample {
   readonly blocks: number;
   readonly of: number;
 }
 
 /** Returns up to `max` integers below `count` in bit-reversed order (the van der Corput sequence). */
-export function spreadOrder(count: number, max: number): number[] {
+export function computeSpreadOrder(count: number, max: number): number[] {
   const bits = Math.ceil(Math.log2(count));
   const order = new Set<number>();
-  for (let turn = 0; turn < 2 ** bits && order.size < max; turn += 1) {
+  for (let counter = 0; counter < 2 ** bits && order.size < max; counter += 1) {
     let reversed = 0;
-    for (let bit = 0, rest = turn; bit < bits; bit += 1, rest = Math.floor(rest / 2))
-      reversed = 2 * reversed + (rest % 2);
+    for (let bit = 0, remaining = counter; bit < bits; bit += 1, remaining = Math.floor(remaining / 2))
+      reversed = 2 * reversed + (remaining % 2);
     order.add(Math.floor((reversed * count) / 2 ** bits));
   }
   return [...order];
 }
 
-/** Visits up to `max` items in `spreadOrder` until `shouldStop`. Resolves with the number of items visited. */
+/**
+ * Visits up to `max` items in spread order until `shouldStop` returns true. Resolves with the number of items visited.
+ */
 async function visitSpread<Item>(
   items: readonly Item[],
   max: number,
@@ -39,23 +41,23 @@ async function visitSpread<Item>(
   visit: (item: Item) => Promise<unknown>,
 ): Promise<number> {
   let visited = 0;
-  for (const at of spreadOrder(items.length, max)) {
+  for (const index of computeSpreadOrder(items.length, max)) {
     if (shouldStop(visited)) break;
-    await visit(items[at] as Item);
+    await visit(items[index] as Item);
     visited += 1;
   }
   return visited;
 }
 
-/** A job that passes each visible span of a block to `take`. */
-export type BlockSpans = (take: (span: StoredSpan) => void) => Generator<void, void, void>;
+/** A job that passes each visible span of a block to `visit`. */
+export type BlockSpans = (visit: (span: StoredSpan) => void) => Generator<void, void, void>;
 
 /** The work budget does not apply to the first blocks, so that the result for a small store is complete. */
-const sampledBlocksMin = 8;
+const minSampledBlocks = 8;
 
 /**
- * Samples whole blocks for a listing, within a small CPU budget. `visit` gets the spans of each block that start in
- * `time`, and the block's entry time.
+ * Samples whole blocks for a listing, within a small CPU budget. `visit` receives the spans of each block that start in
+ * `time`, and the timestamp of the block's entry.
  */
 export async function sampleBlocks(
   { clock, codec, executor, visibility }: ReadView,
@@ -66,12 +68,12 @@ export async function sampleBlocks(
   const deadlineMs = clock.monotonicMs() + limits.sampleMs;
   let workMs = 0;
   const shouldStop = (visited: number): boolean =>
-    (workMs >= limits.sampleWorkMs && visited >= sampledBlocksMin) || clock.monotonicMs() >= deadlineMs;
+    (workMs >= limits.sampleWorkMs && visited >= minSampledBlocks) || clock.monotonicMs() >= deadlineMs;
   const visitBlock = function* ({ payload, timeMs }: Entry): Generator<void, void, void> {
-    const spans: BlockSpans = (take) =>
-      walkingSpans(new BlockReader(payload, codec), visibility, (span) => {
+    const spans: BlockSpans = (visitSpan) =>
+      visitBlockSpans(new BlockReader(payload, codec), visibility, (span) => {
         const { startNs } = span.fields;
-        if (startNs >= fromNs && startNs <= toNs) take(span);
+        if (startNs >= fromNs && startNs <= toNs) visitSpan(span);
       });
     // Each step is timed separately, so that other jobs do not use up the budget.
     for (const job = visit(spans, timeMs); ; yield) {
@@ -88,34 +90,39 @@ export async function sampleBlocks(
   return { blocks: visited, of: blocks.length };
 }
 
-const sampledWindowsMax = 64;
+const maxSampledWindows = 64;
 
 /**
- * Samples matching spans in three stages (windows, blocks, spans), until it has `most` or the view's deadline. The cost
- * does not grow with the time range. `take` gets each span with the number of spans in its block that it represents.
- * Resolves with the share of blocks that were sampled.
+ * Samples matching spans in three stages (windows, blocks, spans), until it has `maxSpans` or reaches the view's
+ * deadline. The cost does not grow with the time range. `visit` receives each span with its weight, the number of spans
+ * in its block that it represents. Resolves with the share of blocks that were sampled.
  */
 export async function sampleSpans(
-  { condition, time, most, perBlockMax = 32 }: SpanSelection & { readonly most: number; readonly perBlockMax?: number },
+  {
+    condition,
+    time,
+    maxSpans,
+    maxSpansPerBlock = 32,
+  }: SpanSelection & { readonly maxSpans: number; readonly maxSpansPerBlock?: number },
   view: ReadView,
-  take: (span: FoundSpan, weight: number) => void,
+  visit: (span: SpanSlice, weight: number) => void,
 ): Promise<number> {
   const scan = new SpanScan(view, condition, time);
-  const isLate = (): boolean => view.clock.monotonicMs() >= view.untilMs;
+  const isPastDeadline = (): boolean => view.clock.monotonicMs() >= view.untilMs;
   const windows = view.windows(time);
   const blocks: CandidateBlock[] = [];
-  const visitedWindows = await visitSpread(windows, sampledWindowsMax, isLate, async (window) =>
+  const visitedWindows = await visitSpread(windows, maxSampledWindows, isPastDeadline, async (window) =>
     blocks.push(...(await scan.findCandidates(window))),
   );
-  let taken = 0;
-  const shouldStop = (): boolean => taken >= most || isLate();
+  let sampled = 0;
+  const shouldStop = (): boolean => sampled >= maxSpans || isPastDeadline();
   const visitedBlocks = await visitSpread(blocks, blocks.length, shouldStop, async (block) => {
-    const found: FoundSpan[] = [];
-    await scan.visit([block], (scope, bytes, { start, end }) => found.push({ scope, bytes, start, end }));
-    const count = Math.min(found.length, perBlockMax);
-    for (let at = 0; at < count; at += 1)
-      take(found[Math.floor((at * found.length) / count)] as FoundSpan, found.length / count);
-    taken += count;
+    const matches: SpanSlice[] = [];
+    await scan.visit([block], (scope, bytes, { start, end }) => matches.push({ scope, bytes, start, end }));
+    const count = Math.min(matches.length, maxSpansPerBlock);
+    for (let index = 0; index < count; index += 1)
+      visit(matches[Math.floor((index * matches.length) / count)] as SpanSlice, matches.length / count);
+    sampled += count;
   });
   return (visitedWindows / Math.max(1, windows.length)) * (blocks.length === 0 ? 1 : visitedBlocks / blocks.length);
 }
@@ -126,13 +133,13 @@ export interface SampleRound {
   readonly share: number;
 }
 
-/** Its multiples modulo 1 are a low-discrepancy sequence. */
+/** The multiples of this number modulo 1 form a low-discrepancy sequence. */
 const goldenRatio = 0.618_033_988_749_894_9;
 /** Bit n selects the frames whose number modulo 8 is n. */
 const quarterOfFrames = 0b1_0001;
 const frameShare = 1 / 4;
 /** The factor by which each round enlarges the sample. */
-const growth = 4;
+const growthFactor = 4;
 
 /**
  * Plans the sample for an aggregation over blocks with about `spans` spans. Blocks are selected by their log index, so
@@ -144,9 +151,9 @@ export function planSample(blocks: readonly CandidateBlock[], spans: number): Sa
   const totalFrames = countFrames(blocks);
   const thinned = blocks.map((block) => ({
     ...block,
-    frames: block.frames & (quarterOfFrames << (block.index % growth)),
+    frames: block.frames & (quarterOfFrames << (block.index % growthFactor)),
   }));
-  const bounds = [blockShare / growth ** 2, blockShare / growth, blockShare];
+  const bounds = [blockShare / growthFactor ** 2, blockShare / growthFactor, blockShare];
   const byRound = Map.groupBy(thinned, ({ index }) => bounds.findIndex((bound) => (index * goldenRatio) % 1 < bound));
   let sampledFrames = 0;
   return bounds.map((_, round) => {
@@ -158,6 +165,6 @@ export function planSample(blocks: readonly CandidateBlock[], spans: number): Sa
 
 function countFrames(blocks: readonly CandidateBlock[]): number {
   let count = 0;
-  for (const { frames } of blocks) for (let rest = frames; rest !== 0; rest &= rest - 1) count += 1;
+  for (const { frames } of blocks) for (let remaining = frames; remaining !== 0; remaining &= remaining - 1) count += 1;
   return count;
 }

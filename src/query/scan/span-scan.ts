@@ -6,12 +6,12 @@ import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView, RollupWindow, ScanWindow, ViewWindow } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { BestFirst, type Bounded } from './best-first.ts';
-import { BlockScan, type TakeSpan } from './block-scan.ts';
-import { type CandidateBlock, candidateBlocks } from './candidate-blocks.ts';
-import { OpenBlock } from './open-blocks.ts';
+import { BestFirstQueue, type Bounded } from './best-first-queue.ts';
+import { BlockScan, type SpanVisitor } from './block-scan.ts';
+import { type CandidateBlock, findCandidateBlocks } from './candidate-blocks.ts';
+import { OpenBlock } from './block-cache.ts';
 
-/** Blocks that are read concurrently. */
+/** The number of blocks that are read concurrently. */
 export const scanConcurrency = 4;
 /** The size of a small span in a block. */
 const bytesPerSpan = 50;
@@ -33,7 +33,7 @@ export class SpanScan {
 
   /** Returns the blocks of a window that the index cannot rule out. */
   findCandidates(window: ViewWindow): Promise<CandidateBlock[]> {
-    return candidateBlocks(window, this.#pruner, this.#time, this.#view.executor);
+    return findCandidateBlocks(window, this.#pruner, this.#time, this.#view.executor);
   }
 
   /** Returns the candidates of all windows, and estimates the scan's cost as the number of spans in them. */
@@ -41,11 +41,12 @@ export class SpanScan {
     const blocks: CandidateBlock[] = [];
     const shares: { readonly window: RollupWindow; readonly share: number }[] = [];
     for (const window of windows) {
-      const found = await this.findCandidates(window);
-      blocks.push(...found);
-      if (found.length > 0) shares.push({ window, share: found.length / (window.last - window.first + 1) });
+      const candidates = await this.findCandidates(window);
+      blocks.push(...candidates);
+      if (candidates.length > 0) shares.push({ window, share: candidates.length / (window.last - window.first + 1) });
     }
-    // This bound settles nearly all queries for rare values. Reading the rollups would take longer than their scan.
+    // For nearly all queries for rare values, this bound is enough. Reading the rollups would take longer than the
+    // scan.
     const upperBound = sumCounts(shares.map(({ window, share }) => (share * window.bytes) / bytesPerSpan));
     if (upperBound <= limits.countedSpansMax) return { blocks, spans: upperBound };
     let spans = 0;
@@ -54,17 +55,17 @@ export class SpanScan {
   }
 
   /** Resolves with false if `shouldStop` ended the scan before the last block. */
-  async visit(blocks: readonly CandidateBlock[], take: TakeSpan, shouldStop?: () => boolean): Promise<boolean> {
+  async visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, shouldStop?: () => boolean): Promise<boolean> {
     const { codec, executor } = this.#view;
-    for (let at = 0; at < blocks.length; at += scanConcurrency) {
+    for (let offset = 0; offset < blocks.length; offset += scanConcurrency) {
       if (shouldStop?.() === true) return false;
-      const batch = blocks.slice(at, at + scanConcurrency);
+      const batch = blocks.slice(offset, offset + scanConcurrency);
       const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
       for (const [position, { frames }] of batch.entries()) {
         const entry = entries[position];
         if (entry?.kind !== 'block') continue;
         const block = new OpenBlock(new BlockReader(entry.payload, codec));
-        await executor.run(this.#blockScan.searching(block, frames, take));
+        await executor.run(this.#blockScan.scan(block, frames, visitSpan));
       }
     }
     return true;
@@ -85,18 +86,18 @@ export interface SpanSelection {
 }
 
 /**
- * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called after each batch of blocks.
- * It reads a window's summary only on reaching that window. If it times out, `searchedToNs` is the time after which all
- * spans were visited; otherwise it is null.
+ * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called after each batch of
+ * blocks, returns true. A window's summary is read only when the scan reaches it. After a timeout, all spans that start
+ * after `searchedToNs` have been visited. Otherwise `searchedToNs` is null.
  */
 export async function scanSpans(
   { condition, time }: SpanSelection,
   view: ReadView,
-  take: TakeSpan,
+  visitSpan: SpanVisitor,
   isDone: () => boolean = () => false,
 ): Promise<{ readonly searchedToNs: bigint | null }> {
   const scan = new SpanScan(view, condition, time);
-  const queue = new BestFirst<Bounded & { readonly item: ScanWindow | CandidateBlock }>();
+  const queue = new BestFirstQueue<Bounded & { readonly item: ScanWindow | CandidateBlock }>();
   const enqueue = (item: ScanWindow | CandidateBlock): void => queue.push({ boundNs: item.boundNs, order: '', item });
   for (const window of view.windows(time)) enqueue(window);
   for (let top = queue.pop()?.item; top !== undefined; top = queue.pop()?.item) {
@@ -108,7 +109,7 @@ export async function scanSpans(
     const batch = [top];
     while (batch.length < scanConcurrency && queue.first !== undefined && 'frames' in queue.first.item)
       batch.push(queue.pop()?.item as CandidateBlock);
-    await scan.visit(batch, take);
+    await scan.visit(batch, visitSpan);
     if (isDone()) break;
   }
   return { searchedToNs: null };

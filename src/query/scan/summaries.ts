@@ -15,7 +15,7 @@ export async function readLabels({ visibility }: ReadView, window: ViewWindow): 
  * Returns a function that reads the attribute names of a window. A summary does not record which service has an attribute,
  * so this returns null for a restricted view, whose names must come from a sample of its spans.
  */
-export function attributeNameReader({
+export function createAttributeNameReader({
   visibility,
 }: ReadView): ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks' | 'isWhole'> | null>) | null {
   return visibility.isRestricted ? null : (window) => window.summary();
@@ -40,7 +40,7 @@ export async function sampleListing(
   const includesUnlabeled = !isRestricted || visibility.includesUnlabeled;
   // A block lists the attributes of all its services, so pruning by name would reveal that a hidden span has one.
   const requiredKey = isRestricted ? undefined : key;
-  const found: BlockAddress[] = [];
+  const candidates: BlockAddress[] = [];
   const findBlocks = function* (source: ViewWindow, summary: WindowSummary): Generator<void, void, void> {
     const name = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
     const isSelected = summary.labels.map((labels) =>
@@ -52,7 +52,7 @@ export async function sampleListing(
         getStartUpperBound(block, time) !== null &&
         (name === null || block.hasMoreNames || block.names.includes(name)) &&
         block.series.some((series) => isSelected[series] === true);
-      if (isCandidate) found.push({ source, index: block.index });
+      if (isCandidate) candidates.push({ source, index: block.index });
       yield;
     }
   };
@@ -60,5 +60,5 @@ export async function sampleListing(
     const summary = await window.summary();
     if (summary !== null) await view.executor.run(findBlocks(window, summary));
   }
-  return sampleBlocks({ ...view, visibility }, found, time, visit);
+  return sampleBlocks({ ...view, visibility }, candidates, time, visit);
 }

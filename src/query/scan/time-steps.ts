@@ -1,77 +1,78 @@
 /**
- * The steps of a chart. A span counts in the minute of its start, as a search finds it: so a chart has as many spans as the
- * list below it. The index has counts for whole minutes. If a time begins or ends within a minute, the spans of that minute
- * are looked at one by one.
+ * The time steps of a chart. A span counts in the minute of its start (rule S5), as in a search, so a chart has as many
+ * spans as the list below it. The index has counts for whole minutes. If a time range starts or ends within a minute,
+ * the spans of that minute are scanned.
  */
 import { hourMs, minuteMs, nsPerMinute, nsPerMs } from '../../common/units.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 
-/** Equal steps of time. They begin with a minute, and each one is a whole number of minutes. */
+/** Consecutive steps of equal length. Each starts on a minute boundary and lasts a whole number of minutes. */
 export interface TimeSteps {
-  /** ms since the Unix epoch. */
+  /** The start of the first step, in ms since the Unix epoch. */
   readonly fromMs: number;
   readonly stepMs: number;
   readonly count: number;
-  /** Only spans that start in this time count, both ends included. It is all of the steps, or a part of them. */
+  /** Only spans that start in this closed range count. It can be narrower than the steps. */
   readonly time: TimeRangeNs;
 }
 
-/** About how many steps an answer has if nobody says how long they are. */
-const stepsByDefault = 60;
+/** Approximate, because step lengths are rounded. */
+const defaultStepCount = 60;
 
-/** The steps from `fromMs` to `toMs`, and the rest of the first minute and of the last step. */
-export function stepsBetween(fromMs: number, toMs: number, stepMs: number): TimeSteps {
-  const begin = Math.floor(fromMs / minuteMs) * minuteMs;
-  const count = Math.max(1, Math.ceil((toMs - begin) / stepMs));
-  const time = { fromNs: nsOf(begin), toNs: nsOf(begin + count * stepMs) - 1n };
-  return { fromMs: begin, stepMs, count, time };
+/**
+ * Returns steps that cover `fromMs` to `toMs`, extended to the start of the first minute and the end of the last step.
+ */
+export function createStepsBetween(fromMs: number, toMs: number, stepMs: number): TimeSteps {
+  const startMs = Math.floor(fromMs / minuteMs) * minuteMs;
+  const count = Math.max(1, Math.ceil((toMs - startMs) / stepMs));
+  const time = { fromNs: msToNs(startMs), toNs: msToNs(startMs + count * stepMs) - 1n };
+  return { fromMs: startMs, stepMs, count, time };
 }
 
-/** The same steps, but nothing outside of `time` counts. `fromMs`: the first step can begin before the time. */
-export const stepsWithin = (
+/** Like `createStepsBetween`, but only spans in `time` count. `fromMs` lets the first step start before `time`. */
+export const createStepsWithin = (
   time: TimeRangeNs,
   stepMs: number,
   fromMs: number = Number(time.fromNs / nsPerMs),
-): TimeSteps => ({ ...stepsBetween(fromMs, Number((time.toNs + nsPerMs - 1n) / nsPerMs), stepMs), time });
+): TimeSteps => ({ ...createStepsBetween(fromMs, Number((time.toNs + nsPerMs - 1n) / nsPerMs), stepMs), time });
 
-/** How long a step is if nobody says it: whole hours if the time is long, because they are counted much faster (whole-hours.ts). */
-export function usualStepMs({ fromNs, toNs }: TimeRangeNs): number {
-  const wantedMs = Number((toNs - fromNs) / nsPerMs) / stepsByDefault;
-  const unitMs = 2 * wantedMs >= hourMs ? hourMs : minuteMs;
-  return unitMs * Math.max(1, Math.round(wantedMs / unitMs));
+/** Long time ranges get steps of whole hours, which are much faster to aggregate (see whole-hours.ts). */
+export function chooseDefaultStepMs({ fromNs, toNs }: TimeRangeNs): number {
+  const targetMs = Number((toNs - fromNs) / nsPerMs) / defaultStepCount;
+  const unitMs = 2 * targetMs >= hourMs ? hourMs : minuteMs;
+  return unitMs * Math.max(1, Math.round(targetMs / unitMs));
 }
 
-/** Such steps. Those of whole hours begin with an hour. */
-export function usualSteps(time: TimeRangeNs): TimeSteps {
-  const stepMs = usualStepMs(time);
+/** Returns steps of the default length. Steps of whole hours are aligned to hour boundaries. */
+export function createDefaultSteps(time: TimeRangeNs): TimeSteps {
+  const stepMs = chooseDefaultStepMs(time);
   const unitMs = stepMs % hourMs === 0 ? hourMs : minuteMs;
-  return stepsWithin(time, stepMs, Math.floor(Number(time.fromNs / nsPerMs) / unitMs) * unitMs);
+  return createStepsWithin(time, stepMs, Math.floor(Number(time.fromNs / nsPerMs) / unitMs) * unitMs);
 }
 
-/** The length of a step that covers a time, wherever in a minute it begins. */
-export const wholeStepMs = (lengthMs: number): number => minuteMs * Math.ceil(lengthMs / minuteMs + 1);
+/** Returns a step length that covers a range of `lengthMs`, wherever within a minute the range starts. */
+export const computeCoveringStepMs = (lengthMs: number): number => minuteMs * Math.ceil(lengthMs / minuteMs + 1);
 
-/** The same time as one step. */
-export const oneStep = (fromMs: number, toMs: number): TimeSteps =>
-  stepsBetween(fromMs, toMs, wholeStepMs(toMs - fromMs));
+export const createSingleStep = (fromMs: number, toMs: number): TimeSteps =>
+  createStepsBetween(fromMs, toMs, computeCoveringStepMs(toMs - fromMs));
 
-export const endOf = ({ fromMs, stepMs, count }: Omit<TimeSteps, 'time'>): number => fromMs + stepMs * count;
+export const getStepsEndMs = ({ fromMs, stepMs, count }: Omit<TimeSteps, 'time'>): number => fromMs + stepMs * count;
 
-/** The number of the step with this time, or -1. What starts where the last step ends is in it: a search finds it, too. */
-export function stepAt(steps: TimeSteps, ms: number): number {
+/** Returns the index of the step that contains `ms`, or -1. The last step includes its end, as a search does. */
+export function findStepIndex(steps: TimeSteps, ms: number): number {
   const { fromMs, stepMs, count } = steps;
-  const step = ms === endOf(steps) ? count - 1 : Math.floor((ms - fromMs) / stepMs);
+  const step = ms === getStepsEndMs(steps) ? count - 1 : Math.floor((ms - fromMs) / stepMs);
   return step >= 0 && step < count ? step : -1;
 }
 
-const nsOf = (ms: number): bigint => BigInt(Math.floor(ms)) * nsPerMs;
+const msToNs = (ms: number): bigint => BigInt(Math.floor(ms)) * nsPerMs;
 
-/** Which minutes count, and how. */
-export class CountedMinutes {
-  /** Minutes in [first, end) count whole. */
+/** Classifies minutes as fully covered by a time range, partially covered (edges), or outside it. */
+export class MinuteCoverage {
+  /** The minutes in [first, end) are fully covered. */
   readonly #first: number;
   readonly #end: number;
-  /** The parts of other minutes that count: one of each. */
+  /** The covered part of each partially covered minute. */
   readonly edges: readonly TimeRangeNs[];
   readonly #edgeMinutes: readonly number[];
 
@@ -91,7 +92,7 @@ export class CountedMinutes {
     this.#edgeMinutes = this.edges.map((part) => Number(part.fromNs / nsPerMinute));
   }
 
-  /** The time of all that count whole. */
+  /** The range of the fully covered minutes. */
   get whole(): TimeRangeNs {
     return { fromNs: BigInt(this.#first) * nsPerMinute, toNs: BigInt(this.#end) * nsPerMinute - 1n };
   }

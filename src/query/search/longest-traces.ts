@@ -1,33 +1,38 @@
 /**
- * The traces whose matching spans took longest. A search finds the newest first, so it looks only for long spans: the index
- * says how long enough of them are.
+ * Finds the traces with the longest matching spans. A search returns results by time, so this one is restricted to
+ * spans above a duration threshold, which the duration histogram from the index provides.
  */
 import { type DurationHistogram, longestOver } from '../../common/duration-quantile.ts';
 import { narrowQuery } from '../language/query-rewrites.ts';
-import { measuredTraces } from './measured-traces.ts';
+import { findScoredTraces } from './scored-traces.ts';
 import type { RankedSummary, SearchOptions, SearchRequest } from './search.ts';
 
 export interface OrderedTraces {
-  /** The longest, or the oldest, first. */
+  /** Ordered longest first, or oldest first. */
   readonly traces: readonly RankedSummary[];
-  /** The time was up before they were surely found. */
+  /** Whether the deadline passed before the result was certain. */
   readonly isCut: boolean;
 }
 
-/** If the query leaves out most of the long spans, the next search looks for so many times as many. */
-const moreSpans = 8;
+/** If too few of the long spans match the query, the threshold is lowered to include this many times more. */
+const growthFactor = 8;
 
-/** `durations`: of all spans that can match. */
-export async function longestTraces(
+/** `durations` is the histogram of all spans that can match. */
+export async function findLongestTraces(
   { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
   durations: DurationHistogram,
   options: SearchOptions,
 ): Promise<OrderedTraces> {
-  for (let spans = limit; ; spans *= moreSpans) {
+  for (let spans = limit; ; spans *= growthFactor) {
     const overNs = longestOver(durations, spans);
-    const long = overNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', compare: '>', ns: BigInt(overNs) });
-    const found = await measuredTraces({ traces: long, time, limit: Infinity }, (span) => span.durationNs, options);
-    if (found.isCut || overNs === 0 || found.traces.length >= limit)
-      return { isCut: found.isCut, traces: found.traces.slice(0, limit) };
+    const longQuery =
+      overNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', compare: '>', ns: BigInt(overNs) });
+    const result = await findScoredTraces(
+      { traces: longQuery, time, limit: Infinity },
+      (span) => span.durationNs,
+      options,
+    );
+    if (result.isCut || overNs === 0 || result.traces.length >= limit)
+      return { isCut: result.isCut, traces: result.traces.slice(0, limit) };
   }
 }

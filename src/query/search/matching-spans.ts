@@ -1,98 +1,97 @@
 /**
- * The spans of each found trace that the query is about, for a list of single spans. A list in the order of the traces is complete:
- * the first spans of all are in the first traces of all.
+ * Collects the spans of each result trace that meet the query's primary span condition, for a list of individual spans.
+ * The list is complete because traces are ordered the same way: the top spans overall are in the top traces.
  */
 import type { MatchingSpan, RankedTrace } from '../../common/http-answers.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
-import { textAt } from '../filter/text-check.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { columnsOfSpan } from './trace-columns.ts';
+import { createSpanColumnReader } from './trace-columns.ts';
 
-/** Which spans come first. Higher ranks do. */
-const ranks = {
+/** The rank of a span for each order. Higher ranks come first. */
+const rankFunctions = {
   newest: ({ startNs }: SpanFields): bigint => startNs,
   oldest: ({ startNs }: SpanFields): bigint => -startNs,
   longest: ({ durationNs }: SpanFields): bigint => BigInt(durationNs),
 } as const;
-export type SpanOrder = keyof typeof ranks;
+export type SpanOrder = keyof typeof rankFunctions;
 
 interface Ranked {
   readonly rank: bigint;
 }
 interface Matches {
   readonly spans: readonly (Ranked & { readonly span: MatchingSpan })[];
-  /** All spans of the trace that match. */
+  /** The total number of matching spans in the trace. */
   readonly count: number;
 }
 
-export interface MatchingSpansOptions {
+export interface MatchingSpanOptions {
   readonly order: SpanOrder;
-  /** Of each trace, at most. */
-  readonly most: number;
+  readonly maxSpansPerTrace: number;
   readonly columns: readonly string[];
 }
 
-/** Of all traces, twice as many are in memory at most. Those that come last go first. */
-const heldMax = 5_000;
-const spansPerStep = 64;
+/** When twice this many spans are retained across all traces, the lowest ranked are dropped. */
+const maxRetainedSpans = 5_000;
+const spansPerYield = 64;
 
-export class MatchingSpans {
+export class MatchingSpanCollector {
   readonly #matcher;
-  readonly #rankOf;
-  readonly #most;
-  readonly #columnsOf;
+  readonly #computeRank;
+  readonly #maxSpansPerTrace;
+  readonly #readColumns;
   readonly #fields = new SpanFields();
-  readonly #found = new Map<string, Matches>();
-  #held = 0;
+  readonly #matchesByTrace = new Map<string, Matches>();
+  #retainedSpans = 0;
 
-  /** Throws a QuorateError if the query has a pattern that is wrong or too large. */
-  constructor(query: TraceCondition, { order, most, columns }: MatchingSpansOptions) {
+  /** Throws a PatternError if the query has an invalid or oversized pattern. */
+  constructor(query: TraceCondition, { order, maxSpansPerTrace, columns }: MatchingSpanOptions) {
     this.#matcher = compileSpanCondition(getPrimarySpanCondition(query));
-    this.#rankOf = ranks[order];
-    this.#most = most;
-    this.#columnsOf = columns.length === 0 ? null : columnsOfSpan(columns);
+    this.#computeRank = rankFunctions[order];
+    this.#maxSpansPerTrace = maxSpansPerTrace;
+    this.#readColumns = columns.length === 0 ? null : createSpanColumnReader(columns);
   }
 
-  /** Takes the spans of a trace that a search has found: see `SearchOptions`. */
+  /** The `visit` callback of `SearchOptions`. */
   readonly visit = (
     traceId: string,
-    spans: readonly FoundSpan[],
+    spans: readonly SpanSlice[],
     _rankNs: bigint,
     time: TimeRangeNs,
-  ): Iterable<void, void> => this.#choosing(traceId, spans, time);
+  ): Iterable<void, void> => this.#collect(traceId, spans, time);
 
-  *#choosing(traceId: string, spans: readonly FoundSpan[], { fromNs, toNs }: TimeRangeNs): Generator<void, void, void> {
+  *#collect(traceId: string, spans: readonly SpanSlice[], { fromNs, toNs }: TimeRangeNs): Generator<void, void, void> {
     const fields = this.#fields;
-    const first: (Ranked & { readonly found: FoundSpan })[] = [];
+    const top: (Ranked & { readonly slice: SpanSlice })[] = [];
     let count = 0;
-    for (const [at, found] of spans.entries()) {
-      if (at % spansPerStep === 0) yield;
-      const { scope, bytes, start, end } = found;
+    for (const [index, slice] of spans.entries()) {
+      if (index % spansPerYield === 0) yield;
+      const { scope, bytes, start, end } = slice;
       fields.read(bytes, start, end);
       if (fields.startNs < fromNs || fields.startNs > toNs) continue;
       if (!this.#matcher.forScope(scope).matches(bytes, fields)) continue;
       count += 1;
-      first.push({ rank: this.#rankOf(fields), found });
-      if (first.length >= 2 * this.#most) keepFirst(first, this.#most);
+      top.push({ rank: this.#computeRank(fields), slice });
+      if (top.length >= 2 * this.#maxSpansPerTrace) keepTop(top, this.#maxSpansPerTrace);
     }
-    keepFirst(first, this.#most);
-    this.#hold(traceId, { spans: first.map(({ rank, found }) => ({ rank, span: this.#read(found) })), count });
+    keepTop(top, this.#maxSpansPerTrace);
+    this.#retain(traceId, { spans: top.map(({ rank, slice }) => ({ rank, span: this.#read(slice) })), count });
   }
 
-  #read({ scope, bytes, start, end }: FoundSpan): MatchingSpan {
+  #read({ scope, bytes, start, end }: SpanSlice): MatchingSpan {
     const fields = this.#fields;
     fields.read(bytes, start, end);
     const { spanIdOffset, nameOffset, nameLength, startNs, durationNs, statusCode } = fields;
-    const columns = this.#columnsOf?.(scope, bytes, fields);
+    const columns = this.#readColumns?.(scope, bytes, fields);
     return {
       spanId: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes),
       service: Buffer.from(readServiceName(scope.resourceBytes)).toString(),
-      name: textAt(bytes, nameOffset, nameOffset + nameLength),
+      name: decodeUtf8Range(bytes, nameOffset, nameOffset + nameLength),
       startNs: String(startNs),
       durationNs: String(durationNs),
       failed: statusCode === statusCodes.error,
@@ -100,29 +99,29 @@ export class MatchingSpans {
     };
   }
 
-  #hold(traceId: string, matches: Matches): void {
-    this.#held += matches.spans.length - (this.#found.get(traceId)?.spans.length ?? 0);
-    this.#found.set(traceId, matches);
-    if (this.#held <= 2 * heldMax) return;
-    const all = [...this.#found.values()].flatMap(({ spans }) => spans);
-    keepFirst(all, heldMax);
-    const kept = new Set(all);
-    this.#held = kept.size;
-    for (const [id, { spans, count }] of this.#found)
-      this.#found.set(id, { spans: spans.filter((one) => kept.has(one)), count });
+  #retain(traceId: string, matches: Matches): void {
+    this.#retainedSpans += matches.spans.length - (this.#matchesByTrace.get(traceId)?.spans.length ?? 0);
+    this.#matchesByTrace.set(traceId, matches);
+    if (this.#retainedSpans <= 2 * maxRetainedSpans) return;
+    const all = [...this.#matchesByTrace.values()].flatMap(({ spans }) => spans);
+    keepTop(all, maxRetainedSpans);
+    const retained = new Set(all);
+    this.#retainedSpans = retained.size;
+    for (const [id, { spans, count }] of this.#matchesByTrace)
+      this.#matchesByTrace.set(id, { spans: spans.filter((entry) => retained.has(entry)), count });
   }
 
-  /** What the answer says of the trace. It can be asked for once. */
+  /** Removes and returns the response fields for a trace. */
   take(traceId: string): Required<Pick<RankedTrace, 'matching' | 'matches'>> {
-    const { spans, count } = this.#found.get(traceId) ?? { spans: [], count: 0 };
-    this.#found.delete(traceId);
-    this.#held -= spans.length;
+    const { spans, count } = this.#matchesByTrace.get(traceId) ?? { spans: [], count: 0 };
+    this.#matchesByTrace.delete(traceId);
+    this.#retainedSpans -= spans.length;
     return { matching: spans.map(({ span }) => span), matches: count };
   }
 }
 
-/** Those with the highest ranks, the highest first. */
-function keepFirst(all: Ranked[], most: number): void {
-  all.sort((one, other) => (one.rank > other.rank ? -1 : one.rank < other.rank ? 1 : 0));
-  all.length = Math.min(all.length, most);
+/** Sorts by descending rank and truncates to `count`, in place. */
+function keepTop(items: Ranked[], maxSpansPerTrace: number): void {
+  items.sort((a, b) => (a.rank > b.rank ? -1 : a.rank < b.rank ? 1 : 0));
+  items.length = Math.min(items.length, maxSpansPerTrace);
 }

@@ -1,49 +1,53 @@
 /**
- * The traces that matched first: for "when did it begin?". A search finds the newest first, so it looks into a beginning of
- * the time that has few enough traces to take all of them, and enough to choose from.
+ * Finds the oldest matching traces, which show when a problem started. A search returns the newest first, so this uses
+ * interpolation search to find a prefix of the time range that has at least `limit` traces, but few enough to read them
+ * all.
  */
 import { nsPerMs } from '../../common/units.ts';
 import type { ReadView } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { OrderedTraces } from './longest-traces.ts';
-import { measuredTraces } from './measured-traces.ts';
+import { findScoredTraces } from './scored-traces.ts';
 import type { SearchOptions, SearchRequest } from './search.ts';
 
-/** So many times `limit` are few enough. */
-const enough = 4;
+/** A prefix may have up to this many times `limit` traces. */
+const overfetchFactor = 4;
 
-export async function oldestTraces(
+export async function findOldestTraces(
   { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
   options: SearchOptions,
 ): Promise<OrderedTraces> {
-  const age = ({ startNs }: { readonly startNs: bigint }): number => Number(time.fromNs - startNs);
-  const beginNs = beginOf(time, options);
-  /** Up to `fewNs` there are not enough traces, and up to `manyNs` too many. */
-  let [fewNs, manyNs, toNs] = [beginNs - 1n, time.toNs, time.toNs];
+  const computeAge = ({ startNs }: { readonly startNs: bigint }): number => Number(time.fromNs - startNs);
+  const earliestNs = findEarliestStart(time, options);
+  /** The prefix up to `lowNs` has too few traces, and the prefix up to `highNs` too many. */
+  let [lowNs, highNs, toNs] = [earliestNs - 1n, time.toNs, time.toNs];
   for (;;) {
-    // All traces of one moment are few enough.
-    const most = manyNs - fewNs <= 1n ? Infinity : enough * limit;
-    const slice = { traces, time: { fromNs: time.fromNs, toNs }, limit: most };
-    const { searchedToNs, isCut, ...found } = await measuredTraces(slice, age, options);
-    const isAll = searchedToNs === null;
-    if (isCut || (isAll && (found.traces.length >= limit || toNs === time.toNs)))
-      return { isCut, traces: found.traces.slice(0, limit) };
-    if (isAll) fewNs = toNs;
-    else manyNs = toNs;
-    // As if the rest of the time were like the part that was looked at.
-    const newestNs = found.traces.reduce((last, { rankNs }) => (rankNs > last ? rankNs : last), isAll ? toNs : 0n);
-    const eachNs = (newestNs - (searchedToNs ?? beginNs)) / BigInt(Math.max(1, found.traces.length));
-    const guessNs = fewNs + eachNs * BigInt(2 * limit);
-    toNs = guessNs > fewNs && guessNs < manyNs ? guessNs : (fewNs + manyNs + 1n) / 2n;
+    // A single instant cannot be subdivided, so read all of its traces.
+    const maxTraces = highNs - lowNs <= 1n ? Infinity : overfetchFactor * limit;
+    const slice = { traces, time: { fromNs: time.fromNs, toNs }, limit: maxTraces };
+    const { searchedToNs, isCut, ...result } = await findScoredTraces(slice, computeAge, options);
+    const isComplete = searchedToNs === null;
+    if (isCut || (isComplete && (result.traces.length >= limit || toNs === time.toNs)))
+      return { isCut, traces: result.traces.slice(0, limit) };
+    if (isComplete) lowNs = toNs;
+    else highNs = toNs;
+    // Assume that the rest of the range has the same density of traces as the part just searched.
+    const newestNs = result.traces.reduce(
+      (last, { rankNs }) => (rankNs > last ? rankNs : last),
+      isComplete ? toNs : 0n,
+    );
+    const nsPerTrace = (newestNs - (searchedToNs ?? earliestNs)) / BigInt(Math.max(1, result.traces.length));
+    const guessNs = lowNs + nsPerTrace * BigInt(2 * limit);
+    toNs = guessNs > lowNs && guessNs < highNs ? guessNs : (lowNs + highNs + 1n) / 2n;
   }
 }
 
-/** Nothing starts before, as far as the index knows. */
-function beginOf(time: TimeRangeNs, { windows, remote }: ReadView): bigint {
+/** Returns a lower bound on the start times in `time`, according to the index. */
+function findEarliestStart(time: TimeRangeNs, { windows, remote }: ReadView): bigint {
   const { fromNs, toNs } = time;
   if (remote !== undefined) return fromNs;
-  const begins = windows(time).map(({ times: { near, far } }) => Math.min(near.min, far.min));
-  const firstMs = begins.reduce((least, ms) => Math.min(least, ms), Infinity);
+  const startsMs = windows(time).map(({ times: { near, far } }) => Math.min(near.min, far.min));
+  const firstMs = startsMs.reduce((earliest, ms) => Math.min(earliest, ms), Infinity);
   const firstNs = Number.isFinite(firstMs) ? BigInt(firstMs - 1) * nsPerMs : toNs;
   return firstNs > fromNs ? firstNs : fromNs;
 }

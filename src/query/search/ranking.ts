@@ -1,21 +1,22 @@
 /**
- * Where a trace stands among the results of a search. Its rank is a time in ns, and newer traces come first:
+ * Ranks the results of a search. The rank of a trace is a time in ns, and higher ranks come first:
  *
- * - `some`: the highest start time among the spans that meet the condition.
+ * - `some`: the latest start time among the spans that meet the condition.
  * - `and`: the lowest rank of its operands. `or`: the highest rank among the operands that hold.
- * - `none` and `duration` have no rank of their own. Where nothing else has one, the newest span of the trace counts.
+ * - `none` and `duration` have no rank of their own. If nothing else has one, the newest span of the trace is used.
  *
- * A *driver* is a condition on single spans that every matching trace meets somewhere. No trace ranks above the newest span
- * that meets the driver. So a search looks for such spans, newest first, and checks their traces.
+ * The driving predicate of a query is a span condition that some span of every matching trace meets. No trace ranks
+ * above its newest span that meets it. So a search scans for those spans, newest first, and evaluates the query on
+ * their traces.
  */
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 
-const everySpan: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [] } };
+const anySpan: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [] } };
 
-/** The same condition, in a form in which every way to meet it has a rank. */
-export function ranked(condition: TraceCondition): TraceCondition {
-  if (condition.kind === 'or') return { kind: 'or', of: condition.of.map(ranked) };
-  return hasRank(condition) ? condition : { kind: 'and', of: [condition, everySpan] };
+/** Returns an equivalent condition in which every alternative has a rank. */
+export function ensureRanked(condition: TraceCondition): TraceCondition {
+  if (condition.kind === 'or') return { kind: 'or', of: condition.of.map(ensureRanked) };
+  return hasRank(condition) ? condition : { kind: 'and', of: [condition, anySpan] };
 }
 
 function hasRank(condition: TraceCondition): boolean {
@@ -31,57 +32,63 @@ function hasRank(condition: TraceCondition): boolean {
   }
 }
 
-export interface Driver {
+export interface DrivingPredicate {
   readonly spans: SpanCondition;
-  /** Which operand drives, for each `and` that leaves a choice. The next page of a search needs the same driver. */
-  readonly choices: readonly number[];
+  /** The index of the chosen operand of each `and`. Later pages of a search must use the same driving predicate. */
+  readonly operandIndexes: readonly number[];
 }
 
-/** How much there is to search for a condition on single spans, in any unit. */
-export type CostOf = (spans: SpanCondition) => number;
+/** Estimates the cost of scanning for a span condition, in arbitrary units. */
+export type CostEstimator = (spans: SpanCondition) => number;
 
-/** The driver of a ranked condition that costs least. */
-export function cheapestDriver(condition: TraceCondition, costOf: CostOf): Driver {
-  return driverAndCost(condition, costOf);
+/** Returns the cheapest driving predicate of a ranked condition. */
+export function findCheapestPredicate(condition: TraceCondition, estimateCost: CostEstimator): DrivingPredicate {
+  return planPredicate(condition, estimateCost);
 }
 
-function driverAndCost(condition: TraceCondition, costOf: CostOf): Driver & { readonly cost: number } {
+function planPredicate(
+  condition: TraceCondition,
+  estimateCost: CostEstimator,
+): DrivingPredicate & { readonly cost: number } {
   switch (condition.kind) {
     case 'some':
-      return { spans: condition.spans, choices: [], cost: costOf(condition.spans) };
+      return { spans: condition.spans, operandIndexes: [], cost: estimateCost(condition.spans) };
     case 'or': {
-      const drivers = condition.of.map((operand) => driverAndCost(operand, costOf));
+      const plans = condition.of.map((operand) => planPredicate(operand, estimateCost));
       return {
-        spans: { kind: 'or', of: drivers.map(({ spans }) => spans) },
-        choices: drivers.flatMap(({ choices }) => choices),
-        cost: drivers.reduce((sum, { cost }) => sum + cost, 0),
+        spans: { kind: 'or', of: plans.map(({ spans }) => spans) },
+        operandIndexes: plans.flatMap(({ operandIndexes }) => operandIndexes),
+        cost: plans.reduce((sum, { cost }) => sum + cost, 0),
       };
     }
     default: {
-      const drivers = driving(condition).map((operand) => driverAndCost(operand, costOf));
-      const cheapest = drivers.reduce((best, driver) => (driver.cost < best.cost ? driver : best));
-      return { ...cheapest, choices: [drivers.indexOf(cheapest), ...cheapest.choices] };
+      const plans = getRankedOperands(condition).map((operand) => planPredicate(operand, estimateCost));
+      const cheapest = plans.reduce((best, plan) => (plan.cost < best.cost ? plan : best));
+      return { ...cheapest, operandIndexes: [plans.indexOf(cheapest), ...cheapest.operandIndexes] };
     }
   }
 }
 
-/** The driver with these choices. Throws a RangeError if the condition does not have them. */
-export function chosenDriver(condition: TraceCondition, choices: readonly number[]): Driver {
-  const left = [...choices];
-  const spansOf = (traces: TraceCondition): SpanCondition => {
+/** Rebuilds the driving predicate of an earlier page. Throws a RangeError if the indexes do not fit the condition. */
+export function restoreDrivingPredicate(
+  condition: TraceCondition,
+  operandIndexes: readonly number[],
+): DrivingPredicate {
+  const remaining = [...operandIndexes];
+  const resolve = (traces: TraceCondition): SpanCondition => {
     if (traces.kind === 'some') return traces.spans;
-    if (traces.kind === 'or') return { kind: 'or', of: traces.of.map(spansOf) };
-    const chosen = driving(traces)[left.shift() ?? -1];
+    if (traces.kind === 'or') return { kind: 'or', of: traces.of.map(resolve) };
+    const chosen = getRankedOperands(traces)[remaining.shift() ?? -1];
     if (chosen === undefined) throw new RangeError('the query has no such driver');
-    return spansOf(chosen);
+    return resolve(chosen);
   };
-  return { spans: spansOf(condition), choices };
+  return { spans: resolve(condition), operandIndexes };
 }
 
-/** Whether the condition has a driver with these choices. They come from a client. */
-export function hasChoices(condition: TraceCondition, choices: readonly number[]): boolean {
+/** Validates indexes that come from a client's page token. */
+export function areOperandIndexesValid(condition: TraceCondition, operandIndexes: readonly number[]): boolean {
   try {
-    chosenDriver(condition, choices);
+    restoreDrivingPredicate(condition, operandIndexes);
     return true;
   } catch (error) {
     if (error instanceof RangeError) return false;
@@ -89,7 +96,7 @@ export function hasChoices(condition: TraceCondition, choices: readonly number[]
   }
 }
 
-/** The operands of an `and` that can drive a search. */
-function driving(condition: TraceCondition): TraceCondition[] {
+/** Returns the operands of an `and` that can supply the driving predicate. */
+function getRankedOperands(condition: TraceCondition): TraceCondition[] {
   return condition.kind === 'and' ? condition.of.filter(hasRank) : [];
 }

@@ -1,71 +1,76 @@
 /**
- * Finds the traces that match a query, newest first (rules S1 to S4). It keeps one queue of windows, blocks, traces and
- * results, each with a bound: a time above which nothing of it can rank. It always takes the item with the highest bound:
+ * Finds the traces that match a query, newest first (rules S1 to S4), by best-first search. One priority queue holds
+ * windows, blocks, traces and results, each with an upper bound on the rank that it can produce. The item with the
+ * highest bound is expanded next:
  *
- *   window -> its blocks that may hold a span  ->  the traces of the spans found  ->  results  ->  the caller
+ *   window -> candidate blocks -> traces of the matching spans -> results -> the caller
  *
- * A result that is first in the queue is final: nothing left can rank above it. So the search opens only what it needs, and
- * a page ends exactly where the next one begins.
+ * A result at the head of the queue is final, because nothing that remains can outrank it. So the search reads only
+ * what it needs, and each page ends exactly where the next one starts.
  *
- * A gateway has no logs. There, other clusters find the traces, and stand in the queue in place of windows and blocks.
+ * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
-import { TraceChecker, type TraceSummary } from '../filter/trace-check.ts';
+import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import type { TraceIdPage, ReadView, ScanWindow } from '../read-view.ts';
-import { BestFirst } from '../scan/best-first.ts';
+import { BestFirstQueue } from '../scan/best-first-queue.ts';
 import { BlockScan } from '../scan/block-scan.ts';
-import { type CandidateBlock, candidateBlocks } from '../scan/candidate-blocks.ts';
-import { type OpenBlock, OpenBlocks } from '../scan/open-blocks.ts';
-import { type FoundSpan, readTraceSpans } from '../scan/trace-spans.ts';
+import { type CandidateBlock, findCandidateBlocks } from '../scan/candidate-blocks.ts';
+import { type OpenBlock, OpenBlockCache } from '../scan/block-cache.ts';
+import { type SpanSlice, readTraceSpans } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { cheapestDriver, chosenDriver, type Driver, ranked } from './ranking.ts';
+import { findCheapestPredicate, restoreDrivingPredicate, type DrivingPredicate, ensureRanked } from './ranking.ts';
 
-/** Where a page ends. */
+/** The cursor at the end of a page, which is encoded in the page token. */
 export interface SearchPosition {
-  /** All results up to this one in order are on earlier pages. */
+  /** Earlier pages contain all results up to and including this rank and trace ID. */
   readonly rankNs: bigint;
   readonly traceId: string;
-  /** No other result has a span that meets the driver and starts later. */
-  readonly driverToNs: bigint;
-  readonly choices: Driver['choices'];
+  /** No remaining result has a span that meets the driving predicate and starts after this time. */
+  readonly scanToNs: bigint;
+  readonly operandIndexes: DrivingPredicate['operandIndexes'];
 }
 
 export interface SearchRequest {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
-  /** Only traces with a span that meets the driver and starts in this time. Other conditions may be met at any `time`. */
-  readonly driverTime?: TimeRangeNs;
-  /** Results on the page, at most. */
+  /**
+   * Restricts the scan for the driving predicate to this range. The other conditions can still be met anywhere in
+   * `time`.
+   */
+  readonly scanTime?: TimeRangeNs;
+  /** Maximum number of results on the page. */
   readonly limit: number;
-  /** The end of the page before; null for the first page. */
+  /** The end of the previous page, or null for the first page. */
   readonly after: SearchPosition | null;
 }
 
-/** A search ends its page at `untilMs`, provided that it has advanced beyond the previous page. */
+/** A search ends its page at `deadlineMs`, provided that it has advanced beyond the previous page. */
 export interface SearchOptions extends ReadView {
   /**
-   * Gets the spans of each trace that matches, before it is a result; also of some that come after the last one. If it
-   * returns false, the trace is no result. `rankNs`: see ranking.ts. `time`: that of the search, the same on all pages.
+   * Called with the spans of each matching trace before it becomes a result, including some traces beyond the end of
+   * the page. Returning false excludes the trace. `rankNs` is defined in ranking.ts, and `time` is the range of the
+   * search, which is the same for all pages.
    */
   readonly visit?: (
     traceId: string,
-    spans: readonly FoundSpan[],
+    spans: readonly SpanSlice[],
     rankNs: bigint,
     time: TimeRangeNs,
   ) => Iterable<void, boolean | void>;
-  /** Replaces `untilMs` while the page has no results, because each page repeats some of the work. */
-  readonly emptyUntilMs?: number;
+  /** Replaces `deadlineMs` while the page has no results, because each page repeats some of the work. */
+  readonly emptyPageDeadlineMs?: number;
 }
 
 export interface SearchEnd {
-  /** The end of this page; null if there is nothing after it. */
+  /** The cursor for the next page, or null if this is the last one. */
   readonly next: SearchPosition | null;
-  /** Everything that ranks above this time is found; null: everything. */
+  /** All traces that rank above this time have been found. Null if the search is complete. */
   readonly searchedToNs: bigint | null;
-  /** The page ended early. */
+  /** Whether the deadline ended the page before it was full. */
   readonly isCut: boolean;
 }
 
@@ -87,81 +92,84 @@ interface RemoteItem extends Item {
 }
 interface TraceItem extends Item {
   readonly kind: 'trace';
-  /** The 16 bytes of its id as latin1. */
+  /** The 16 bytes of the trace ID as a latin1 string. */
   readonly id: string;
 }
 interface ResultItem extends Item {
   readonly kind: 'result';
   readonly summary: TraceSummary;
-  /** The newest span that met the driver. */
-  readonly driverNs: bigint;
+  /** The start time of the newest span that met the driving predicate. */
+  readonly newestMatchNs: bigint;
 }
 type QueueItem = WindowItem | BlockItem | RemoteItem | TraceItem | ResultItem;
 
-/** Of equal bounds, a result comes last: what is before it could hold an equal one with a lower trace id. */
-const orders = { remote: '0', window: '0', block: '1', trace: '2', result: '3' } as const;
-/** Blocks or traces that are read side by side. */
-const atOnce = 4;
-/** Traces that other clusters are asked for at the same time. */
-const remoteAtOnce = 16;
-/** Windows that are looked at to choose a driver. */
-const sampledWindows = 2;
+/**
+ * Breaks ties between equal bounds. Results come last, because other items could yield the same rank with a lower trace
+ * ID.
+ */
+const kindOrder = { remote: '0', window: '0', block: '1', trace: '2', result: '3' } as const;
+/** The number of windows, blocks or traces that are read concurrently. */
+const readConcurrency = 4;
+/** The number of traces that are fetched from other clusters concurrently. */
+const remoteConcurrency = 16;
+/** The number of windows that are used to estimate the cost of a driving predicate. */
+const costSampleWindows = 2;
 
-/** A trace that matches. */
+/** A search result. */
 export interface RankedSummary extends TraceSummary {
   /** See ranking.ts. */
   readonly rankNs: bigint;
-  /** Spans of it came from the archive. */
+  /** Whether some of the trace's spans came from the archive. */
   readonly isArchived?: boolean;
 }
 
 /** The results of one page, in order. */
 export type SearchResults = AsyncGenerator<RankedSummary, SearchEnd, void>;
 
-/** Rejects with `DamagedError`, or as the reads do. */
+/** Rejects with a `CorruptionError`, or with the error of a failed read. */
 export async function* search(request: SearchRequest, options: SearchOptions): SearchResults {
-  const condition = options.visibility.restrictTraces(ranked(request.traces));
-  const driver =
+  const condition = options.visibility.restrictTraces(ensureRanked(request.traces));
+  const drivingPredicate =
     request.after === null
-      ? await chooseDriver(condition, request.time, options)
-      : chosenDriver(condition, request.after.choices);
-  return yield* new Search(condition, driver, request, options).run();
+      ? await chooseDrivingPredicate(condition, request.time, options)
+      : restoreDrivingPredicate(condition, request.after.operandIndexes);
+  return yield* new Search(condition, drivingPredicate, request, options).run();
 }
 
-/** Where a choice is left, counts the blocks that each part of the query would open in the newest windows. */
-async function chooseDriver(
+/** Chooses the operand with the fewest candidate blocks in the newest windows. */
+async function chooseDrivingPredicate(
   condition: TraceCondition,
   time: TimeRangeNs,
   { windows, executor }: ReadView,
-): Promise<Driver> {
+): Promise<DrivingPredicate> {
   const costs = new Map<SpanCondition, number>();
-  const first = cheapestDriver(condition, (spans) => {
+  const first = findCheapestPredicate(condition, (spans) => {
     costs.set(spans, 0);
     return 0;
   });
-  if (first.choices.length === 0) return first;
+  if (first.operandIndexes.length === 0) return first;
   const summaries = await Promise.all(
     windows(time)
-      .slice(-sampledWindows)
+      .slice(-costSampleWindows)
       .map((window) => window.summary()),
   );
   for (const spans of costs.keys()) {
     const pruner = compilePruner(spans);
     let blocks = 0;
     for (const summary of summaries)
-      if (summary !== null) blocks += (await executor.run(pruner.candidates(summary, null))).length;
+      if (summary !== null) blocks += (await executor.run(pruner.findCandidates(summary, null))).length;
     if (splitByTraceIds(spans).rest === null) blocks = -1;
-    // In as many blocks, fewer spans have an attribute than are, for example, a root.
-    costs.set(spans, hasAttribute(spans) ? blocks : blocks + 0.5);
+    // Break ties in favor of attributes, which are usually more selective than conditions such as `root`.
+    costs.set(spans, requiresAttribute(spans) ? blocks : blocks + 0.5);
   }
-  return cheapestDriver(condition, (spans) => costs.get(spans) ?? 0);
+  return findCheapestPredicate(condition, (spans) => costs.get(spans) ?? 0);
 }
 
-/** Whether every span that meets the condition has an attribute that the query names. */
-function hasAttribute(condition: SpanCondition): boolean {
-  if (condition.kind === 'and') return condition.of.some(hasAttribute);
-  if (condition.kind === 'or') return condition.of.every(hasAttribute);
-  if (condition.kind === 'checked') return hasAttribute(condition.of);
+/** Whether a span can meet the condition only through an attribute test. */
+function requiresAttribute(condition: SpanCondition): boolean {
+  if (condition.kind === 'and') return condition.of.some(requiresAttribute);
+  if (condition.kind === 'or') return condition.of.every(requiresAttribute);
+  if (condition.kind === 'checked') return requiresAttribute(condition.of);
   return condition.kind === 'attribute';
 }
 
@@ -170,151 +178,159 @@ const noSpan: SpanCondition = { kind: 'or', of: [] };
 class Search {
   readonly #options: SearchOptions;
   readonly #request: SearchRequest;
-  readonly #driver: Driver;
-  /** The time in which spans that meet the driver are looked for. */
-  readonly #time: TimeRangeNs;
+  readonly #drivingPredicate: DrivingPredicate;
+  /** The range that is scanned for the driving predicate. */
+  readonly #scanTime: TimeRangeNs;
   readonly #pruner: Pruner;
   readonly #scan: BlockScan;
-  readonly #checker: TraceChecker;
-  readonly #blocks: OpenBlocks;
-  readonly #queue = new BestFirst<QueueItem>();
-  /** By id: the highest bound of a trace that was found. */
-  readonly #found = new Map<string, bigint>();
-  readonly #checked = new Set<string>();
+  readonly #traceMatcher: TraceMatcher;
+  readonly #blocks: OpenBlockCache;
+  readonly #queue = new BestFirstQueue<QueueItem>();
+  /** The highest bound with which each trace ID has been queued. */
+  readonly #bestBounds = new Map<string, bigint>();
+  readonly #evaluated = new Set<string>();
 
-  constructor(condition: TraceCondition, driver: Driver, request: SearchRequest, options: SearchOptions) {
-    const { time, driverTime = time, after } = request;
+  constructor(
+    condition: TraceCondition,
+    drivingPredicate: DrivingPredicate,
+    request: SearchRequest,
+    options: SearchOptions,
+  ) {
+    const { time, scanTime = time, after } = request;
     this.#options = options;
     this.#request = request;
-    this.#driver = driver;
-    this.#time =
-      after === null || after.driverToNs > driverTime.toNs ? driverTime : { ...driverTime, toNs: after.driverToNs };
+    this.#drivingPredicate = drivingPredicate;
+    this.#scanTime =
+      after === null || after.scanToNs > scanTime.toNs ? scanTime : { ...scanTime, toNs: after.scanToNs };
     const { ids, rest } =
-      request.driverTime === undefined ? splitByTraceIds(driver.spans) : { ids: [], rest: driver.spans };
+      request.scanTime === undefined
+        ? splitByTraceIds(drivingPredicate.spans)
+        : { ids: [], rest: drivingPredicate.spans };
     const spans = rest ?? noSpan;
     this.#pruner = compilePruner(spans);
-    this.#scan = new BlockScan(spans, this.#time);
-    this.#checker = new TraceChecker(condition, time);
-    this.#blocks = new OpenBlocks(options.codec);
-    for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#time.toNs);
+    this.#scan = new BlockScan(spans, this.#scanTime);
+    this.#traceMatcher = new TraceMatcher(condition, time);
+    this.#blocks = new OpenBlockCache(options.codec);
+    for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
     if (rest === null) return;
-    for (const window of options.windows(this.#time))
-      this.#queue.push({ kind: 'window', order: orders.window, boundNs: window.boundNs, window });
+    for (const window of options.windows(this.#scanTime))
+      this.#queue.push({ kind: 'window', order: kindOrder.window, boundNs: window.boundNs, window });
     for (const find of options.remote?.finders ?? []) {
-      const pages = find(rest, this.#time);
-      this.#queue.push({ kind: 'remote', order: orders.remote, boundNs: this.#time.toNs, pages });
+      const pages = find(rest, this.#scanTime);
+      this.#queue.push({ kind: 'remote', order: kindOrder.remote, boundNs: this.#scanTime.toNs, pages });
     }
   }
 
   async *run(): SearchResults {
     const { limit, after } = this.#request;
     const queue = this.#queue;
-    // A page that ends early must end behind the page before, or the next one would do the same again.
+    // A truncated page must advance beyond the previous one, or the next page would repeat the same work.
     const firstNs = queue.first?.boundNs ?? 0n;
-    const beginNs = after !== null && after.rankNs < firstNs ? after.rankNs : firstNs;
+    const pageStartNs = after !== null && after.rankNs < firstNs ? after.rankNs : firstNs;
     let last = after;
     let results = 0;
-    let windowsAtOnce = 1;
+    let windowConcurrency = 1;
     for (let top = queue.first; top !== undefined; top = queue.first) {
-      const endNs = this.#tellable(top.boundNs, results === 0 ? null : last);
-      const isCut = this.#isLate(results > 0) && (results > 0 || endNs < beginNs);
-      if (results === limit || isCut) return { ...this.#endAt(endNs, last), isCut: isCut && results < limit };
+      const endNs = this.#getReportableBound(top.boundNs, results === 0 ? null : last);
+      const isCut = this.#isPastDeadline(results > 0) && (results > 0 || endNs < pageStartNs);
+      if (results === limit || isCut) return { ...this.#endPage(endNs, last), isCut: isCut && results < limit };
       switch (top.kind) {
         case 'window':
-          // Most searches end in the first window. Those that go on would spend half of their time waiting for the disk.
-          await Promise.all(this.#take('window', windowsAtOnce).map((window) => this.#lookInto(window)));
-          windowsAtOnce = atOnce;
+          // Most searches end in the first window. Longer ones would spend half their time waiting for sequential
+          // reads.
+          await Promise.all(this.#popBatch('window', windowConcurrency).map((window) => this.#expandWindow(window)));
+          windowConcurrency = readConcurrency;
           break;
         case 'remote':
-          await Promise.all(this.#take('remote', Infinity).map((item) => this.#findOn(item)));
+          await Promise.all(this.#popBatch('remote', Infinity).map((item) => this.#fetchRemotePage(item)));
           break;
         case 'block':
-          await this.#searchBlocks(this.#take('block', atOnce));
+          await this.#expandBlocks(this.#popBatch('block', readConcurrency));
           break;
         case 'trace':
-          await this.#checkTraces(this.#take('trace', Math.min(this.#tracesAtOnce, limit - results)));
+          await this.#expandTraces(this.#popBatch('trace', Math.min(this.#traceConcurrency, limit - results)));
           break;
         default:
           queue.pop();
           results += 1;
-          last = { rankNs: top.boundNs, traceId: top.summary.traceId, driverToNs: 0n, choices: [] };
+          last = { rankNs: top.boundNs, traceId: top.summary.traceId, scanToNs: 0n, operandIndexes: [] };
           if (!this.#options.isDeleted(top.summary.traceId)) yield { ...top.summary, rankNs: top.boundNs };
       }
     }
     return { next: null, searchedToNs: null, isCut: false };
   }
 
-  get #tracesAtOnce(): number {
-    return this.#options.remote === undefined ? atOnce : remoteAtOnce;
+  get #traceConcurrency(): number {
+    return this.#options.remote === undefined ? readConcurrency : remoteConcurrency;
   }
 
-  #isLate(hasResults: boolean): boolean {
-    const { clock, untilMs: deadlineMs, emptyUntilMs = deadlineMs } = this.#options;
-    return clock.monotonicMs() >= (hasResults ? deadlineMs : emptyUntilMs);
+  #isPastDeadline(hasResults: boolean): boolean {
+    const { clock, untilMs: deadlineMs, emptyPageDeadlineMs = deadlineMs } = this.#options;
+    return clock.monotonicMs() >= (hasResults ? deadlineMs : emptyPageDeadlineMs);
   }
 
   /**
-   * A time down to which a page is whole, if it is down to `boundNs`. To a client that may not read all spans, this says
-   * nothing of the times of others: it is the rank of the last result of the page, or a whole minute.
+   * Returns the bound to report for a page that is complete down to `boundNs`. For a restricted client it must not
+   * reveal the times of hidden spans, so it is the rank of the page's last result, or a whole minute.
    */
-  #tellable(boundNs: bigint, last: SearchPosition | null): bigint {
+  #getReportableBound(boundNs: bigint, last: SearchPosition | null): bigint {
     const { visibility } = this.#options;
     return visibility.isRestricted && last !== null ? last.rankNs : visibility.roundProgress(boundNs);
   }
 
-  /** The end of a page on which everything above `boundNs` is. */
-  #endAt(boundNs: bigint, last: SearchPosition | null): Omit<SearchEnd, 'isCut'> {
-    const isBehindLast = last !== null && last.rankNs <= boundNs;
-    let driverToNs = boundNs;
+  /** Builds the end of a page that contains all results above `boundNs`. */
+  #endPage(boundNs: bigint, last: SearchPosition | null): Omit<SearchEnd, 'isCut'> {
+    const endsAtLastResult = last !== null && last.rankNs <= boundNs;
+    let scanToNs = boundNs;
     for (const item of this.#queue.items)
-      if (item.kind === 'result' && item.driverNs > driverToNs) driverToNs = item.driverNs;
+      if (item.kind === 'result' && item.newestMatchNs > scanToNs) scanToNs = item.newestMatchNs;
     const next = {
-      rankNs: isBehindLast ? last.rankNs : boundNs,
-      traceId: isBehindLast ? last.traceId : '',
-      driverToNs,
-      choices: this.#driver.choices,
+      rankNs: endsAtLastResult ? last.rankNs : boundNs,
+      traceId: endsAtLastResult ? last.traceId : '',
+      scanToNs,
+      operandIndexes: this.#drivingPredicate.operandIndexes,
     };
     return { next, searchedToNs: boundNs };
   }
 
-  /** Takes up to `count` items of this kind that come one after the other. */
-  #take<Kind extends QueueItem['kind']>(kind: Kind, count: number): Extract<QueueItem, { kind: Kind }>[] {
+  /** Pops up to `count` consecutive items of the given kind. */
+  #popBatch<Kind extends QueueItem['kind']>(kind: Kind, count: number): Extract<QueueItem, { kind: Kind }>[] {
     const items: Extract<QueueItem, { kind: Kind }>[] = [];
     while (items.length < count && this.#queue.first?.kind === kind)
       items.push(this.#queue.pop() as Extract<QueueItem, { kind: Kind }>);
     return items;
   }
 
-  /** Puts the blocks of a window that may hold a span into the queue. */
-  async #lookInto({ window }: WindowItem): Promise<void> {
-    for (const block of await candidateBlocks(window, this.#pruner, this.#time, this.#options.executor))
-      this.#queue.push({ kind: 'block', order: orders.block, boundNs: block.boundNs, block });
+  /** Queues the candidate blocks of a window. */
+  async #expandWindow({ window }: WindowItem): Promise<void> {
+    for (const block of await findCandidateBlocks(window, this.#pruner, this.#scanTime, this.#options.executor))
+      this.#queue.push({ kind: 'block', order: kindOrder.block, boundNs: block.boundNs, block });
   }
 
-  /** Takes the next traces that another cluster finds. */
-  async #findOn({ pages, ...item }: RemoteItem): Promise<void> {
+  /** Queues the next page of traces from another cluster. */
+  async #fetchRemotePage({ pages, ...item }: RemoteItem): Promise<void> {
     const { value } = await pages.next();
     if (value === undefined) return;
     for (const { id, newestNs } of value.traces) this.#addTrace(id, newestNs);
     if (value.searchedToNs !== null) this.#queue.push({ ...item, pages, boundNs: value.searchedToNs });
   }
 
-  async #searchBlocks(items: readonly BlockItem[]): Promise<void> {
+  async #expandBlocks(items: readonly BlockItem[]): Promise<void> {
     const blocks = await Promise.all(items.map(({ block }) => this.#blocks.open(block.window, block.index)));
-    await this.#options.executor.run(this.#searching(items, blocks));
+    await this.#options.executor.run(this.#scanBlocks(items, blocks));
   }
 
-  *#searching(items: readonly BlockItem[], blocks: readonly (OpenBlock | null)[]): Generator<void, void, void> {
-    for (const [at, block] of blocks.entries())
-      if (block !== null) yield* this.#searchingBlock(block, (items[at] as BlockItem).block.frames);
+  *#scanBlocks(items: readonly BlockItem[], blocks: readonly (OpenBlock | null)[]): Generator<void, void, void> {
+    for (const [index, block] of blocks.entries())
+      if (block !== null) yield* this.#scanBlock(block, (items[index] as BlockItem).block.frames);
   }
 
-  *#searchingBlock(block: OpenBlock, frames: number): Generator<void, void, void> {
+  *#scanBlock(block: OpenBlock, frames: number): Generator<void, void, void> {
     const newest = new Map<string, bigint>();
     let id = '';
-    yield* this.#scan.searching(block, frames, (_, bytes, { traceIdOffset, startNs }) => {
+    yield* this.#scan.scan(block, frames, (_, bytes, { traceIdOffset, startNs }) => {
       // The spans of a trace are adjacent, so most of them can reuse the previous ID.
-      if (!isTraceIdAt(id, bytes, traceIdOffset))
+      if (!hasTraceIdAt(id, bytes, traceIdOffset))
         id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
       if (startNs > (newest.get(id) ?? -1n)) newest.set(id, startNs);
     });
@@ -322,48 +338,54 @@ class Search {
   }
 
   #addTrace(id: string, boundNs: bigint): void {
-    if (this.#checked.has(id) || boundNs <= (this.#found.get(id) ?? -1n)) return;
-    this.#found.set(id, boundNs);
-    this.#queue.push({ kind: 'trace', order: orders.trace, boundNs, id });
+    if (this.#evaluated.has(id) || boundNs <= (this.#bestBounds.get(id) ?? -1n)) return;
+    this.#bestBounds.set(id, boundNs);
+    this.#queue.push({ kind: 'trace', order: kindOrder.trace, boundNs, id });
   }
 
-  /** Reads whole traces, and puts those that match into the queue. */
-  async #checkTraces(items: readonly TraceItem[]): Promise<void> {
-    // A trace that was found again, with a newer span, is further up in the queue, too.
-    const due = items.filter(({ id, boundNs }) => !this.#checked.has(id) && this.#found.get(id) === boundNs);
-    for (const { id } of due) this.#checked.add(id);
+  /** Reads whole traces, and queues those that match as results. */
+  async #expandTraces(items: readonly TraceItem[]): Promise<void> {
+    // Skip stale items: a trace that was found again through a newer span was queued again with a higher bound.
+    const pending = items.filter(({ id, boundNs }) => !this.#evaluated.has(id) && this.#bestBounds.get(id) === boundNs);
+    for (const { id } of pending) this.#evaluated.add(id);
     const spans = await Promise.all(
-      due.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blocks)),
+      pending.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blocks)),
     );
-    await this.#options.executor.run(this.#checking(due, spans));
+    await this.#options.executor.run(this.#evaluateTraces(pending, spans));
   }
 
-  *#checking(
+  *#evaluateTraces(
     items: readonly TraceItem[],
-    found: readonly Generator<void, FoundSpan[], void>[],
+    spanReaders: readonly Generator<void, SpanSlice[], void>[],
   ): Generator<void, void, void> {
-    const checker = this.#checker;
-    for (const [at, { id, boundNs: driverNs }] of items.entries()) {
+    const matcher = this.#traceMatcher;
+    for (const [index, { id, boundNs: newestMatchNs }] of items.entries()) {
       const traceId = Buffer.from(id, 'latin1');
-      const spans = yield* found[at] as Generator<void, FoundSpan[], void>;
-      yield* checker.check(spans);
-      const boundNs = checker.rank;
-      if (boundNs === null || !this.#isAfterPage(boundNs, traceId.toString('hex'))) continue;
-      const summary = checker.summary(traceId.toString('hex'));
+      const spans = yield* spanReaders[index] as Generator<void, SpanSlice[], void>;
+      yield* matcher.evaluate(spans);
+      const boundNs = matcher.rank;
+      if (boundNs === null || !this.#isAfterCursor(boundNs, traceId.toString('hex'))) continue;
+      const summary = matcher.summarize(traceId.toString('hex'));
       if ((yield* this.#options.visit?.(summary.traceId, spans, boundNs, this.#request.time) ?? []) === false) continue;
-      this.#queue.push({ kind: 'result', order: `${orders.result}${summary.traceId}`, boundNs, summary, driverNs });
+      this.#queue.push({
+        kind: 'result',
+        order: `${kindOrder.result}${summary.traceId}`,
+        boundNs,
+        summary,
+        newestMatchNs,
+      });
     }
   }
 
-  #isAfterPage(rankNs: bigint, traceId: string): boolean {
+  #isAfterCursor(rankNs: bigint, traceId: string): boolean {
     const { after } = this.#request;
     return after === null || rankNs < after.rankNs || (rankNs === after.rankNs && traceId > after.traceId);
   }
 }
 
 /** `id` is a trace ID in latin1. */
-function isTraceIdAt(id: string, bytes: Uint8Array, at: number): boolean {
+function hasTraceIdAt(id: string, bytes: Uint8Array, offset: number): boolean {
   if (id.length !== traceIdBytes) return false;
-  for (let byte = 0; byte < traceIdBytes; byte += 1) if (id.charCodeAt(byte) !== bytes[at + byte]) return false;
+  for (let byte = 0; byte < traceIdBytes; byte += 1) if (id.charCodeAt(byte) !== bytes[offset + byte]) return false;
   return true;
 }

@@ -1,63 +1,65 @@
-/** What a list shows of each trace besides its summary: the values of some attributes, or of fields such as `version`. */
+/** Extra columns in a list of traces: the values of attributes, or of fields such as `version`. */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { parseGroupKey } from '../language/group-key.ts';
 import { type GroupValues, groupValues } from '../aggregate/group-values.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 
-/** By column: different values, those of the first spans first. Columns without any are left out. */
+/** The distinct values of each column, in span order. Columns without values are omitted. */
 export type ColumnValues = Readonly<Record<string, readonly string[]>>;
 
-/** A trace with a value for each span would fill the page. */
-const valuesMax = 5;
-const spansPerStep = 64;
+/** Without a limit, a trace with a different value on every span would fill the page. */
+const maxValuesPerColumn = 5;
+const spansPerYield = 64;
 
-/** As `parseGroupKey` reads them. */
-const readersOf = (names: readonly string[]): { readonly name: string; readonly values: GroupValues }[] =>
-  names.map((name) => ({ name, values: groupValues(parseGroupKey(name)) }));
+/** `names` have the syntax of `parseGroupKey`. */
+const createColumnReaders = (names: readonly string[]): { readonly name: string; readonly reader: GroupValues }[] =>
+  names.map((name) => ({ name, reader: groupValues(parseGroupKey(name)) }));
 
-/** The same of single spans. */
-export function columnsOfSpan(
+export function createSpanColumnReader(
   names: readonly string[],
 ): (scope: Scope, bytes: Buffer, fields: SpanFields) => ColumnValues {
-  const readers = readersOf(names);
+  const readers = createColumnReaders(names);
   return (scope, bytes, fields) => {
-    const found = readers.map(({ name, values }) => [name, values.ofSpan(scope, bytes, fields) ?? []] as const);
+    const columns = readers.map(({ name, reader }) => [name, reader.ofSpan(scope, bytes, fields) ?? []] as const);
     return Object.fromEntries(
-      found.filter(([, texts]) => texts.length > 0).map(([name, texts]) => [name, texts.slice(0, valuesMax)]),
+      columns
+        .filter(([, values]) => values.length > 0)
+        .map(([name, values]) => [name, values.slice(0, maxValuesPerColumn)]),
     );
   };
 }
 
 export class TraceColumns {
   readonly #columns;
-  readonly #found = new Map<string, ColumnValues>();
+  readonly #valuesByTrace = new Map<string, ColumnValues>();
   readonly #fields = new SpanFields();
 
   constructor(names: readonly string[]) {
-    this.#columns = readersOf(names);
+    this.#columns = createColumnReaders(names);
   }
 
-  /** Takes the spans of a trace that a search has found: see `SearchOptions`. */
-  readonly visit = (traceId: string, spans: readonly FoundSpan[]): Iterable<void, void> =>
-    this.#reading(traceId, spans);
+  /** The `visit` callback of `SearchOptions`. */
+  readonly visit = (traceId: string, spans: readonly SpanSlice[]): Iterable<void, void> =>
+    this.#collect(traceId, spans);
 
-  *#reading(traceId: string, spans: readonly FoundSpan[]): Generator<void, void, void> {
-    const found = this.#columns.map(({ name, values }) => ({ name, values, texts: new Set<string>() }));
-    for (const [at, { scope, bytes, start, end }] of spans.entries()) {
-      if (at % spansPerStep === 0) yield;
+  *#collect(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
+    const columns = this.#columns.map(({ name, reader }) => ({ name, reader, values: new Set<string>() }));
+    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+      if (index % spansPerYield === 0) yield;
       this.#fields.read(bytes, start, end);
-      for (const { values, texts } of found)
-        if (texts.size < valuesMax) for (const text of values.ofSpan(scope, bytes, this.#fields) ?? []) texts.add(text);
+      for (const { reader, values } of columns)
+        if (values.size < maxValuesPerColumn)
+          for (const value of reader.ofSpan(scope, bytes, this.#fields) ?? []) values.add(value);
     }
-    const given = found.filter(({ texts }) => texts.size > 0);
-    this.#found.set(
+    const nonEmpty = columns.filter(({ values }) => values.size > 0);
+    this.#valuesByTrace.set(
       traceId,
-      Object.fromEntries(given.map(({ name, texts }) => [name, [...texts].slice(0, valuesMax)])),
+      Object.fromEntries(nonEmpty.map(({ name, values }) => [name, [...values].slice(0, maxValuesPerColumn)])),
     );
   }
 
-  of(traceId: string): ColumnValues {
-    return this.#found.get(traceId) ?? {};
+  get(traceId: string): ColumnValues {
+    return this.#valuesByTrace.get(traceId) ?? {};
   }
 }

@@ -1,82 +1,86 @@
-/** Some of the traces that match a query, spread over its time: a search alone finds the newest. */
+/** Samples the traces that match a query evenly over a time range, whereas a plain search returns the newest. */
 import { nsPerMs } from '../../common/units.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { spreadOrder } from '../scan/sample.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import { computeSpreadOrder } from '../scan/sample.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { search, type SearchOptions, type SearchPosition } from './search.ts';
 
 export interface TraceSample {
   readonly traces: number;
-  /** No other trace matches. */
+  /** Whether the sample contains every matching trace. */
   readonly isAll: boolean;
 }
 
-export interface SampledTraces {
+export interface TraceSampleRequest {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
-  /** About how many traces are wanted. */
-  readonly most: number;
-  /** Gets each trace once: a job that can pause. */
-  readonly visit: (spans: readonly FoundSpan[], traceId: string) => Iterable<void>;
+  /** The approximate size of the sample. */
+  readonly maxTraces: number;
+  /** Called once for each trace. Returns a job. */
+  readonly visit: (spans: readonly SpanSlice[], traceId: string) => Iterable<void>;
 }
 
-/** The time is divided into this many slices, and each of them is searched. */
-export const sampleSlices = 16;
-/** Traces that are taken from a slice before it is the turn of the next. So a sample is even, however early it ends. */
-const atOnce = 4;
-/** The same if each slice takes several requests to other clusters. A search reads as many traces side by side. */
-const remoteAtOnce = 16;
+/** The time range is divided into this many slices, which are searched round-robin. */
+export const sampleSliceCount = 16;
+/** The number of traces per slice and round. Small batches keep the sample even, however early it ends. */
+const batchSize = 4;
+/**
+ * Larger, because each batch takes several requests to other clusters. It equals the concurrency of a remote search.
+ */
+const remoteBatchSize = 16;
 
-/** Ends early at `untilMs`. Rejects as `search` does. */
+/** Stops at the deadline. Rejects with the same errors as `search`. */
 export async function sampleTraces(
-  { traces, time, most, visit }: SampledTraces,
+  { traces, time, maxTraces, visit }: TraceSampleRequest,
   options: Omit<SearchOptions, 'visit'>,
 ): Promise<TraceSample> {
   const seen = new Set<string>();
-  const visitOnce = (traceId: string, spans: readonly FoundSpan[]): Iterable<void> => {
+  const visitOnce = (traceId: string, spans: readonly SpanSlice[]): Iterable<void> => {
     if (seen.has(traceId)) return [];
     seen.add(traceId);
     return visit(spans, traceId);
   };
-  const slices = slicesOf(time, options);
-  const fromSlice = options.remote === undefined ? atOnce : remoteAtOnce;
-  const left: { readonly driverTime: TimeRangeNs; readonly after: SearchPosition | null }[] = spreadOrder(
+  const slices = splitTimeRange(time, options);
+  const tracesPerRound = options.remote === undefined ? batchSize : remoteBatchSize;
+  const pending: { readonly driverTime: TimeRangeNs; readonly after: SearchPosition | null }[] = computeSpreadOrder(
     slices.length,
     slices.length,
-  ).map((at) => ({ driverTime: slices[at] as TimeRangeNs, after: null }));
-  for (let slice = left.shift(); slice !== undefined; slice = left.shift()) {
-    // What some slices do not have, the others may fill.
-    const limit = Math.min(fromSlice, Math.ceil((most - seen.size) / (left.length + 1)));
+  ).map((index) => ({ driverTime: slices[index] as TimeRangeNs, after: null }));
+  for (let slice = pending.shift(); slice !== undefined; slice = pending.shift()) {
+    // The remaining slices make up for those that have too few traces.
+    const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seen.size) / (pending.length + 1)));
     if (limit <= 0 || options.clock.monotonicMs() >= options.untilMs) return { traces: seen.size, isAll: false };
-    const found = search({ traces, time, limit, ...slice }, { ...options, visit: visitOnce });
-    let step = await found.next();
-    while (step.done !== true) step = await found.next();
+    const results = search({ traces, time, limit, ...slice }, { ...options, visit: visitOnce });
+    let step = await results.next();
+    while (step.done !== true) step = await results.next();
     const { next } = step.value;
-    if (next !== null) left.push({ ...slice, after: next });
+    if (next !== null) pending.push({ ...slice, after: next });
   }
   return { traces: seen.size, isAll: true };
 }
 
-/** The time in slices that are equal where the index has spans. */
-function slicesOf({ fromNs, toNs }: TimeRangeNs, { windows, remote }: ReadView): TimeRangeNs[] {
-  // Nobody knows where other clusters have spans.
-  let first = remote === undefined ? toNs : fromNs;
-  let last = remote === undefined ? fromNs : toNs;
-  // Spans of clients with a wrong clock would stretch the slices (`far`).
+/**
+ * Splits the part of the time range in which the index has spans into equal slices. The outer two extend to its ends.
+ */
+function splitTimeRange({ fromNs, toNs }: TimeRangeNs, { windows, remote }: ReadView): TimeRangeNs[] {
+  // The span times of other clusters are unknown.
+  let firstNs = remote === undefined ? toNs : fromNs;
+  let lastNs = remote === undefined ? fromNs : toNs;
+  // Ignore `far`, because spans from clients with a wrong clock would stretch the slices.
   const ranges = windows({ fromNs, toNs }).map(({ times }) => times.near);
   for (const { min, max } of ranges.filter((range) => range.min <= range.max)) {
     const [minNs, maxNs] = [BigInt(min) * nsPerMs, BigInt(max) * nsPerMs];
     if (minNs > toNs || maxNs < fromNs) continue;
-    if (minNs < first) first = minNs;
-    if (maxNs > last) last = maxNs;
+    if (minNs < firstNs) firstNs = minNs;
+    if (maxNs > lastNs) lastNs = maxNs;
   }
-  const begin = first < fromNs ? fromNs : first;
-  const length = ((last > toNs ? toNs : last) - begin) / BigInt(sampleSlices);
-  if (length <= 0n) return [{ fromNs, toNs }];
-  return Array.from({ length: sampleSlices }, (_, slice) => ({
-    fromNs: slice === 0 ? fromNs : begin + BigInt(slice) * length,
-    toNs: slice === sampleSlices - 1 ? toNs : begin + BigInt(slice + 1) * length - 1n,
+  const startNs = firstNs < fromNs ? fromNs : firstNs;
+  const sliceNs = ((lastNs > toNs ? toNs : lastNs) - startNs) / BigInt(sampleSliceCount);
+  if (sliceNs <= 0n) return [{ fromNs, toNs }];
+  return Array.from({ length: sampleSliceCount }, (_, slice) => ({
+    fromNs: slice === 0 ? fromNs : startNs + BigInt(slice) * sliceNs,
+    toNs: slice === sampleSliceCount - 1 ? toNs : startNs + BigInt(slice + 1) * sliceNs - 1n,
   }));
 }

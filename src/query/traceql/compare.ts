@@ -9,7 +9,7 @@ import { limits } from '../../common/limits.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { sampleSpans } from '../scan/sample.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -80,7 +80,7 @@ async function countSpans(
     if (part.time.fromNs > part.time.toNs) continue;
     const found: { readonly span: DecodedSpan; readonly standsFor: number }[] = [];
     const condition: SpanCondition = { kind: 'and', of: part.of };
-    const wanted = { condition, time: part.time, most: limits.comparedSpansMax };
+    const wanted = { condition, time: part.time, maxSpans: limits.comparedSpansMax };
     const deadlineMs = Math.min(options.untilMs, options.clock.monotonicMs() + limits.sampleMs);
     const share = await sampleSpans(wanted, { ...options, untilMs: deadlineMs }, (span, standsFor) =>
       found.push({ span: readStored(span), standsFor }),
@@ -96,7 +96,7 @@ async function countTraces(
   stage: Stage,
   { selection, time: selectedTime }: Comparison,
   time: TimeRangeNs,
-  most: number,
+  maxTraces: number,
   options: SearchOptions,
   counts: ComparedValues,
 ): Promise<boolean> {
@@ -104,7 +104,7 @@ async function countTraces(
   const isSelected = (span: DecodedSpan, place: SpanPlace): boolean =>
     (selectedTime === null || isWithin(selectedTime, place.startNs)) && meets(span, place);
   const sample = (side: Side, of: Stage, within: TimeRangeNs): Promise<TraceSample> => {
-    const visit = function* (spans: readonly FoundSpan[]): Generator<void, void, void> {
+    const visit = function* (spans: readonly SpanSlice[]): Generator<void, void, void> {
       for (const set of yield* run(yield* placing(spans)))
         for (const [at, place] of set.spans.entries()) {
           if (at % spansPerStep === 0) yield;
@@ -112,7 +112,7 @@ async function countTraces(
           if (isSelected(span, place) === (side === 'selection')) counts.add(side, span, place, 1);
         }
     };
-    return sampleTraces({ traces: traceCondition(of), time: within, most, visit }, options);
+    return sampleTraces({ traces: traceCondition(of), time: within, maxTraces, visit }, options);
   };
   const selected: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', of: selection }] };
   const samples = await Promise.all([

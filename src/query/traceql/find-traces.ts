@@ -1,5 +1,5 @@
 /** Searches with TraceQL: the search finds traces that may match, and the query then runs over each whole trace. */
-import type { TraceSummary } from '../filter/trace-check.ts';
+import type { TraceSummary } from '../filter/trace-matcher.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type AnsweredSet, answerFor } from './answer.ts';

@@ -79,7 +79,7 @@ export async function sampleMetric(
 ): Promise<{ readonly sampled: { readonly series: MetricSeries; readonly isSample: boolean } | null }> {
   const series = new MetricSeries(metric, grid);
   const add = adderFor(metric, series);
-  const wanted = { condition, time: timeOf(grid), most: Infinity, perBlockMax: sampledOfBlockMax };
+  const wanted = { condition, time: timeOf(grid), maxSpans: Infinity, maxSpansPerBlock: sampledOfBlockMax };
   let isSample = false;
   const share = await sampleSpans(wanted, options, (found, standsFor) => {
     isSample ||= standsFor > 1;
@@ -181,7 +181,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     const { by } = this.#metric;
     // The overflow series can have any operation name.
     const isNameless = labels?.isOthers === true;
-    const matches = this.#pruner?.decide(isNameless ? { ...labels, isCut: true } : labels) ?? null;
+    const matches = this.#pruner?.evaluate(isNameless ? { ...labels, isCut: true } : labels) ?? null;
     if (matches === false) return true;
     if (matches === null || (labels === null && by.length > 0)) return false;
     if (isNameless && by.some(({ name }) => name === 'name')) return false;

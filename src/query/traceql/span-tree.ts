@@ -4,8 +4,8 @@
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
-import { textAt } from '../filter/text-check.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 
 export interface TraceFacts {
   readonly startNs: bigint;
@@ -18,7 +18,7 @@ export interface TraceFacts {
 
 /** A span and its place in the tree. The numbers are 0 if it does not hang on a root. */
 export interface SpanPlace {
-  readonly found: FoundSpan;
+  readonly found: SpanSlice;
   readonly startNs: bigint;
   readonly endNs: bigint;
   readonly trace: TraceFacts;
@@ -42,7 +42,7 @@ const server = 2;
 const client = 3;
 
 /** A job that can pause. `spans` are all spans of the trace. */
-export function* placing(spans: readonly FoundSpan[]): Generator<void, SpanPlace[], void> {
+export function* placing(spans: readonly SpanSlice[]): Generator<void, SpanPlace[], void> {
   const fields = new SpanFields();
   const trace = { startNs: 0n, durationNs: 0n, rootName: '', rootService: '' };
   let endNs = 0n;
@@ -77,7 +77,7 @@ export function* placing(spans: readonly FoundSpan[]): Generator<void, SpanPlace
     else alike.push(node);
     if (parentId !== '' || (root !== null && root.place.startNs <= place.startNs)) continue;
     root = node;
-    trace.rootName = textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
+    trace.rootName = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
   }
   trace.durationNs = endNs - trace.startNs;
   if (root !== null) {

@@ -2,11 +2,11 @@
 import { nsPerMs } from '../../common/units.ts';
 import type { Attributes, DecodedSpan } from '../../otlp/read-trace.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { textAt } from '../filter/text-check.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { scanSpans } from '../scan/span-scan.ts';
-import { attributeNameReader } from '../scan/summaries.ts';
+import { createAttributeNameReader } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { readStored } from './stored-span.ts';
 
@@ -48,7 +48,7 @@ export async function tagNames(
       (scope, bytes, fields) => {
         let ofScope = seen.get(scope);
         if (ofScope === undefined) seen.set(scope, (ofScope = new Map<string, number>()));
-        const kind = `${fields.statusCode} ${textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength)}`;
+        const kind = `${fields.statusCode} ${decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength)}`;
         const alike = ofScope.get(kind) ?? 0;
         ofScope.set(kind, alike + 1);
         spans += 1;
@@ -69,7 +69,7 @@ export async function tagNames(
   }
   const range = rangeOfWindows(time, view);
   const isComplete = await look(everySpan, range, newestBatches, () => false);
-  const readNames = attributeNameReader(view);
+  const readNames = createAttributeNameReader(view);
   if (readNames === null) {
     if (!isComplete) onPartial('sample');
     return names;
@@ -102,7 +102,7 @@ function note(
 async function allNames(
   time: TimeRangeNs,
   view: ReadView,
-  readNames: NonNullable<ReturnType<typeof attributeNameReader>>,
+  readNames: NonNullable<ReturnType<typeof createAttributeNameReader>>,
   onPartial: ((reason: 'sample' | 'time') => void) | null,
 ): Promise<string[]> {
   const found = new Set<string>();

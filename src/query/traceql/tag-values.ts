@@ -98,7 +98,7 @@ async function fromLabels(
 ): Promise<string[] | null> {
   const nameOf = labelFor(field);
   if (nameOf === null) return null;
-  const { decide } = compilePruner(condition);
+  const { evaluate } = compilePruner(condition);
   const names = new Set<string>();
   for (const window of options.windows(time).toReversed()) {
     if (await window.hasDeletedSpans()) return null;
@@ -107,7 +107,7 @@ async function fromLabels(
       return [...names];
     }
     for (const labels of await readLabels(options, window)) {
-      const isMet = decide(labels);
+      const isMet = evaluate(labels);
       if (isMet === null) return null;
       const name = isMet ? nameOf(labels) : null;
       if (name !== null) names.add(name);

@@ -5,7 +5,7 @@
 import { type AttributeValue, readAttribute } from '../../otlp/read-trace.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { isAt } from '../filter/text-check.ts';
+import { hasBytesAt } from '../filter/string-predicates.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import {
   everySpan,
@@ -72,7 +72,12 @@ function checked(of: SpanCondition, expression: Expression): SpanCondition {
   const check = compileCheck(expression);
   const ofWhole = (scope: Scope, bytes: Uint8Array, fields: SpanFields): boolean =>
     check(readStored({ scope, bytes, start: fields.start, end: fields.end }), null);
-  return { kind: 'checked', of, passes: ownAttributeCheck(expression) ?? ofWhole, needle: linkedId(expression) };
+  return {
+    kind: 'checked',
+    of,
+    passes: ownAttributeCheck(expression) ?? ofWhole,
+    requiredSubstring: linkedId(expression),
+  };
 }
 
 /** The id that a span has in its bytes if it links to a wanted span or trace; null: the expression is about anything else. */
@@ -265,7 +270,7 @@ function attributeIn(
     const length = bytes[start + 1] as number;
     // The key is not where it usually is.
     if (bytes[start] !== keyTag || length >= 0x80) return valueIn(readStored(span).attributes, name);
-    if (length === key.length && isAt(key, bytes, start + 2))
+    if (length === key.length && hasBytesAt(key, bytes, start + 2))
       return readAttribute(bytes, start, attributes.end[at] as number);
   }
   return spanAttributeCount === null || key.length >= 0x80 ? valueIn(readStored(span).attributes, name) : undefined;

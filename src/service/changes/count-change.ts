@@ -4,7 +4,7 @@ import { minuteMs } from '../../common/units.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import { stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
+import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../searches.ts';
 import type { Statistics } from '../statistics.ts';
@@ -43,7 +43,7 @@ async function countSpans(
   const ofSpans = async (spans: TraceCondition): Promise<{ readonly spans: number; readonly counted: Counted }> => {
     let sum = 0;
     for (let { toNs } = time; ;) {
-      const { answer } = await statistics.histogram(null, stepsWithin({ ...time, toNs }, minuteMs), spans);
+      const { answer } = await statistics.histogram(null, createStepsWithin({ ...time, toNs }, minuteMs), spans);
       const { counts, counted, fromMs, searchedTo } = answer;
       const left = searchedTo === null ? 0 : Math.ceil((Number(BigInt(searchedTo) / 1_000_000n) - fromMs) / minuteMs);
       const isStuck = left >= counts.length;
@@ -53,7 +53,7 @@ async function countSpans(
     }
   };
   if (hasOnlySpanConditions(query)) return ofSpans(query);
-  const steps = stepsWithin(time, wholeStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
+  const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
   const { counted, sample } = await searches.histogram(query, steps, null);
   const spans = sumCounts(counted.counts);
   if (sample.isAll) return { spans, counted: 'all' };

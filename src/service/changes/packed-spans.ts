@@ -8,7 +8,7 @@
 import { nsPerMsNumber } from '../../common/units.ts';
 import { addressKeys, rankAddress } from '../../otlp/address-keys.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
-import { isAt } from '../../query/filter/text-check.ts';
+import { hasBytesAt } from '../../query/filter/string-predicates.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import { addText, isShort } from './attribute-texts.ts';
 import {
@@ -200,7 +200,7 @@ const addressKeyBytes = addressKeys.map((key) => Buffer.from(key));
 /** Whether the short KeyValue message at `start` has one of the `addressKeys`. */
 function isAddress(bytes: Uint8Array, start: number): boolean {
   const length = bytes[start + 1];
-  return addressKeyBytes.some((key) => key.length === length && isAt(key, bytes, start + 2));
+  return addressKeyBytes.some((key) => key.length === length && hasBytesAt(key, bytes, start + 2));
 }
 
 /** Returns the attribute that best names the target of a call. */

@@ -12,7 +12,7 @@ import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import type { QueryThrottle } from '../../query/scan/pace.ts';
+import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';

@@ -8,8 +8,8 @@ import { minuteMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { Pause } from '../../platform/pause.ts';
-import { walkingFrames } from '../../query/scan/block-spans.ts';
-import type { QueryThrottle } from '../../query/scan/pace.ts';
+import { visitFrameSpans } from '../../query/scan/block-spans.ts';
+import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { CallCounter } from './call-counter.ts';
@@ -95,7 +95,7 @@ export class Watched {
         frames: block.frameCount,
       });
       this.#noteShare(Math.floor(timeMs / minuteMs), share);
-      yield* walkingFrames(block, frames, (span) => this.#traces.add(span, timeMs));
+      yield* visitFrameSpans(block, frames, (span) => this.#traces.add(span, timeMs));
     }
     for (const trace of this.#traces.takeOld(timeMs)) {
       this.counter.add(trace, timeMs);

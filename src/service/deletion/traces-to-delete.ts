@@ -5,7 +5,7 @@
 import { type FileFault, uniqueFaults } from '../../common/archive-faults.ts';
 import { limits } from '../../common/limits.ts';
 import type { Query } from '../../query/language/query.ts';
-import { MatchingSpans } from '../../query/search/matching-spans.ts';
+import { MatchingSpanCollector } from '../../query/search/matching-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches, SearchRequest } from '../searches.ts';
 
@@ -48,7 +48,7 @@ export async function* tracesToDelete(
   let skippedFiles: readonly FileFault[] = [];
   for (;;) {
     signal.throwIfAborted();
-    const matching = new MatchingSpans(query.traces, { order: 'newest', most: 0, columns: [] });
+    const matching = new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
     const page: SearchRequest = { query, time, limit: pageTraces, after, visit: matching.visit, ...worksFor(null) };
     const { traces, end } = await searches.page(isArchived ? { ...page, ...worksFor(signal) } : page, null);
     if (!isArchived && (await needsArchive())) {

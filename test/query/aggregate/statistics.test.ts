@@ -1,7 +1,7 @@
 /** Statistics over the summaries of the index, against plain counts of the same spans. */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { spreadOrder } from '../../../src/query/scan/sample.ts';
+import { computeSpreadOrder } from '../../../src/query/scan/sample.ts';
 import {
   byCall,
   byOperation,
@@ -12,14 +12,14 @@ import {
   inAll,
 } from '../../../src/query/aggregate/call-rates.ts';
 import { withinNs } from '../../../src/common/duration-quantile.ts';
-import { completeFrom } from '../../../src/query/scan/rollups.ts';
+import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
 import { CallSamples } from '../../../src/query/analysis/joined-calls.ts';
 import { getDistinguishingAddress } from '../../../src/otlp/peer-address.ts';
 import { type SpansOverTime, spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
-import { endOf, stepsBetween, stepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { getStepsEndMs, createStepsBetween, createStepsWithin } from '../../../src/query/scan/time-steps.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import {
@@ -55,7 +55,7 @@ const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(start
 const starts = all.map(startOf).toSorted((one, other) => (one < other ? -1 : 1));
 /** From one span to another, somewhere in their minutes. */
 const time = { fromNs: starts[300] as bigint, toNs: starts[2_000] as bigint };
-const steps = stepsWithin(time, 2 * minuteMs);
+const steps = createStepsWithin(time, 2 * minuteMs);
 const stepOf = (span: NaiveSpan): number =>
   Math.floor((Number(startOf(span) / 1_000_000n) - steps.fromMs) / steps.stepMs);
 const inRange = all.filter((span) => startOf(span) >= time.fromNs && startOf(span) <= time.toNs);
@@ -199,7 +199,7 @@ describe('matching spans over time', () => {
     'service:checkout >33554432ns',
     '-(<=67108864ns) root',
   ])('%j is answered exactly without opening a block, but for the first minute and the last one', async (text) => {
-    const whole = stepsBetween(steps.fromMs, endOf(steps), steps.stepMs);
+    const whole = createStepsBetween(steps.fromMs, getStepsEndMs(steps), steps.stepMs);
     const closed = windows.map((window) => ({
       ...window,
       read: (): never => {
@@ -258,7 +258,7 @@ describe('matching spans over time', () => {
     const expected = naiveCounts(matching('user.tier=gold'));
     let before = Infinity;
     for (const part of [...parts, found]) {
-      const fromMs = completeFrom(part.uncounted) ?? 0;
+      const fromMs = computeCompleteFromMs(part.uncounted) ?? 0;
       expect(fromMs).toBeLessThanOrEqual(before);
       before = fromMs;
       const first = Math.max(0, Math.ceil((fromMs - steps.fromMs) / steps.stepMs));
@@ -274,7 +274,7 @@ describe('matching spans over time', () => {
     const found = await spansOverTime(createTestView([newest, unknown, ...rest]), traces, steps);
     const without = await spansOverTime(createTestView([newest, ...rest]), traces, steps);
     expect(found).toEqual({ ...without, uncounted: [unknown] });
-    const fromMs = completeFrom(found.uncounted) ?? 0;
+    const fromMs = computeCompleteFromMs(found.uncounted) ?? 0;
     expect(fromMs % minuteMs).toBe(0);
     const spans = exports.filter(({ timeMs }) => timeMs <= old.timeMs).flatMap((one) => one.spans);
     expect(spans.every((span) => startOf(span) < BigInt(fromMs) * 1_000_000n)).toBe(true);
@@ -293,7 +293,7 @@ describe('matching spans over time', () => {
 
 describe('a sample', () => {
   const blocks = storedWindows({ seed: 8, blocks: 150, perWindow: 40, spansPerBlock: 20, startMs, pauseMs: 5_000 });
-  const whole = stepsBetween(startMs, startMs + 20 * minuteMs, minuteMs);
+  const whole = createStepsBetween(startMs, startMs + 20 * minuteMs, minuteMs);
   const spans = blocks.exports.flatMap((one) => one.spans);
   const ofShop: RollupLabels = {
     ...{ service: 'shop', version: '', operation: 'order', to: '', kind: 2, status: 0 },
@@ -341,7 +341,7 @@ describe('a sample', () => {
     );
     const every = await spansOverTime(createTestView(blocks.windows), query, whole);
     expect(sumOf(every.counts)).toBe(spans.filter(matching('thread>=0')).length);
-    const first = Math.ceil(((completeFrom(uncounted) ?? 0) - whole.fromMs) / whole.stepMs);
+    const first = Math.ceil(((computeCompleteFromMs(uncounted) ?? 0) - whole.fromMs) / whole.stepMs);
     expect(first).toBeGreaterThan(0);
     expect(first).toBeLessThan(whole.count);
     expect(counts.slice(first)).toEqual(every.counts.slice(first));
@@ -469,8 +469,10 @@ describe('calls without an address', () => {
 });
 
 test('a sample is spread evenly, however early it ends', () => {
-  expect(spreadOrder(0, 10)).toEqual([]);
-  expect(spreadOrder(1, 10)).toEqual([0]);
-  expect(spreadOrder(8, 4)).toEqual([0, 4, 2, 6]);
-  expect(spreadOrder(1_000, 2_000).toSorted((a, b) => a - b)).toEqual(Array.from({ length: 1_000 }, (_, at) => at));
+  expect(computeSpreadOrder(0, 10)).toEqual([]);
+  expect(computeSpreadOrder(1, 10)).toEqual([0]);
+  expect(computeSpreadOrder(8, 4)).toEqual([0, 4, 2, 6]);
+  expect(computeSpreadOrder(1_000, 2_000).toSorted((a, b) => a - b)).toEqual(
+    Array.from({ length: 1_000 }, (_, at) => at),
+  );
 });

@@ -6,7 +6,7 @@ import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
-import { NeedleFinder } from '../../../src/query/filter/needle-finder.ts';
+import { SubstringFinder } from '../../../src/query/filter/substring-finder.ts';
 import type { SpanCondition, StringTest, ValueTest } from '../../../src/query/language/query.ts';
 import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
@@ -26,18 +26,18 @@ import { spanConditionOf } from '../random-query.ts';
 function found(request: Uint8Array, condition: SpanCondition): boolean[] {
   const matcher = compileSpanCondition(condition);
   const fields = new SpanFields();
-  const needles = new NeedleFinder(Buffer.from(request));
+  const needles = new SubstringFinder(Buffer.from(request));
   const { scopes, spans, spanCount } = walkExportSync(request, limits);
   return Array.from({ length: spanCount }, (_, row) => {
     const scope = scopes[spans.scope[row] ?? -1];
     if (scope === undefined) throw new Error(`row ${row} has no scope`);
-    const { verdict, needle, matches } = matcher.forScope(scope);
+    const { verdict, requiredSubstring, matches } = matcher.forScope(scope);
     const [start = 0, end = 0] = [spans.start[row], spans.end[row]];
     fields.read(request, start, end);
     const isFound = matches(request, fields);
     if (verdict !== 'some') expect(isFound).toBe(verdict === 'all');
     // A search passes over spans without the needle.
-    if (needle !== null && !needles.isIn(needle, { start, end })) expect(isFound).toBe(false);
+    if (requiredSubstring !== null && !needles.contains(requiredSubstring, { start, end })) expect(isFound).toBe(false);
     return isFound;
   });
 }

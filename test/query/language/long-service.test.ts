@@ -5,7 +5,7 @@ import { sumCounts } from '../../../src/query/counts.ts';
 import { groupedSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
-import { stepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute } from '../../support/shop-model.ts';
@@ -38,7 +38,7 @@ test('only blocks with such a service are read', async () => {
     at % 20 === 2 ? longName : at % 20 === 3 ? whole : 'cart',
   );
   for (const [at, service] of services.entries()) await node.take([exportOf(service, at)]);
-  const steps = stepsBetween(nowMs - 60 * minuteMs, nowMs + minuteMs, minuteMs);
+  const steps = createStepsBetween(nowMs - 60 * minuteMs, nowMs + minuteMs, minuteMs);
   const { platform } = node.machine;
   const count = (name: string): number => services.filter((one) => one === name).length;
   const errors = services.filter((one, at) => one === longName && at % 2 === 0).length;

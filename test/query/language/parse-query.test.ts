@@ -345,11 +345,11 @@ const trees = ((): fc.Arbitrary<Query> => {
   );
   const valueTest: fc.Arbitrary<ValueTest> = fc.oneof(
     fc.constant({ kind: 'exists' as const }),
-    fc.record({ kind: fc.constant('equals' as const), text, isText: fc.constant(true) }),
+    fc.record({ kind: fc.constant('equals' as const), text, isString: fc.constant(true) }),
     fc.record({
       kind: fc.constant('equals' as const),
       text: fc.oneof(number.map(String), fc.constantFrom('true', 'false', '007', '+5', '.5', '0x1F')),
-      isText: fc.constant(false),
+      isString: fc.constant(false),
     }),
     fc.record({
       kind: fc.constant('compare' as const),

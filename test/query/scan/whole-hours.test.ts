@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { byService, countCalls } from '../../../src/query/aggregate/call-rates.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
-import { stepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
 import { MetricAggregator, minuteSteps } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import type { Metric } from '../../../src/query/traceql/syntax.ts';
@@ -70,7 +70,7 @@ test('after late spans, trims, restarts and rebuilds', async () => {
       if (random.below(3) === 0) await node.trimTo(node.base + 1 + random.below(5));
       for (const stepMs of [hourMs, 3 * hourMs, 95 * minuteMs]) {
         const fromMs = Math.floor(nowMs / hourMs) * hourMs - hourMs * random.below(4) - minuteMs * 7 * random.below(2);
-        const steps = stepsBetween(fromMs, fromMs + 14 * hourMs, stepMs);
+        const steps = createStepsBetween(fromMs, fromMs + 14 * hourMs, stepMs);
         const windows = readable(node, read);
         const { counts } = await machine.wait(
           spansOverTime(createTestView(windows, machine.platform), everySpan, steps),

@@ -123,7 +123,7 @@ class Searcher {
   }
 
   /** The ids of about so many traces, and whether these are all. */
-  async sample(asked: Asked, most: number): Promise<{ readonly ids: string[]; readonly isAll: boolean }> {
+  async sample(asked: Asked, maxTraces: number): Promise<{ readonly ids: string[]; readonly isAll: boolean }> {
     this.applyTo(asked.upTo);
     const ids: string[] = [];
     const visit = (_: unknown, traceId: string): [] => {
@@ -131,7 +131,7 @@ class Searcher {
       return [];
     };
     const options = this.#optionsFor({ ...asked, workMax: Infinity });
-    const { traces, isAll } = await this.#machine.wait(sampleTraces({ ...asked, most, visit }, options));
+    const { traces, isAll } = await this.#machine.wait(sampleTraces({ ...asked, maxTraces, visit }, options));
     expect(traces).toBe(ids.length);
     return { ids: ids.toSorted(), isAll };
   }

@@ -1,7 +1,7 @@
 /** The numbers of a change are about the whole time, however busy the node is. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { endOf, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { getStepsEndMs, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { countChange, type Counters } from '../../../src/service/changes/count-change.ts';
 
@@ -15,7 +15,7 @@ const busyNode = (reachMs: number, asked: number[]): Counters =>
     statistics: {
       histogram: (_consistency: null, steps: TimeSteps) => {
         asked.push(steps.count);
-        const completeMs = endOf(steps) - reachMs;
+        const completeMs = getStepsEndMs(steps) - reachMs;
         const counts = Array.from({ length: steps.count }, (_, step) => {
           const missingMs = Math.max(0, completeMs - (steps.fromMs + step * minuteMs));
           return Math.max(0, 60 - missingMs / 1_000);

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Mode } from '../../../src/raft/types.ts';
 import { byService } from '../../../src/query/aggregate/call-rates.ts';
-import { stepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { traceIdOf } from '../../store/exports.ts';
 import { type ClusterNode, smallExport, StoreCluster } from '../store-cluster.ts';
 
@@ -28,7 +28,7 @@ const erase = (cluster: StoreCluster, { opened }: ClusterNode, traces: readonly 
 
 /** How many spans the node counts. */
 async function counted({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<number> {
-  const rates = opened.statistics.callRates('stale', stepsBetween(0, 1e14, 1e14), byService);
+  const rates = opened.statistics.callRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
   const { series } = (await scheduler.complete(rates)).answer;
   return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
-import { QueryThrottle } from '../../../src/query/scan/pace.ts';
+import { QueryThrottle } from '../../../src/query/scan/throttle.ts';
 
 /** A node on a clock that only its searches move. */
 class BusyNode {

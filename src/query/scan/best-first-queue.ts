@@ -1,13 +1,13 @@
-/** A queue that gives the item with the highest bound first; of equal bounds, the one with the lowest order. */
+/** The priority queue of a best-first search. The highest `boundNs` comes first, and ties go to the lowest `order`. */
 
 export interface Bounded {
-  /** ns since the Unix epoch. */
+  /** An upper bound on the item's start times, in ns since the Unix epoch. */
   readonly boundNs: bigint;
   readonly order: string;
 }
 
-export class BestFirst<Item extends Bounded> {
-  /** A binary heap: no item comes after its children, which stand at 2n + 1 and 2n + 2. */
+export class BestFirstQueue<Item extends Bounded> {
+  /** A binary heap. The children of item n are at 2n + 1 and 2n + 2. */
   readonly #items: Item[] = [];
 
   get first(): Item | undefined {
@@ -20,14 +20,14 @@ export class BestFirst<Item extends Bounded> {
 
   push(item: Item): void {
     const items = this.#items;
-    let at = items.push(item) - 1;
-    while (at > 0) {
-      const parent = (at - 1) >>> 1;
+    let index = items.push(item) - 1;
+    while (index > 0) {
+      const parent = (index - 1) >>> 1;
       if (!isBefore(item, items[parent] as Item)) break;
-      items[at] = items[parent] as Item;
-      at = parent;
+      items[index] = items[parent] as Item;
+      index = parent;
     }
-    items[at] = item;
+    items[index] = item;
   }
 
   pop(): Item | undefined {
@@ -35,20 +35,20 @@ export class BestFirst<Item extends Bounded> {
     const first = items[0];
     const last = items.pop();
     if (last === undefined || items.length === 0) return first;
-    let at = 0;
+    let index = 0;
     for (;;) {
-      let child = 2 * at + 1;
+      let child = 2 * index + 1;
       if (child >= items.length) break;
       if (child + 1 < items.length && isBefore(items[child + 1] as Item, items[child] as Item)) child += 1;
       if (!isBefore(items[child] as Item, last)) break;
-      items[at] = items[child] as Item;
-      at = child;
+      items[index] = items[child] as Item;
+      index = child;
     }
-    items[at] = last;
+    items[index] = last;
     return first;
   }
 }
 
-function isBefore(one: Bounded, other: Bounded): boolean {
-  return one.boundNs === other.boundNs ? one.order < other.order : one.boundNs > other.boundNs;
+function isBefore(a: Bounded, b: Bounded): boolean {
+  return a.boundNs === b.boundNs ? a.order < b.order : a.boundNs > b.boundNs;
 }

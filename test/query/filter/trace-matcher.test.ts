@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import type { ComparisonOperator, TraceCondition } from '../../../src/query/language/query.ts';
-import { TraceChecker } from '../../../src/query/filter/trace-check.ts';
+import { TraceMatcher } from '../../../src/query/filter/trace-matcher.ts';
 import { spanFields } from '../../otlp/bytes.ts';
 import { fixed64Field } from '../../support/protobuf-writer.ts';
 
@@ -10,10 +10,10 @@ const always = { fromNs: 0n, toNs: 1n << 63n };
 
 /** Whether a trace of two spans, which took 50 ns in all, matches. */
 function isFound(condition: TraceCondition): boolean {
-  const checker = new TraceChecker(condition, always);
+  const checker = new TraceMatcher(condition, always);
   const fields = new SpanFields();
   const scope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
-  checker.begin();
+  checker.reset();
   for (const [startNs, endNs] of [
     [100n, 120n],
     [130n, 150n],

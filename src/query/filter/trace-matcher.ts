@@ -1,27 +1,27 @@
-/** Decides whether a whole trace matches a query, and sums it up: which services took part, how long, how many errors. */
+/** Evaluates a query on a whole trace, and summarizes the trace: its services, duration and errors. */
 import { statusCode } from '../../otlp/constants.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './span-matcher.ts';
-import { textAt } from './text-check.ts';
-import { holds } from './value-check.ts';
+import { decodeUtf8Range } from './string-predicates.ts';
+import { applyComparison } from './value-predicates.ts';
 
-/** A trace as a search answers it. Times and durations in ns. */
+/** A trace as it appears in search results. */
 export interface TraceSummary {
   /** 32 hex digits. */
   readonly traceId: string;
   readonly startNs: bigint;
-  /** From the first start to the last end. */
+  /** The time from the earliest start to the latest end. */
   readonly durationNs: bigint;
-  /** The earliest span without a parent; null if the trace has none. */
+  /** The earliest span without a parent, or null if there is none. */
   readonly root: RootSummary | null;
   readonly spans: number;
-  /** Spans with status error. */
+  /** The number of spans with status error. */
   readonly errors: number;
-  /** In the order of their first spans. The duration is from the first start to the last end of its spans. */
+  /** Ordered by start time. The duration of a service runs from the earliest start to the latest end of its spans. */
   readonly services: readonly ServiceSummary[];
 }
 
@@ -36,52 +36,51 @@ export interface ServiceSummary {
   readonly startNs: bigint;
   readonly durationNs: bigint;
   readonly spans: number;
-  /** Spans with status error. */
+  /** The number of spans with status error. */
   readonly errors: number;
 }
 
-/** A condition on single spans, and what the trace at hand comes to. */
+/** A `some` or `none` node of the query, with its state for the current trace. */
 interface Leaf {
   readonly matcher: SpanMatcher;
-  /** Whether only spans count that started in the time of the search. */
-  readonly isTimed: boolean;
-  /** The highest start time of a span that meets it; null: none does. */
+  /** Whether only spans that start within the search's time range count. */
+  readonly isTimeBounded: boolean;
+  /** The start time of the newest matching span, or null if none has matched. */
   newestNs: bigint | null;
 }
 
-interface KnownScope {
+interface CachedScope {
   readonly service: string;
   readonly matchers: readonly ScopeMatcher[];
 }
 
-interface Times {
+interface Interval {
   startNs: bigint;
   endNs: bigint;
 }
 
-interface Service extends Times {
+interface ServiceTotals extends Interval {
   spans: number;
   errors: number;
 }
 
-/** Spans that are checked without a pause. */
-const spansPerStep = 32;
-/** The rank of what has none of its own: above every time. */
+const spansPerYield = 32;
+/** The rank of conditions that have none of their own. It is higher than any timestamp. */
 const unranked = 1n << 64n;
 
-export class TraceChecker {
+export class TraceMatcher {
   readonly #condition: TraceCondition;
   readonly #time: TimeRangeNs;
   readonly #fields = new SpanFields();
   readonly #leaves = new Map<TraceCondition, Leaf>();
-  readonly #scopes = new WeakMap<Scope, KnownScope>();
+  readonly #scopes = new WeakMap<Scope, CachedScope>();
   #spans = 0;
   #errors = 0;
-  #all: Times | null = null;
-  #services = new Map<string, Service>();
+  #interval: Interval | null = null;
+  #services = new Map<string, ServiceTotals>();
   #root: (RootSummary & { readonly startNs: bigint }) | null = null;
 
-  /** `condition` is ranked. Throws a PatternError if one of its patterns is wrong. */
+  /** `condition` must come from `ensureRanked`. Throws a PatternError if it has an invalid pattern. */
   constructor(condition: TraceCondition, time: TimeRangeNs) {
     this.#condition = condition;
     this.#time = time;
@@ -97,100 +96,102 @@ export class TraceChecker {
       case 'some':
       case 'none': {
         const matcher = compileSpanCondition(condition.spans);
-        this.#leaves.set(condition, { matcher, isTimed: condition.kind === 'some', newestNs: null });
+        this.#leaves.set(condition, { matcher, isTimeBounded: condition.kind === 'some', newestNs: null });
         break;
       }
       default:
     }
   }
 
-  /** Begins another trace. */
-  begin(): void {
+  /** Clears the state for the next trace. */
+  reset(): void {
     this.#spans = 0;
     this.#errors = 0;
-    this.#all = null;
+    this.#interval = null;
     this.#services = new Map();
     this.#root = null;
     for (const leaf of this.#leaves.values()) leaf.newestNs = null;
   }
 
-  /** Begins another trace, and takes all its spans, each once. A job that can pause. */
-  *check(spans: readonly FoundSpan[]): Generator<void, void, void> {
-    this.begin();
+  /** Resets the state and adds all spans of a trace, which must not contain duplicates. */
+  *evaluate(spans: readonly SpanSlice[]): Generator<void, void, void> {
+    this.reset();
     const fields = this.#fields;
-    for (const [number, { scope, bytes, start, end }] of spans.entries()) {
+    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
       fields.read(bytes, start, end);
       this.add(scope, bytes, fields);
-      if (number % spansPerStep === 0) yield;
+      if (index % spansPerYield === 0) yield;
     }
   }
 
-  /** Takes a span of the trace, each once. `fields` has read it in `bytes`. */
+  /** Adds a span of the current trace. `fields` must already have been read from the span in `bytes`. */
   add(scope: Scope, bytes: Uint8Array, fields: SpanFields): void {
-    const { service, matchers } = this.#known(scope);
+    const { service, matchers } = this.#getScope(scope);
     const { startNs, endNs } = fields;
     this.#spans += 1;
     const errors = fields.statusCode === statusCode.error ? 1 : 0;
     this.#errors += errors;
-    this.#all = widened(this.#all, startNs, endNs);
-    this.#addTo(service, startNs, endNs, errors);
+    this.#interval = extendInterval(this.#interval, startNs, endNs);
+    this.#addToService(service, startNs, endNs, errors);
     if (fields.isRoot(bytes) && (this.#root === null || startNs < this.#root.startNs))
       this.#root = {
         service,
-        name: textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength),
+        name: decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength),
         durationNs: endNs > startNs && startNs !== 0n ? endNs - startNs : 0n,
         startNs,
       };
     const isInTime = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
-    let at = 0;
+    let index = 0;
     for (const leaf of this.#leaves.values()) {
-      const matcher = matchers[at] as ScopeMatcher;
-      at += 1;
-      if ((leaf.isTimed && !isInTime) || (leaf.newestNs !== null && leaf.newestNs >= startNs)) continue;
+      const matcher = matchers[index] as ScopeMatcher;
+      index += 1;
+      if ((leaf.isTimeBounded && !isInTime) || (leaf.newestNs !== null && leaf.newestNs >= startNs)) continue;
       if (matcher.matches(bytes, fields)) leaf.newestNs = startNs;
     }
   }
 
-  #addTo(name: string, startNs: bigint, endNs: bigint, errors: number): void {
-    const known = this.#services.get(name);
-    if (known === undefined) {
-      this.#services.set(name, { ...widened(null, startNs, endNs), spans: 1, errors });
+  #addToService(name: string, startNs: bigint, endNs: bigint, errors: number): void {
+    const totals = this.#services.get(name);
+    if (totals === undefined) {
+      this.#services.set(name, { ...extendInterval(null, startNs, endNs), spans: 1, errors });
       return;
     }
-    widened(known, startNs, endNs);
-    known.spans += 1;
-    known.errors += errors;
+    extendInterval(totals, startNs, endNs);
+    totals.spans += 1;
+    totals.errors += errors;
   }
 
-  #known(scope: Scope): KnownScope {
-    let known = this.#scopes.get(scope);
-    if (known === undefined) {
-      known = {
+  #getScope(scope: Scope): CachedScope {
+    let cached = this.#scopes.get(scope);
+    if (cached === undefined) {
+      cached = {
         service: Buffer.from(readServiceName(scope.resourceBytes)).toString(),
         matchers: [...this.#leaves.values()].map(({ matcher }) => matcher.forScope(scope)),
       };
-      this.#scopes.set(scope, known);
+      this.#scopes.set(scope, cached);
     }
-    return known;
+    return cached;
   }
 
-  /** The rank of the trace; null if it does not match, or has no span. */
+  /** The rank of the trace (see ranking.ts), or null if it does not match or has no spans. */
   get rank(): bigint | null {
-    return this.#all === null ? null : this.#rankOf(this.#condition, this.#all);
+    return this.#interval === null ? null : this.#computeRank(this.#condition, this.#interval);
   }
 
-  #rankOf(condition: TraceCondition, all: Times): bigint | null {
+  #computeRank(condition: TraceCondition, interval: Interval): bigint | null {
     switch (condition.kind) {
       case 'some':
         return (this.#leaves.get(condition) as Leaf).newestNs;
       case 'none':
         return (this.#leaves.get(condition) as Leaf).newestNs === null ? unranked : null;
       case 'duration':
-        return holds(Number(all.endNs - all.startNs - condition.ns), condition.compare, 0) ? unranked : null;
+        return applyComparison(Number(interval.endNs - interval.startNs - condition.ns), condition.compare, 0)
+          ? unranked
+          : null;
       case 'and': {
         let lowest: bigint | null = unranked;
         for (const operand of condition.of) {
-          const rank = this.#rankOf(operand, all);
+          const rank = this.#computeRank(operand, interval);
           if (rank === null) return null;
           if (rank < lowest) lowest = rank;
         }
@@ -199,7 +200,7 @@ export class TraceChecker {
       default: {
         let highest: bigint | null = null;
         for (const operand of condition.of) {
-          const rank = this.#rankOf(operand, all);
+          const rank = this.#computeRank(operand, interval);
           if (rank !== null && (highest === null || rank > highest)) highest = rank;
         }
         return highest;
@@ -207,9 +208,9 @@ export class TraceChecker {
     }
   }
 
-  /** Sums up a trace that has spans. */
-  summary(traceId: string): TraceSummary {
-    const { startNs, endNs } = this.#all as Times;
+  /** The trace must have at least one span. */
+  summarize(traceId: string): TraceSummary {
+    const { startNs, endNs } = this.#interval as Interval;
     const root = this.#root;
     const services = [...this.#services].map(([name, service]) => ({
       name,
@@ -230,13 +231,16 @@ export class TraceChecker {
   }
 }
 
-/** A span without a start time counts as an instant at its end. Without any time, it counts only if no other span has one. */
-function widened(times: Times | null, givenStartNs: bigint, endNs: bigint): Times {
-  const startNs = givenStartNs === 0n ? endNs : givenStartNs;
-  // A span that ends before it starts has no duration.
+/**
+ * Extends `interval` in place to cover a span. A span without a start time is treated as an instant at its end. A span
+ * with neither time counts only if no other span has one.
+ */
+function extendInterval(interval: Interval | null, rawStartNs: bigint, endNs: bigint): Interval {
+  const startNs = rawStartNs === 0n ? endNs : rawStartNs;
+  // A span that ends before it starts has a duration of zero.
   const lastNs = endNs > startNs ? endNs : startNs;
-  if (times === null) return { startNs, endNs: lastNs };
-  if (startNs !== 0n && (startNs < times.startNs || times.startNs === 0n)) times.startNs = startNs;
-  if (lastNs > times.endNs) times.endNs = lastNs;
-  return times;
+  if (interval === null) return { startNs, endNs: lastNs };
+  if (startNs !== 0n && (startNs < interval.startNs || interval.startNs === 0n)) interval.startNs = startNs;
+  if (lastNs > interval.endNs) interval.endNs = lastNs;
+  return interval;
 }

@@ -1,0 +1,57 @@
+/** Evaluates a condition on rollup rows, by their labels and duration buckets. */
+import { fineBucketEnd, fineBuckets } from '../../common/duration-buckets.ts';
+import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
+import type { DurationBounds, Pruner } from './pruning.ts';
+
+/** True if all spans match, false if none does, and null if the rollup cannot decide. */
+type Verdict = boolean | null;
+
+interface RollupMatch {
+  /** The row without the buckets that cannot match. */
+  readonly row: Rollup;
+  /** Whether all remaining spans are known to match. */
+  readonly isDecided: boolean;
+}
+
+const boundsByBucket: readonly DurationBounds[] = Array.from({ length: fineBuckets }, (_, bucket) => ({
+  shortestNs: bucket === 0 ? 0 : fineBucketEnd(bucket - 1) + 1,
+  longestNs: bucket === fineBuckets - 1 ? Infinity : fineBucketEnd(bucket),
+}));
+
+export class RollupFilter {
+  readonly #pruner: Pick<Pruner, 'evaluate'>;
+  readonly #labels: readonly (RollupLabels | null)[];
+  readonly #seriesVerdicts: (Verdict | undefined)[] = [];
+  readonly #bucketVerdicts = new Map<number, Verdict>();
+
+  constructor(pruner: Pick<Pruner, 'evaluate'>, { labels }: Pick<Rollups, 'labels'>) {
+    this.#pruner = pruner;
+    // The overflow series can contain any operation name.
+    this.#labels = labels.map((series) => (series?.isOthers === true ? { ...series, isCut: true } : series));
+  }
+
+  /** Returns null if no span of the row can match. */
+  matching(row: Rollup): RollupMatch | null {
+    const { series, buckets, counts } = row;
+    let seriesVerdict = this.#seriesVerdicts[series];
+    if (seriesVerdict === undefined) this.#seriesVerdicts[series] = seriesVerdict = this.#evaluate(series);
+    if (seriesVerdict !== null) return seriesVerdict ? { row, isDecided: true } : null;
+    const verdicts = Array.from(buckets, (bucket) => this.#evaluateBucket(series, bucket));
+    const mayMatch = (_: number, index: number): boolean => verdicts[index] !== false;
+    const filtered = { ...row, buckets: buckets.filter(mayMatch), counts: counts.filter(mayMatch) };
+    return filtered.buckets.length === 0 ? null : { row: filtered, isDecided: !verdicts.includes(null) };
+  }
+
+  #evaluateBucket(series: number, bucket: number): Verdict {
+    const key = series * fineBuckets + bucket;
+    const cached = this.#bucketVerdicts.get(key);
+    if (cached !== undefined) return cached;
+    const verdict = this.#evaluate(series, boundsByBucket[bucket]);
+    this.#bucketVerdicts.set(key, verdict);
+    return verdict;
+  }
+
+  #evaluate(series: number, durations?: DurationBounds): Verdict {
+    return this.#pruner.evaluate(this.#labels[series] ?? null, durations);
+  }
+}

@@ -1,0 +1,38 @@
+/** Predicates on the stored UTF-8 bytes of a string. Only patterns need to decode it. */
+import { compilePattern } from '../language/pattern.ts';
+import type { PatternTest, StringTest } from '../language/query.ts';
+
+/** Tests the string in bytes[start, end). */
+export type StringPredicate = (bytes: Uint8Array, start: number, end: number) => boolean;
+
+/** Throws a PatternError if the pattern is invalid or too large. */
+export function compileStringTest(test: StringTest): StringPredicate {
+  if (test.kind === 'pattern') return compilePatternTest(test);
+  const expected = Buffer.from(test.text);
+  return test.kind === 'equals'
+    ? (bytes, start, end) => end - start === expected.length && hasBytesAt(expected, bytes, start)
+    : (bytes, start, end) => end - start >= expected.length && hasBytesAt(expected, bytes, start);
+}
+
+function compilePatternTest({ pattern, scan }: PatternTest): StringPredicate {
+  const compiled = compilePattern(pattern);
+  const bytesMax = compiled.maxBytes * (scan?.workFactor ?? 1);
+  // These assertions can match at the truncation point although they do not match in the whole string.
+  const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
+  return (bytes, start, end) => {
+    const isMatch = compiled.test(decodeUtf8Range(bytes, start, Math.min(end, start + bytesMax)));
+    if (scan === undefined || end - start <= bytesMax || (isMatch && !dependsOnEnd)) return isMatch;
+    return scan.onUndecided();
+  };
+}
+
+/** Decodes bytes[start, end). */
+export function decodeUtf8Range(bytes: Uint8Array, start: number, end: number): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString();
+}
+
+/** Whether `bytes` contains `expected` at offset `start`. */
+export function hasBytesAt(expected: Uint8Array, bytes: Uint8Array, start: number): boolean {
+  for (let index = 0; index < expected.length; index += 1) if (bytes[start + index] !== expected[index]) return false;
+  return true;
+}

@@ -1,0 +1,229 @@
+/**
+ * Predicates that evaluate a leaf condition on the summary of a block. They return `no` or `maybe`, and `yes` only
+ * where the labels decide the condition.
+ */
+import { type Labels, manyValues } from '../../store/blocks/block-summary.ts';
+import type { RollupLabels } from '../../store/blocks/rollups.ts';
+import { filterHash } from '../../store/blocks/summariser.ts';
+import { filterShardOf, filterShards, ValueFilter } from '../../store/blocks/value-filter.ts';
+import {
+  boolValue,
+  doubleValue,
+  integerValue,
+  keyValueMessage,
+  textValue,
+  valueTypes,
+} from '../../store/blocks/canonical-value.ts';
+import type { SummarisedBlock } from '../../store/index/window-summary.ts';
+import type { StringTest, ValueTest } from '../language/query.ts';
+import { compileStringTest } from './string-predicates.ts';
+import { isNumericPrefix, parseCanonicalInteger, parseDecimal } from './value-predicates.ts';
+
+/** Three-valued logic: none of the spans meets the condition, some may, or all do. */
+export const no = 0;
+export const maybe = 1;
+export const yes = 2;
+export type Ternary = typeof no | typeof maybe | typeof yes;
+
+/** What the summary records about one series in one block. A window has thousands, so a single object is reused. */
+export interface SeriesStats {
+  /** Null stands for any labels. Only rollup labels include the version and the called address. */
+  labels: (Labels & Partial<RollupLabels>) | null;
+  /** The hash of the service name, or 0 for any service. */
+  service: number;
+  /** Inclusive bounds on the span durations. */
+  shortestNs: number;
+  longestNs: number;
+  block: SummarisedBlock;
+  /** The offset of the block's value filter within each shard. */
+  filterOffset: number;
+}
+
+export type SeriesPredicate = (stats: SeriesStats) => Ternary;
+/** Binds a predicate to the attribute names and value filters of a window. */
+export type SummaryPredicate = (
+  names: readonly string[],
+  filters: ReadonlyMap<number, Uint8Array> | null,
+) => SeriesPredicate;
+
+/** Compares a span kind or status code. The index stores all codes from `unknownCode` upward as `unknownCode`. */
+export function compareCode(code: number, expected: number, unknownCode: number): Ternary {
+  if (expected >= 0 && expected < unknownCode) return code === expected ? yes : no;
+  return code === unknownCode ? maybe : no;
+}
+
+/** Invalid UTF-8 decodes to this character, so different names can look the same. */
+export const replacementCharacter = '\ufffd';
+
+export function compileNameTest(test: StringTest): (name: string) => Ternary {
+  const matches = compileStringTest(test);
+  // The same names recur in every window, and patterns are expensive.
+  const cache = new Map<string, Ternary>();
+  return (name) => {
+    let result = cache.get(name);
+    if (result === undefined) {
+      const text = Buffer.from(name);
+      result = name.includes(replacementCharacter) ? maybe : matches(text, 0, text.length) ? yes : no;
+      if (cache.size < maxCachedNames) cache.set(name, result);
+    }
+    return result;
+  };
+}
+const maxCachedNames = 10_000;
+
+/** An attribute value to look up in the value filters. */
+interface FilterProbe {
+  readonly type: number;
+  readonly hash: number;
+}
+
+export function compileAttributeTest(key: string, test: ValueTest, shards: Set<number>): SummaryPredicate {
+  const probes = test.kind === 'equals' ? buildProbes(key, test) : null;
+  for (const { hash } of probes ?? []) shards.add(filterShardOf(hash));
+  const types = getMatchableTypes(test);
+  return (names, filters) => {
+    const nameId = names.indexOf(key);
+    const isDecodable = !key.includes(replacementCharacter);
+    let lastBlock: SummarisedBlock | null = null;
+    let flags: number | null = null;
+    return (stats) => {
+      const { block } = stats;
+      if (block !== lastBlock) {
+        lastBlock = block;
+        flags = isDecodable ? getNameFlags(block, nameId) : null;
+      }
+      if (flags !== null && (flags & types) === 0) return no;
+      // Values nested in maps are not in the value filters.
+      const isInFilter = flags !== null && (flags & valueTypes.other) === 0;
+      if (probes === null || filters === null || block.shardBytes === 0 || !isInFilter) return maybe;
+      return probes.some((probe) => mayContain(probe, stats, flags, filters)) ? maybe : no;
+    };
+  };
+}
+
+/**
+ * Compiles a test of a label that is derived from the attributes `keys`. `getLabel` returns the label, or null if it is
+ * unknown, in which case the attributes are used for pruning.
+ */
+export function compileLabelTest(
+  test: StringTest,
+  keys: readonly string[],
+  getLabel: (labels: Labels & Partial<RollupLabels>) => string | null,
+): (shards: Set<number>) => SummaryPredicate {
+  const testName = compileNameTest(test);
+  return (shards) => {
+    // Spans without the attribute have an empty label.
+    const requiresAttribute = test.kind === 'equals' && test.text !== '';
+    const compiled = requiresAttribute
+      ? keys.map((key) => compileAttributeTest(key, { ...test, isString: true }, shards))
+      : [];
+    return (names, filters) => {
+      const predicates = compiled.map((predicate) => predicate(names, filters));
+      return (stats) => {
+        const text = stats.labels === null ? null : getLabel(stats.labels);
+        if (text !== null) return testName(text);
+        return requiresAttribute && predicates.every((predicate) => predicate(stats) === no) ? no : maybe;
+      };
+    };
+  };
+}
+
+/** Compiles `*=value`: a block may match if any of its attributes may. */
+export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): SummaryPredicate {
+  // The hash depends on the attribute name, which is not known yet, so all shards are needed.
+  if (test.kind === 'equals') for (let shard = 0; shard < filterShards; shard += 1) shards.add(shard);
+  const types = getMatchableTypes(test);
+  // The same names recur in every window.
+  const probesByKey = new Map<string, readonly FilterProbe[]>();
+  const getProbes = (key: string, equals: Extract<ValueTest, { kind: 'equals' }>): readonly FilterProbe[] => {
+    const probes = probesByKey.get(key) ?? buildProbes(key, equals);
+    if (probesByKey.size < maxCachedNames) probesByKey.set(key, probes);
+    return probes;
+  };
+  return (names, filters) => {
+    const mayHold = ({ block, filterOffset }: SeriesStats): boolean => {
+      if (block.hasMoreNames) return true;
+      for (const [index, nameId] of block.names.entries()) {
+        const flags = block.nameFlags[index] as number;
+        if ((flags & types) === 0) continue;
+        const key = names[nameId] as string;
+        const hasMaps = (flags & valueTypes.other) !== 0;
+        if (
+          test.kind !== 'equals' ||
+          filters === null ||
+          block.shardBytes === 0 ||
+          hasMaps ||
+          key.includes(replacementCharacter)
+        )
+          return true;
+        const stats = { block, filterOffset, service: 0 };
+        if (getProbes(key, test).some((probe) => mayContain(probe, stats, flags, filters))) return true;
+      }
+      return false;
+    };
+    let lastBlock: SummarisedBlock | null = null;
+    let result: Ternary = maybe;
+    return (stats) => {
+      if (stats.block !== lastBlock) {
+        lastBlock = stats.block;
+        result = mayHold(stats) ? maybe : no;
+      }
+      return result;
+    };
+  };
+}
+
+/** Returns the flags of an attribute name in a block: 0 if it is absent, or null if the summary omits some names. */
+function getNameFlags({ names, nameFlags, hasMoreNames }: SummarisedBlock, nameId: number): number | null {
+  const index = nameId < 0 ? -1 : names.indexOf(nameId);
+  if (index >= 0) return nameFlags[index] as number;
+  return hasMoreNames ? null : 0;
+}
+
+function mayContain(
+  { type, hash }: FilterProbe,
+  { block: { shardBytes, salt }, filterOffset, service }: Pick<SeriesStats, 'block' | 'filterOffset' | 'service'>,
+  flags: number | null,
+  filters: ReadonlyMap<number, Uint8Array>,
+): boolean {
+  if (flags !== null && (flags & type) === 0) return false;
+  const shard = filters.get(filterShardOf(hash));
+  if (shard === undefined) return true;
+  // The filter includes the service only for attributes with few distinct values in the block.
+  const isByService = flags !== null && (flags & manyValues) === 0;
+  return new ValueFilter(shard, shardBytes, salt).mayHave(filterOffset, hash, isByService ? service : 0);
+}
+
+const anyType = 0x7f;
+
+/** Returns the bitmask of the value types that can pass the test. */
+function getMatchableTypes(test: ValueTest): number {
+  // Maps have the type `other`.
+  const { text, integer, double, other } = valueTypes;
+  switch (test.kind) {
+    case 'exists':
+      return anyType;
+    case 'equals':
+      return test.isString ? text | other : anyType;
+    case 'compare':
+      return text | integer | double | other;
+    default:
+      return isNumericPrefix(test) ? text | integer | other : text | other;
+  }
+}
+
+/** Returns a probe for each typed value that equals `text`, hashed in its canonical encoding. */
+function buildProbes(key: string, { text, isString }: Extract<ValueTest, { kind: 'equals' }>): FilterProbe[] {
+  const keyBytes = Buffer.from(key);
+  const toProbe = (type: number, value: Uint8Array): FilterProbe => {
+    return { type, hash: filterHash(keyValueMessage(keyBytes, value)) };
+  };
+  const probes = [toProbe(valueTypes.text, textValue(Buffer.from(text)))];
+  if (isString) return probes;
+  const integer = parseCanonicalInteger(text);
+  const number = parseDecimal(text);
+  if (integer !== null) probes.push(toProbe(valueTypes.integer, integerValue(integer)));
+  if (!Number.isNaN(number)) probes.push(toProbe(valueTypes.double, doubleValue(number)));
+  if (text === 'true' || text === 'false') probes.push(toProbe(valueTypes.bool, boolValue(text === 'true')));
+  return probes;
+}

@@ -1,0 +1,95 @@
+/**
+ * An LRU cache of the blocks that a search has opened, with their decompressed frames. Reading a trace that the scan
+ * found usually needs the same blocks again.
+ */
+import type { Codec } from '../../platform/codec.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import { BlockReader } from '../../store/blocks/block-reader.ts';
+import type { BlockSource } from '../read-view.ts';
+
+/** Measured after decompression. */
+const maxCachedBytes = 16 * 1024 * 1024;
+
+type Frame = ReturnType<BlockReader['frame']>;
+
+export class OpenBlock {
+  readonly reader: BlockReader;
+  readonly #frames: (Frame | undefined)[] = [];
+  /** The total size of the decompressed frames. */
+  bytes = 0;
+
+  constructor(reader: BlockReader) {
+    this.reader = reader;
+  }
+
+  frame(frameNumber: number): Frame {
+    return this.#frames[frameNumber] ?? this.#cacheFrame(frameNumber, this.reader.frame(frameNumber));
+  }
+
+  /**
+   * Returns the frames selected by the bitmask `frames` whose spans may contain `substring`, either themselves or in
+   * the data that the block's spans share. A null `substring` excludes nothing. Frames are decompressed into `scratch`,
+   * and cached only if they contain the substring.
+   */
+  *findFrames(substring: Buffer | null, frames: number, scratch: Uint8Array): Generator<void, number[], void> {
+    const { reader } = this;
+    const requested = Array.from({ length: reader.frameCount }, (_, frameNumber) => frameNumber).filter(
+      (frameNumber) => (frames & (1 << (frameNumber & 7))) !== 0,
+    );
+    if (substring === null || requested.length === 0) return requested;
+    const matching = new Set<number>();
+    // Start with the last frame, because it also holds the shared resources and scopes.
+    for (const frameNumber of new Set([reader.frameCount - 1, ...requested])) {
+      const { raw, end } = this.#frames[frameNumber] ?? reader.frame(frameNumber, scratch);
+      const offset = Buffer.from(raw.buffer, raw.byteOffset, raw.length).lastIndexOf(substring);
+      if (offset >= 0 && offset + substring.length > end) return requested;
+      if (offset >= 0) {
+        matching.add(frameNumber);
+        if (this.#frames[frameNumber] === undefined) this.#cacheFrame(frameNumber, { raw: raw.slice(), end });
+      }
+      yield;
+    }
+    return requested.filter((frameNumber) => matching.has(frameNumber));
+  }
+
+  #cacheFrame(frameNumber: number, frame: Frame): Frame {
+    this.#frames[frameNumber] = frame;
+    this.bytes += frame.raw.length;
+    return frame;
+  }
+}
+
+export class OpenBlockCache {
+  readonly #codec: Codec;
+  /** Ordered from least to most recently used. */
+  readonly #blocks = new Map<string, OpenBlock>();
+
+  constructor(codec: Codec) {
+    this.#codec = codec;
+  }
+
+  /** Resolves with null if the entry has expired or is not a block. */
+  async open({ log, read }: BlockSource, index: LogIndex): Promise<OpenBlock | null> {
+    const key = `${log} ${index}`;
+    let block = this.#blocks.get(key);
+    if (block === undefined) {
+      const entry = await read(index);
+      if (entry?.kind !== 'block') return null;
+      block = new OpenBlock(new BlockReader(entry.payload, this.#codec));
+    } else this.#blocks.delete(key);
+    this.#blocks.set(key, block);
+    this.#evict();
+    return block;
+  }
+
+  /** Evicts the least recently used blocks. They remain valid for callers that still hold them. */
+  #evict(): void {
+    let bytes = 0;
+    for (const block of this.#blocks.values()) bytes += block.bytes;
+    for (const [key, block] of this.#blocks) {
+      if (bytes <= maxCachedBytes) return;
+      this.#blocks.delete(key);
+      bytes -= block.bytes;
+    }
+  }
+}

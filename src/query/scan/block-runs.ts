@@ -1,0 +1,87 @@
+/**
+ * Samples runs of adjacent blocks, spread evenly over the log, so that the sample includes the parents of its spans.
+ * The selection depends only on log indexes, not on window boundaries or the clock. All nodes therefore select the same
+ * runs, and the selection is stable while the log grows.
+ */
+import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
+import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { sumCounts } from '../counts.ts';
+import type { RollupWindow, ScanPlatform } from '../read-view.ts';
+
+/**
+ * The role of a block: part of a full scan (`all`), in the middle of a sampled run (`sample`), or at either end of one
+ * (`margin`). Calls in the margin may have their other side outside the run, so its spans serve only as parents.
+ */
+export type BlockRole = 'all' | 'sample' | 'margin';
+
+export interface RunBlock {
+  readonly window: RollupWindow;
+  readonly index: LogIndex;
+  readonly role: BlockRole;
+  /** The log index at which the block's run starts. */
+  readonly run: number;
+}
+
+/** If the blocks fit into this many runs, all of them are scanned as a single run. */
+const maxRunsForFullScan = 2;
+const minRuns = 4;
+const minBlocksPerRun = 4;
+const readConcurrency = 16;
+
+/** `windows` must be ordered newest first. `runBytes` is the approximate maximum size of a run. */
+export function selectBlockRuns(windows: readonly RollupWindow[], runBytes: number): RunBlock[] {
+  const entries = sumCounts(windows.map(({ first, last }) => last - first + 1));
+  const runs = sumCounts(windows.map(({ bytes }) => bytes)) / runBytes;
+  const isFullScan = runs <= maxRunsForFullScan;
+  // Rounding to powers of two keeps the selection stable.
+  const length = isFullScan ? Number.MAX_SAFE_INTEGER : Math.max(minBlocksPerRun, floorPowerOfTwo(entries / runs));
+  const stride = isFullScan ? length : length * floorPowerOfTwo(entries / length / minRuns);
+  const getRole = (position: number): BlockRole =>
+    isFullScan ? 'all' : position >= length / 4 && position < (3 * length) / 4 ? 'sample' : 'margin';
+  const blocks: RunBlock[] = [];
+  for (const window of windows.toReversed()) {
+    const { first, last } = window;
+    for (let run = Math.floor(first / stride) * stride; run <= last; run += stride)
+      for (let index = Math.max(first, run); index <= last && index - run < length; index += 1)
+        blocks.push({ window, index: asIndex(index), role: getRole(index - run), run });
+  }
+  if (isFullScan) return blocks;
+  // Runs at the ends of the time range are often incomplete, and the newest one is still growing.
+  const completeRuns = [...Map.groupBy(blocks, ({ window: { log }, run }) => `${log} ${run}`).values()].filter(
+    (run) => run.length === length,
+  );
+  return completeRuns.length === 0 ? blocks : completeRuns.flat();
+}
+
+/** Returns the largest power of two up to `value`, and at least 1. */
+const floorPowerOfTwo = (value: number): number => 2 ** Math.max(0, Math.floor(Math.log2(value)));
+
+export interface BlockVisitor {
+  /** After a failed read, the next `visitBlockRuns` resumes at this position. */
+  visitedBlocks: number;
+  add(block: BlockReader, role: BlockRole, entry: Entry): Iterator<void, void, void>;
+  finishRun(): void;
+}
+
+/** Once `shouldStop` returns true, finishes the current run and stops. A full scan can stop after any block. */
+export async function visitBlockRuns(
+  blocks: readonly RunBlock[],
+  { codec, executor }: ScanPlatform,
+  visitor: BlockVisitor,
+  shouldStop: () => boolean,
+): Promise<void> {
+  while (visitor.visitedBlocks < blocks.length) {
+    const batch = blocks.slice(visitor.visitedBlocks, visitor.visitedBlocks + readConcurrency);
+    const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
+    for (const [position, { role, run }] of batch.entries()) {
+      const entry = entries[position];
+      visitor.visitedBlocks += 1;
+      if (entry?.kind === 'block') await executor.run(visitor.add(new BlockReader(entry.payload, codec), role, entry));
+      const isStopping = shouldStop();
+      if (run !== blocks[visitor.visitedBlocks]?.run || (isStopping && role === 'all')) {
+        visitor.finishRun();
+        if (isStopping) return;
+      }
+    }
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Throttles queries so that they do not delay exports and lookups (rule F4). An export needs many event loop
+ * iterations, so short time slices alone are not enough.
+ *
+ * Under heavy load, all queries share a token bucket that refills at about a twelfth of real time. While it has credit,
+ * as for an occasional query, they get half of the time. Under light load (a few exports per second), they get a third.
+ */
+import { limits } from '../../common/limits.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Executor } from '../../platform/executor.ts';
+
+export interface QueryThrottleOptions {
+  readonly clock: Clock;
+  readonly executor: Executor;
+  /** Returns a counter of the node's work other than queries. */
+  readonly otherWork: () => number;
+}
+
+/** How long a query runs between checks of the load. */
+const quantumMs = 1;
+/** The share of time that queries get on a busy node. */
+const busyTimeShare = 0.08;
+/**
+ * Slices are measured in elapsed time, and on an overloaded machine a 1 ms slice can take 50 ms. Without this cap,
+ * queries would be charged for other processes and never finish.
+ */
+const maxDelayMs = 100;
+/** The delay after each quantum under light load. */
+const lightLoadDelayMs = 2;
+/** The node is considered idle after this long without other work. */
+const idleAfterMs = 250;
+/** The interval over which other work is counted. */
+const loadIntervalMs = 500;
+/** Units of other work per interval, equivalent to 20 exports or lookups per second. */
+const maxLightLoad = 10;
+
+export class QueryThrottle {
+  readonly #options: QueryThrottleOptions;
+  /** The balance of the token bucket. Queries must wait while it is negative. */
+  #creditMs: number = limits.searchFreeMs;
+  #lastRefillMs = 0;
+  #lastActivity = { work: 0, atMs: -Infinity };
+  /** The work counter and time at the start of the current interval, and the amount of work in the previous one. */
+  #interval = { work: 0, atMs: -Infinity, previousWork: 0 };
+
+  constructor(options: QueryThrottleOptions) {
+    this.#options = options;
+  }
+
+  /** Runs a query job to completion, with delays according to the load. */
+  async run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
+    const { clock, executor } = this.#options;
+    for (;;) {
+      const { step, workedMs } = await executor.run(runQuantum(job, clock), { sliceMs: quantumMs });
+      this.#spend(workedMs);
+      if (step.done === true) return step.value;
+      const load = this.#load;
+      // Leave half of the time to other work even while there is credit.
+      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -this.#creditMs / busyTimeShare));
+      else {
+        // The time was not needed for other work, so cancel any debt.
+        this.#creditMs = Math.max(0, this.#creditMs);
+        if (load === 'light') await this.#sleep(lightLoadDelayMs);
+      }
+    }
+  }
+
+  #spend(workedMs: number): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    const earnedMs = (nowMs - this.#lastRefillMs) * busyTimeShare;
+    const creditMs = Math.min(limits.searchFreeMs, this.#creditMs + earnedMs) - workedMs;
+    this.#creditMs = Math.max(creditMs, -maxDelayMs * busyTimeShare);
+    this.#lastRefillMs = nowMs;
+  }
+
+  get #load(): 'none' | 'light' | 'heavy' {
+    const nowMs = this.#options.clock.monotonicMs();
+    const work = this.#options.otherWork();
+    if (work !== this.#lastActivity.work) this.#lastActivity = { work, atMs: nowMs };
+    const elapsedMs = nowMs - this.#interval.atMs;
+    if (elapsedMs >= loadIntervalMs)
+      this.#interval = { work, atMs: nowMs, previousWork: ((work - this.#interval.work) * loadIntervalMs) / elapsedMs };
+    if (nowMs - this.#lastActivity.atMs >= idleAfterMs) return 'none';
+    return Math.max(work - this.#interval.work, this.#interval.previousWork) > maxLightLoad ? 'heavy' : 'light';
+  }
+
+  #sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#options.clock.after(delayMs, resolve));
+  }
+}
+
+/** Runs `job` until it finishes or has worked for `quantumMs`. */
+function* runQuantum<Result>(
+  job: Iterator<void, Result, void>,
+  clock: Pick<Clock, 'monotonicMs'>,
+): Generator<void, { readonly step: IteratorResult<void, Result>; readonly workedMs: number }, void> {
+  let workedMs = 0;
+  for (;;) {
+    const startMs = clock.monotonicMs();
+    const step = job.next();
+    workedMs += clock.monotonicMs() - startMs;
+    if (step.done === true || workedMs >= quantumMs) return { step, workedMs };
+    yield;
+  }
+}
