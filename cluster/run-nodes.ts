@@ -7,7 +7,7 @@ import { prettyLine } from '../src/cli/log.ts';
 import { CommandError } from '../src/cli/command.ts';
 import { wantsColour } from '../src/cli/output/terminal-text.ts';
 import { untilSignal } from '../src/cli/until-signal.ts';
-import { manualPage } from '../src/common/own-files.ts';
+import { manualPage } from '../src/common/program-files.ts';
 import { DiskError } from '../src/platform/disk-error.ts';
 import { firstIds, LocalCluster, type LocalClusterOptions, portsAbove } from './local-cluster.ts';
 import { isPortTaken } from './local-ports.ts';

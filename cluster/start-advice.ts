@@ -1,7 +1,7 @@
 /** What people read once a local cluster runs: where it is, what to copy, and what to do when data is missing. */
 import { join } from 'node:path';
 import { formatTable } from '../src/cli/output/table.ts';
-import { manualPage, program } from '../src/common/own-files.ts';
+import { manualPage, programName } from '../src/common/program-files.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import type { LocalMembers } from './local-members.ts';
 import type { LocalNode } from './local-node.ts';
@@ -51,7 +51,7 @@ export async function nextSteps(cluster: LocalCluster, access = ''): Promise<str
     ['Send', `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${http}/v1/traces`],
     ['', `export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf   # gRPC is at ${first?.grpc}`],
     ['', 'export OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
-    ['Find', `${program} trace search${url}${access}`],
+    ['Find', `${programName} trace search${url}${access}`],
     ...(killing === null ? [] : [['Break it', `${killing}   # the leader. Nothing that was acknowledged is lost`]]),
   ];
   return lines.map(([name = '', text = '']) => `  ${name.padEnd(10)}${text}`).join('\n');
@@ -65,7 +65,7 @@ export function trustAdvice(certificates: string | null, { nodes }: LocalCluster
 
 Clients must trust ${ca}, for example:
   export OTEL_EXPORTER_OTLP_CERTIFICATE=${ca}
-  ${program} cluster status --ca-file ${ca} --url ${nodes[0]?.http}`;
+  ${programName} cluster status --ca-file ${ca} --url ${nodes[0]?.http}`;
 }
 
 /**
@@ -79,7 +79,7 @@ export function adviceFor({ kept, lost }: LocalMembers, cluster: LocalCluster): 
 
 - If the missing directories can be found, press Ctrl-C, put them back, and run this command again.
 - If they are lost for good, press Ctrl-C, and go on with the data that is left (${manualPage('recover')}):
-  ${program} recover --data ${nodes.map(({ data }) => data).join(',')} --cluster ${addresses}
+  ${programName} recover --data ${nodes.map(({ data }) => data).join(',')} --cluster ${addresses}
 - Until then, traces can be read:
-  ${program} trace get TRACE_ID --consistency stale --url ${nodes[0]?.http}`;
+  ${programName} trace get TRACE_ID --consistency stale --url ${nodes[0]?.http}`;
 }

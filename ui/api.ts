@@ -1,6 +1,6 @@
 /** HTTP client for the node that served this page. It uses only the public API (docs/http.md). */
 
-import { type SentEvent, sentEvents } from '../src/common/sent-events.ts';
+import { type ServerSentEvent, readServerSentEvents } from '../src/common/server-sent-events.ts';
 import { proxyPath } from './proxy-path.ts';
 
 /** An error response from the node, or a failure to reach it. */
@@ -139,10 +139,10 @@ export async function* streamEvents(
   path: string,
   parameters: QueryParameters,
   signal: AbortSignal,
-): AsyncGenerator<SentEvent, void> {
+): AsyncGenerator<ServerSentEvent, void> {
   const { body } = await request(buildRequestPath(path, parameters), {
     signal,
     headers: { accept: 'text/event-stream' },
   });
-  if (body !== null) yield* sentEvents(body);
+  if (body !== null) yield* readServerSentEvents(body);
 }

@@ -1,5 +1,5 @@
 /** Formats numbers, durations and times for display. */
-import { longDuration } from '../src/common/format.ts';
+import { formatLongDuration } from '../src/common/format.ts';
 import { nsPerMs } from '../src/common/units.ts';
 
 /** Returns `100,000`. Avoids `toLocaleString`, whose first call takes about 100 ms. */
@@ -16,7 +16,7 @@ export function formatDuration(ns: number): string {
   if (ns < 999.5e3) return `${formatThreeDigits(ns / 1e3)} µs`;
   if (ns < 999.5e6) return `${formatThreeDigits(ns / 1e6)} ms`;
   if (ns < 59.95e9) return `${formatThreeDigits(ns / 1e9)} s`;
-  return longDuration(Math.round(ns / 1e9));
+  return formatLongDuration(Math.round(ns / 1e9));
 }
 
 /** Returns `com.example.AbstractSi…oryBean.create`. Long names usually differ at the start or at the end. */
@@ -94,4 +94,4 @@ function formatWithUnit(value: number, unitNames: readonly string[]): string {
   return `${unit === 0 ? scaled : formatThreeDigits(scaled)} ${unitNames[unit]}`;
 }
 
-export { dollarText } from '../src/common/format.ts';
+export { formatDollars } from '../src/common/format.ts';

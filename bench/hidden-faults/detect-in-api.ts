@@ -9,8 +9,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { changeText } from '../../src/common/change-text.ts';
-import type { Change, ChangesAnswer } from '../../src/common/http-answers.ts';
+import { formatChange } from '../../src/common/format-change.ts';
+import type { DetectedChange, ChangesResponse } from '../../src/common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { roundMinutes } from '../../test/service/changes/bank-round.ts';
 import { type HiddenFault, isNear, type ToldLine } from '../../test/service/changes/hidden-faults.ts';
@@ -39,7 +39,7 @@ class BankMonitor {
   readonly detectionDelays = new Map<HiddenFault, number>();
   readonly falsePositives = new Set<string>();
   /** The changes returned by the latest poll. */
-  latestChanges: readonly Change[] = [];
+  latestChanges: readonly DetectedChange[] = [];
   reportedFaults: readonly HiddenFault[] = [];
 
   constructor(bank: LiveBank) {
@@ -51,7 +51,7 @@ class BankMonitor {
     const { name, url, faults, minute } = this.bank;
     const response = await fetch(`${url}/api/v1/changes`);
     if (!response.ok) throw new Error(`what changed got ${response.status}: ${await response.text()}`);
-    const { changes } = (await response.json()) as ChangesAnswer;
+    const { changes } = (await response.json()) as ChangesResponse;
     this.latestChanges = changes;
     const lines = changes.map((change) => ({ change, line: this.#toReportedChange(change) }));
     this.reportedFaults = faults.filter((fault) => lines.some(({ line }) => fault.isToldBy(line)));
@@ -65,12 +65,12 @@ class BankMonitor {
       if (faults.some((fault) => isNear(line, fault.minute))) continue;
       const key = [change.kind, change.service, change.operation, change.to, change.attribute?.value].join(' ');
       if (!this.falsePositives.has(key))
-        logProgress(`bank ${name}, FALSE since minute ${line.begin}: ${changeText(change)}`);
+        logProgress(`bank ${name}, FALSE since minute ${line.begin}: ${formatChange(change)}`);
       this.falsePositives.add(key);
     }
   }
 
-  #toReportedChange({ kind, service, to, attribute, time, sinceMs }: Change): ToldLine {
+  #toReportedChange({ kind, service, to, attribute, time, sinceMs }: DetectedChange): ToldLine {
     const { bank } = this;
     return {
       kind,
@@ -136,7 +136,7 @@ try {
   for (const { bank, detectionDelays, latestChanges } of monitors) {
     const missed = bank.faults.filter((fault) => !detectionDelays.has(fault)).map(({ name }) => name);
     console.log(`bank ${bank.name}${missed.length === 0 ? '' : `, never told: ${missed.join(', ')}`}`);
-    for (const change of latestChanges) console.log(`  ${changeText(change)}`);
+    for (const change of latestChanges) console.log(`  ${formatChange(change)}`);
   }
   console.log(formatReport(monitors));
 } finally {

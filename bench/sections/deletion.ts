@@ -7,7 +7,7 @@ import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { thisVersion } from '../../cluster/local-process.ts';
-import type { DeletableTraces, Deletion } from '../../src/common/http-answers.ts';
+import type { DeletionPreview, Deletion } from '../../src/common/api-types.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 import { smallExport } from '../../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
@@ -147,7 +147,7 @@ async function verifyDeletion(
   unrelated: readonly string[],
 ): Promise<void> {
   const { answer } = await client.admin('POST', '/api/v1/deletions/found', { where: userFilter });
-  if ((answer as DeletableTraces).traces !== 0) throw new Error(`${client.id} still finds ${JSON.stringify(answer)}`);
+  if ((answer as DeletionPreview).traces !== 0) throw new Error(`${client.id} still finds ${JSON.stringify(answer)}`);
   for (const id of targeted)
     if ((await client.spanIds(id)).length > 0) throw new Error(`${client.id} shows trace ${id}`);
   for (const id of unrelated) if ((await client.spanIds(id)).length !== 1) throw new Error(`${client.id} lacks ${id}`);

@@ -1,5 +1,5 @@
 /** What operators see of the archive: `archive` in `GET /api/v1/cluster`. */
-import { longDuration } from '../common/format.ts';
+import { formatLongDuration } from '../common/format.ts';
 import { limits } from '../common/limits.ts';
 import { hourMs } from '../common/units.ts';
 import type { LogIndex } from '../raft/types.ts';
@@ -71,7 +71,7 @@ const paceMs = 6 * hourMs;
 /** `diskFullMs`: see `fullInMs`. */
 export function alarmOf({ lagMs, failure }: ArchiveWork, diskFullMs: number | null): string | null {
   if (lagMs < limits.archiveLagMsMax && failure !== abandoned) return null;
-  const format = (ms: number): string => longDuration(Math.round(ms / 1_000));
+  const format = (ms: number): string => formatLongDuration(Math.round(ms / 1_000));
   const why = failure === null ? 'it is slower than the spans come in' : failure.replace(/\.$/, '');
   const until = diskFullMs === null ? '' : `, and the disk of the leader will be full in about ${format(diskFullMs)}`;
   if (failure === abandoned) return `${abandoned}. Nothing expires until then${until}`;

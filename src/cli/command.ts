@@ -2,7 +2,7 @@
 import type { CommandModule, Options } from 'yargs';
 import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
-import { manualPage } from '../common/own-files.ts';
+import { manualPage } from '../common/program-files.ts';
 
 /** An error that the operator can correct, in one sentence. It is printed without a stack, and the exit code is 1. */
 export class CommandError extends Error {

@@ -1,6 +1,6 @@
 /**
- * Faults of single archive files, as opposed to an outage of the whole store. An operation that meets one skips that file,
- * continues with the others, and names the file in its result.
+ * Problems with individual archive files, as opposed to an outage of the whole object store. An operation that
+ * encounters one skips the file, continues with the others, and lists the file in its result.
  */
 import { QuorateError } from './errors.ts';
 
@@ -8,14 +8,14 @@ const problems = ['corrupt', 'truncated', 'missing', 'cold', 'unreadable'] as co
 export type FileProblem = (typeof problems)[number];
 
 export interface FileFault {
-  /** The key below the archive's location: `spans/….parquet` or `filters/….filter`. */
+  /** The object key relative to the archive's root: `spans/….parquet` or `filters/….filter`. */
   readonly name: string;
   readonly problem: FileProblem;
   /** A clause about the file, for example "its SHA-256 differs from the one in the log". */
   readonly reason: string;
 }
 
-/** What the archive's child processes report besides the results of their calls. */
+/** Events that the archive's child processes emit in addition to their responses. */
 export type ArchiveEvent =
   /** A file was checked against the log. `fault` is null if it is intact. */
   | { readonly kind: 'checked'; readonly name: string; readonly fault: FileFault | null }
@@ -24,7 +24,7 @@ export type ArchiveEvent =
 
 export type ArchiveListener = (event: ArchiveEvent) => void;
 
-const problemTexts: Readonly<Record<FileProblem, string>> = {
+const problemDescriptions: Readonly<Record<FileProblem, string>> = {
   corrupt: 'is corrupt',
   truncated: 'is truncated',
   missing: 'is missing',
@@ -32,18 +32,18 @@ const problemTexts: Readonly<Record<FileProblem, string>> = {
   unreadable: 'cannot be read',
 };
 
-/** Bounds messages and headers: a lifecycle rule can move thousands of files to cold storage. */
-const namedFilesMax = 5;
+/** Limits the size of messages and headers, because a lifecycle rule can move thousands of files to cold storage. */
+const maxListedFiles = 5;
 
 export const describeFault = ({ name, problem, reason }: FileFault): string =>
-  `archive file ${name} ${problemTexts[problem]}${reason === '' ? '' : ` (${reason})`}`;
+  `archive file ${name} ${problemDescriptions[problem]}${reason === '' ? '' : ` (${reason})`}`;
 
 export function describeFaults(faults: readonly FileFault[]): string {
-  const more = faults.length > namedFilesMax ? [`and ${faults.length - namedFilesMax} more`] : [];
-  return [...faults.slice(0, namedFilesMax).map(describeFault), ...more].join('; ');
+  const more = faults.length > maxListedFiles ? [`and ${faults.length - maxListedFiles} more`] : [];
+  return [...faults.slice(0, maxListedFiles).map(describeFault), ...more].join('; ');
 }
 
-export const uniqueFaults = (faults: Iterable<FileFault>): readonly FileFault[] => [
+export const deduplicateFaults = (faults: Iterable<FileFault>): readonly FileFault[] => [
   ...new Map(Array.from(faults, (fault) => [fault.name, fault])).values(),
 ];
 
@@ -53,17 +53,17 @@ export const maskHeldTrace = (fault: FileFault): FileFault => {
   return { ...fault, name: mask(fault.name), reason: mask(fault.reason) };
 };
 
-/** An operation failed because of these files alone. The HTTP error body lists them in `skippedFiles`. */
+/** An operation failed solely because of the given files. The HTTP error body lists them in `skippedFiles`. */
 export class ArchiveFileError extends QuorateError {
   constructor(faults: readonly FileFault[], context = '') {
-    const isDamaged = faults.some(({ problem }) => problem === 'corrupt' || problem === 'truncated');
-    super(isDamaged ? 'damaged' : 'unavailable', `${context}${describeFaults(faults)}`, {
+    const isCorrupt = faults.some(({ problem }) => problem === 'corrupt' || problem === 'truncated');
+    super(isCorrupt ? 'damaged' : 'unavailable', `${context}${describeFaults(faults)}`, {
       details: { skippedFiles: faults },
     });
   }
 }
 
-/** Returns the files that caused an error, also if it came from another process or node. Empty for any other error. */
+/** Returns the files that caused an error, even if it came from another process or node. Empty for any other error. */
 export function listSkippedFiles(error: unknown): readonly FileFault[] {
   const listed = error instanceof QuorateError ? error.details['skippedFiles'] : undefined;
   return Array.isArray(listed) ? (listed as readonly FileFault[]) : [];
@@ -72,14 +72,14 @@ export function listSkippedFiles(error: unknown): readonly FileFault[] {
 /** The value of the `Quorate-Skipped-Files` header: `NAME; problem=corrupt, …`, for the first few files. */
 export const formatSkippedHeader = (faults: readonly FileFault[]): string =>
   faults
-    .slice(0, namedFilesMax)
+    .slice(0, maxListedFiles)
     .map(({ name, problem }) => `${name}; problem=${problem}`)
     .join(', ');
 
 export function parseSkippedHeader(value: string | null | undefined): readonly FileFault[] {
-  return Array.from(value?.matchAll(/([^\s,;]+); problem=(\w+)/g) ?? [], ([, name = '', given]) => ({
+  return Array.from(value?.matchAll(/([^\s,;]+); problem=(\w+)/g) ?? [], ([, name = '', reported]) => ({
     name,
-    problem: problems.find((problem) => problem === given) ?? 'unreadable',
+    problem: problems.find((problem) => problem === reported) ?? 'unreadable',
     reason: '',
   }));
 }

@@ -1,30 +1,32 @@
 /**
- * The buckets in which durations are counted: 16 of equal width for each doubling. Blocks, answers and the web UI share them, so
- * counts of the same spans can be added wherever they meet.
+ * Log-linear histogram buckets for durations: each power of two is divided into 16 buckets of equal width. Blocks, API
+ * responses and the web UI all use these buckets, so their histograms can be merged.
  */
 
-/** Bits of a duration after its highest one that tell buckets apart: 16 buckets for each doubling. */
+/** The number of bits after a duration's most significant bit that select its bucket. */
 const fineBits = 4;
-/** Longer durations are in the last bucket. */
-export const fineBuckets = 1_024;
+/** The last bucket also holds all longer durations. */
+export const fineBucketCount = 1_024;
 
-/** The bucket of a duration in ns. Sixteen in a row have (2^(k-1), 2^k] ns, and the first sixteen up to 1 ns. */
-export function fineBucketOf(ns: number): number {
+/**
+ * Returns the bucket of a duration. Buckets 16k to 16k + 15 cover (2^(k-1), 2^k] ns, and bucket 0 covers up to 1 ns.
+ */
+export function toFineBucket(ns: number): number {
   if (ns <= 1) return 0;
   const value = ns - 1;
   const octave = Math.floor(Math.log2(value));
-  // log2 rounds up where a number is just below a power of two.
-  const top = 2 ** octave > value ? octave - 1 : octave;
-  const rest = Math.floor((value / 2 ** top - 1) * 2 ** fineBits);
-  return Math.min(fineBuckets - 1, ((top + 1) << fineBits) | rest);
+  // `Math.log2` rounds up for values just below a power of two.
+  const exponent = 2 ** octave > value ? octave - 1 : octave;
+  const subBucket = Math.floor((value / 2 ** exponent - 1) * 2 ** fineBits);
+  return Math.min(fineBucketCount - 1, ((exponent + 1) << fineBits) | subBucket);
 }
 
-/** No duration in the bucket is longer, in ns, and none is shorter than 16/17 of it. */
-export function fineBucketEnd(bucket: number): number {
+/** Returns the bucket's inclusive upper bound. Its lower bound is at least 16/17 of that. */
+export function getBucketUpperBoundNs(bucket: number): number {
   const octave = bucket >>> fineBits;
   if (octave === 0) return 1;
   return Math.ceil(2 ** (octave - 1) * (1 + ((bucket & 15) + 1) / 2 ** fineBits));
 }
 
-/** The bucket of `durationBuckets`, of which this one is a sixteenth. */
-export const coarseBucketOf = (bucket: number): number => bucket >>> fineBits;
+/** Returns the power-of-two bucket that contains a fine bucket. */
+export const toCoarseBucket = (bucket: number): number => bucket >>> fineBits;

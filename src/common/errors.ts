@@ -1,37 +1,37 @@
 /**
- * All errors that a client can get. The table gives the HTTP and gRPC status of each code, and says whether a retry is
- * safe and makes sense. Exports get the statuses of `statusesForExport`.
+ * Every error that a client can receive. The table gives each code's HTTP and gRPC status, and whether a retry is safe
+ * and useful. Exports use `getExportStatuses` instead.
  */
 export const errorCodes = {
-  /** No leader, no majority, or no answer before the deadline. The spans may be stored, but are not acknowledged. */
+  /** There is no leader or no quorum, or the deadline expired. The spans are not acknowledged, but may be stored. */
   unavailable: { http: 503, grpc: 14, retryable: true },
-  /** This node cannot serve yet: it waits to be admitted, replays its log or rebuilds its index. */
+  /** This node cannot serve requests yet: it is waiting to be added, replaying its log or rebuilding its index. */
   'not-ready': { http: 503, grpc: 14, retryable: true },
-  /** Data on the disk of this node is damaged, and could not be fetched from another node. */
+  /** Data on this node's disk is corrupt, and could not be fetched from another node. */
   damaged: { http: 503, grpc: 14, retryable: true },
-  /** The disk of this node is nearly full. Nothing of the request is stored, now or later. */
+  /** This node's disk is nearly full. No part of the request has been or will be stored. */
   'no-space': { http: 503, grpc: 14, retryable: true },
-  /** The request does not fit the current state of the cluster. */
+  /** The request conflicts with the current state of the cluster. */
   conflict: { http: 409, grpc: 9, retryable: false },
-  /** This node, or the allowance of the client, has no room now. */
+  /** This node is at capacity, or the client has exceeded its rate limit. */
   overloaded: { http: 429, grpc: 8, retryable: true },
   'bad-request': { http: 400, grpc: 3, retryable: false },
   'too-large': { http: 413, grpc: 8, retryable: false },
   'unsupported-media-type': { http: 415, grpc: 3, retryable: false },
-  /** gRPC alone: a message in an encoding that this node does not know. */
+  /** gRPC only: the message encoding is not supported. */
   'unsupported-encoding': { http: 415, grpc: 12, retryable: false },
   'method-not-allowed': { http: 405, grpc: 12, retryable: false },
-  /** A web page tried what only pages of a known origin may do. */
+  /** A cross-origin request came from an origin that is not allowed. */
   'foreign-page': { http: 403, grpc: 7, retryable: false },
-  /** No token, or one that the node does not know. */
+  /** The token is missing or unknown. */
   unauthenticated: { http: 401, grpc: 16, retryable: false },
-  /** The token does not have the role that this needs. */
+  /** The token lacks the required role. */
   forbidden: { http: 403, grpc: 7, retryable: false },
-  /** No such trace. */
+  /** The trace does not exist. */
   'not-found': { http: 404, grpc: 5, retryable: false },
-  /** Log entries that retention has deleted. */
+  /** Retention has deleted the requested log entries. */
   expired: { http: 410, grpc: 11, retryable: false },
-  /** Nothing is served at this path. */
+  /** No route matches the path. */
   'no-such-path': { http: 404, grpc: 5, retryable: false },
   internal: { http: 500, grpc: 13, retryable: false },
 } as const;
@@ -39,15 +39,15 @@ export const errorCodes = {
 export type ErrorCode = keyof typeof errorCodes;
 
 /**
- * The statuses by which an export is refused. Many exporters drop their spans after 429 or RESOURCE_EXHAUSTED, and send them
- * again after 503 or UNAVAILABLE.
+ * Returns the statuses with which an export is rejected. Many exporters drop their spans after 429 or
+ * RESOURCE_EXHAUSTED, but retry after 503 or UNAVAILABLE.
  */
-export const statusesForExport = (code: ErrorCode): { readonly http: number; readonly grpc: number } =>
+export const getExportStatuses = (code: ErrorCode): { readonly http: number; readonly grpc: number } =>
   errorCodes[code === 'overloaded' ? 'unavailable' : code];
 
-export const isErrorCode = (text: string): text is ErrorCode => Object.hasOwn(errorCodes, text);
+export const isErrorCode = (value: string): value is ErrorCode => Object.hasOwn(errorCodes, value);
 
-interface ErrorFacts {
+interface QuorateErrorOptions {
   readonly limit?: string | null;
   readonly field?: string | null;
   readonly details?: Readonly<Record<string, unknown>>;
@@ -55,25 +55,25 @@ interface ErrorFacts {
   readonly client?: string | null;
 }
 
-/** An error that the client gets, with its code and one sentence. */
+/** An error that is reported to the client, with a stable code and a message. */
 export class QuorateError extends Error {
   override readonly name = 'QuorateError';
   readonly code: ErrorCode;
-  /** Name of the exceeded limit in `limits`; null when the error has another reason. */
+  /** The key of the exceeded limit in `limits`, or null if no limit caused the error. */
   readonly limit: string | null;
-  /** Path of the wrong field in the request; null when no single field is wrong. */
+  /** The path of the invalid request field, or null if no single field is at fault. */
   readonly field: string | null;
-  /** More fields for the body of the answer. */
+  /** Additional fields for the response body. */
   readonly details: Readonly<Record<string, unknown>>;
-  /** Seconds after which a retry can succeed; null if that is not known. */
+  /** Seconds after which a retry may succeed, or null if unknown. */
   readonly retryAfterSeconds: number | null;
-  /** Name of the client that was refused, for the audit; null if it is not known, or not the reason. */
+  /** The name of the rejected client, for the audit log. Null if it is unknown or irrelevant. */
   readonly client: string | null;
 
   constructor(
     code: ErrorCode,
     message: string,
-    { limit = null, field = null, details = {}, retryAfterSeconds = null, client = null }: ErrorFacts = {},
+    { limit = null, field = null, details = {}, retryAfterSeconds = null, client = null }: QuorateErrorOptions = {},
   ) {
     super(message);
     this.code = code;
@@ -85,13 +85,13 @@ export class QuorateError extends Error {
   }
 }
 
-/** The error for a request that its client has to correct. */
-export const badRequest = (message: string, facts: ErrorFacts = {}): QuorateError =>
-  new QuorateError('bad-request', message, facts);
+/** Creates the error for an invalid request. */
+export const badRequest = (message: string, options: QuorateErrorOptions = {}): QuorateError =>
+  new QuorateError('bad-request', message, options);
 
-/** An error for a state that only a bug in Quorate can cause. The operator can do nothing but report it. */
-export function bug(what: string): Error {
-  return new Error(`${what}. This is a bug in Quorate: please report it, with the log of this node.`);
+/** Creates the error for a state that only a bug in Quorate can cause, which the operator can only report. */
+export function bug(description: string): Error {
+  return new Error(`${description}. This is a bug in Quorate: please report it, with the log of this node.`);
 }
 
 export function toError(thrown: unknown): Error {

@@ -1,19 +1,20 @@
-/** In which order the groups of `GET /api/v1/groups` can be shown: the most, or the slowest, first. */
-import type { CountedGroup } from './http-answers.ts';
+/** The sort orders for the groups of `GET /api/v1/groups`. All are descending. */
+import type { GroupStatistics } from './api-types.ts';
 
-export const callsOf = ({ calls }: Pick<CountedGroup, 'calls'>): number => calls.reduce((sum, count) => sum + count, 0);
-export const errorsOf = ({ errors }: Pick<CountedGroup, 'errors'>): number =>
+export const sumCalls = ({ calls }: Pick<GroupStatistics, 'calls'>): number =>
+  calls.reduce((sum, count) => sum + count, 0);
+export const sumErrors = ({ errors }: Pick<GroupStatistics, 'errors'>): number =>
   errors.reduce((sum, count) => sum + count, 0);
 
-const failedShare = (group: CountedGroup): number => errorsOf(group) / Math.max(1, callsOf(group));
+const getErrorRate = (group: GroupStatistics): number => sumErrors(group) / Math.max(1, sumCalls(group));
 
 export const groupOrders = {
-  calls: (a, b) => callsOf(b) - callsOf(a),
-  errors: (a, b) => failedShare(b) - failedShare(a) || callsOf(b) - callsOf(a),
+  calls: (a, b) => sumCalls(b) - sumCalls(a),
+  errors: (a, b) => getErrorRate(b) - getErrorRate(a) || sumCalls(b) - sumCalls(a),
   median: (a, b) => (b.p50Ns ?? 0) - (a.p50Ns ?? 0),
   p95: (a, b) => (b.p95Ns ?? 0) - (a.p95Ns ?? 0),
   longest: (a, b) => b.longestNs - a.longestNs,
-} as const satisfies Readonly<Record<string, (a: CountedGroup, b: CountedGroup) => number>>;
+} as const satisfies Readonly<Record<string, (a: GroupStatistics, b: GroupStatistics) => number>>;
 
 export type GroupOrder = keyof typeof groupOrders;
 export const groupOrderNames = Object.keys(groupOrders) as readonly GroupOrder[];

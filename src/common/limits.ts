@@ -1,475 +1,478 @@
 /**
- * The limits of the system, in one place, and checked against one another at load. Only what a single file needs stands
- * there, such as how much an answer to an agent shows (src/api/mcp/). Sizes are bytes, durations are ms, unless the name
- * says otherwise. docs/limits.md shows the first sentence of each comment in `shownLimits`.
+ * The system's limits, declared in one place and checked against each other at load time. Limits that only one file
+ * needs, such as the size of an MCP response (src/api/mcp/), live in that file. Sizes are in bytes and durations in
+ * milliseconds, unless the name indicates otherwise.
+ *
+ * docs/limits.md is generated from the first sentence of the comment on each limit in `documentedLimits`, so each
+ * comment in the table must stay on one line.
  */
 import { KiB, MiB } from './units.ts';
 
 export const limits = {
-  /** Length of one tick, the unit of the heartbeats and election timeouts below (rule G1). */
+  /** Duration of one tick, the unit of the heartbeat interval and election timeouts below (rule G1). */
   tickMs: 50,
-  /** The leader sends a heartbeat to every other node this often, in ticks. */
+  /** Interval between the leader's heartbeats, in ticks. */
   heartbeatTicks: 1,
-  /** A follower that hears no leader starts an election after this many ticks at the earliest. */
+  /** Minimum election timeout, in ticks. */
   electionTicksMin: 6,
-  /** A follower that hears no leader starts an election after this many ticks at the latest. Each node draws its own timeout, so that two seldom start at once. */
+  /** Maximum election timeout, in ticks. Each node randomizes its timeout, which makes split votes rare. */
   electionTicksMax: 12,
 
-  /** Members of a cluster. Use three or five: with more, each write waits for more disks. */
+  /** Maximum number of members in a cluster. Three or five are recommended, because each write in a larger cluster waits for more disks. */
   votersMax: 7,
 
-  /** Threads for file access, compression and LevelDB (rule F4). */
+  /** Size of the libuv thread pool, which handles file I/O, compression and LevelDB (rule F4). */
   threadPoolSize: 16,
-  /** Threads of `threadPoolSize` that all lookups together use at most. */
+  /** Maximum number of pool threads used by all trace lookups combined. */
   lookupReadsAtOnce: 8,
 
-  /** An export that is not committed after this time is answered 503. That is before clients that wait for 5 s give up. Its spans may still be stored; the client sends them again. */
+  /** An export that is not committed within this time fails with 503. It is shorter than the common client timeout of 5 s. The spans may still be stored, and the client should retry. */
   writeDeadlineMs: 4_000,
-  /** A gRPC call is answered this long before the deadline that its client has set, or after three quarters of it, whichever is later. */
+  /** A gRPC call gets its response this long before the client's deadline, or after three quarters of the client's timeout, whichever is later. */
   answerMarginMs: 500,
-  /** A linearizable lookup that no majority has confirmed after this time is answered 503. */
+  /** A linearizable read that a quorum does not confirm within this time fails with 503. */
   readDeadlineMs: 5_000,
-  /** A node without a leader for this long answers exports and linearizable lookups 503 at once. Until then they wait for a new leader. */
+  /** After this long without a leader, a node immediately rejects exports and linearizable reads with 503. Until then, they wait for a new leader. */
   leaderlessMs: 2_000,
-  /** Blocks of the log that one answer to a lookup reads at most. The rest of the trace comes on further pages (rule D4). */
+  /** Maximum number of log blocks read for one page of a trace lookup. Larger traces are paginated (rule D4). */
   lookupBlocksMax: 512,
-  /** Bytes of spans in one answer to a lookup. The rest of the trace comes on further pages (rule D4). */
+  /** Maximum size of the spans in one page of a trace lookup. Larger traces are paginated (rule D4). */
   lookupBytesMax: 8 * MiB,
-  /** A lookup waits for the archive at most this long. Then it answers with what the log has. */
+  /** Timeout for reading the archive during a trace lookup. After a timeout, the response contains only the spans from the log. */
   archiveReadMs: 10_000,
-  /** A lookup with more bytes of spans than this is large. */
+  /** A trace lookup that returns more span data than this counts against `largeLookupsAtOnce`. */
   largeLookupBytes: 1 * MiB,
-  /** Threads of `threadPoolSize` that all searches together use at most. */
+  /** Maximum number of pool threads used by all searches combined. */
   searchReadsAtOnce: 4,
-  /** Answers above 1 MiB of spans at a time on one node; others wait. */
+  /** Maximum number of concurrent trace lookups per node that return more than 1 MiB of spans; additional ones are queued. */
   largeLookupsAtOnce: 2,
-  /** A client that reads nothing of its answer for this long loses its connection. */
+  /** A node closes the connection of a client that stops reading its response for this long. */
   answerStallMs: 10_000,
-  /** Threads of `threadPoolSize` that all listeners to events together use at most, while they read old ones. */
+  /** Maximum number of pool threads used by all event subscribers combined to read past events. */
   eventReadsAtOnce: 2,
-  /** Traces in the newest blocks that a node keeps in memory while somebody listens, so that it reads each block once for all listeners. */
+  /** Number of traces from recent blocks that a node caches while it has event subscribers, so that it reads each block only once. */
   eventTracesKept: 65_536,
-  /** A poller for events may ask the node to wait this long for the next one. */
+  /** Maximum wait time that a client may request when it long-polls for events. */
   eventWaitMsMax: 30_000,
-  /** A stream of events sends at least one line in this time. */
+  /** Keep-alive interval of an idle event stream. */
   eventSilenceMs: 15_000,
-  /** A listener gets new events at most this often: those that came meanwhile are sent together. */
+  /** Minimum interval between deliveries to an event subscriber. Events that arrive in between are batched. */
   eventEveryMs: 100,
-  /** On a live tail, a node sends new traces at most this often. */
+  /** Minimum interval between updates of a live tail. */
   tailEveryMs: 250,
-  /** Traces that it sends at a time. It says how many others there are. */
+  /** Maximum number of traces in one live tail update. The update reports how many more were omitted. */
   tailTracesMax: 10,
-  /** A node looks for traces in new blocks for this long. Blocks that are left then are not on the tail. */
+  /** Time budget for scanning new blocks for one live tail update. Any remaining blocks are skipped. */
   tailWorkMs: 1_000,
-  /** Searches at a time on one node; others wait. */
+  /** Maximum number of concurrent searches per node; additional ones are queued. */
   searchesAtOnce: 4,
-  /** While a node has many exports or lookups, its searches have half of the time for this long, and a twelfth after that. */
+  /** Burst allowance for searches on a node that is busy with exports or lookups. Searches get half of the node's time until it is spent, and a twelfth afterward. */
   searchFreeMs: 60,
-  /** Traces on one page of search results. */
+  /** Maximum number of traces in one page of search results. */
   searchResultsMax: 1_000,
-  /** A page of search results ends after this time, with a link to the rest. If nothing was found yet, `searchStreamMs` counts. */
+  /** Time budget for one page of search results, after which the page is returned with a link to the next one. A page that is still empty uses `searchStreamMs` instead. */
   searchWorkMs: 400,
-  /** A page that is still empty, a page as NDJSON, or a search of Grafana may take this long. */
+  /** Time budget for a search that has no results yet, streams NDJSON, or comes from Grafana. */
   searchStreamMs: 4_000,
-  /** A page of a search that includes the archive ends after this time, with a link to the rest. */
+  /** Time budget for one page of a search that includes the archive, after which the page is returned with a link to the next one. */
   archiveSearchMs: 20_000,
-  /** Size of a trace for Grafana, which gets the first spans of a larger one. A note says so. */
+  /** Maximum size of a trace returned to Grafana; larger traces are truncated. The response then includes a note about the truncation. */
   tempoTraceBytesMax: 32 * MiB,
-  /** Traces, times spans of each, that Grafana gets. */
+  /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /** Metrics for Grafana are exact if the blocks of the time are smaller than this. Otherwise they come from counts by the minute, if these suffice. */
+  /** Metrics queries from Grafana are exact if the time range covers less block data than this. Otherwise they use per-minute rollups where possible. */
   countedBytesMax: 8 * MiB,
-  /** Series of `--service-graph` by operation, and as many between services. Further operations count together. */
+  /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,
-  /** Bytes of blocks that wait to be counted for `--service-graph`. Further ones are left out. */
+  /** Maximum total size of the blocks queued for `--service-graph`. Additional blocks are skipped. */
   serviceGraphWaitingBytesMax: 16 * MiB,
-  /** Spans of one second that a node looks at to find out what changed. Of more, it looks at a half, a quarter and so on. */
+  /** Maximum number of spans per second that change detection examines. Above this rate, it samples a half, a quarter and so on. */
   watchedSpansPerSecond: 1_000,
-  /** Bytes of memory for what it counts of them, with 1 MiB for traces that are not complete. */
+  /** Memory budget for change detection, including 1 MiB for incomplete traces. */
   watchedCallsBytesMax: 8 * MiB,
-  /** Size of a request with spans of Zipkin, after decompression. Zipkin's reporters send less. */
+  /** Maximum size of a Zipkin ingest request, after decompression. Zipkin reporters stay below it. */
   translatedBytesMax: 5 * MiB,
-  /** Characters of a search query. */
+  /** Maximum length of a search query, in characters. */
   queryCharactersMax: 16_384,
-  /** Characters of a query that a response suggests, which must fit into a link. */
+  /** Maximum length of a query that a response suggests, which must fit into a URL. */
   suggestedQueryCharactersMax: 2_048,
-  /** Brackets inside brackets in a search query. */
+  /** Maximum nesting depth of brackets in a search query. */
   queryDepthMax: 32,
-  /** Characters of all patterns of a search query together. Lists of names, such as `^(cart|pay)$`, do not count. */
+  /** Maximum combined length of the regular expressions in a search query, in characters. Lists of names, such as `^(cart|pay)$`, do not count. */
   patternCharactersMax: 1_024,
-  /** Length of one pattern with its repetitions written out. */
+  /** Maximum length of one regular expression after its repetitions are expanded. */
   patternSizeMax: 500,
-  /** A large pattern sees only this many bytes of a value. */
+  /** A complex regular expression is matched against at most this many bytes of a value. */
   patternTextBytesMax: 16 * KiB,
-  /** Bytes of text times instructions of the compiled pattern. Large patterns see less of a text, so that none holds the node. */
+  /** Work budget for one regular expression match: input bytes multiplied by compiled instructions. The input is truncated to fit, so that no match can stall the node. */
   patternWorkMax: 512 * KiB,
-  /** Services or operations in one answer with statistics. */
+  /** Maximum number of services or operations in one statistics response. */
   statisticsSeriesMax: 1_000,
-  /** The same for a response without steps, such as the list of services for Jaeger and Zipkin. */
+  /** Maximum number of series in a response without time steps, such as the service list for Jaeger and Zipkin. */
   listedSeriesMax: 10_000,
-  /** Series times steps in one answer with statistics. */
+  /** Maximum number of data points (series multiplied by steps) in one statistics response. */
   statisticsCellsMax: 100_000,
-  /** Spans that a node looks at one by one to count those that match a query. If more may match, it takes a sample. */
+  /** Maximum number of spans that a node scans to count a query's matches exactly. If more spans may match, it samples them. */
   countedSpansMax: 2_000_000,
-  /** Spans that such a sample looks at. */
+  /** Maximum number of spans scanned for a sampled count. */
   sampledSpansMax: 500_000,
-  /** Matching spans that are compared with one another, so that one that was sent twice counts once. */
+  /** Maximum number of matching spans that are tracked for deduplication, so that a resent span counts once. */
   countedSpansToldApart: 100_000,
-  /** Blocks of the log that are opened for an answer from a sample. */
+  /** Maximum number of log blocks read for a sample. */
   sampleBlocksMax: 100,
-  /** A sample ends after this much work. */
+  /** Processing time budget for a sample. */
   sampleWorkMs: 50,
-  /** A sample ends after this time, however little was read until then. */
+  /** Timeout for a sample, regardless of how much has been read. */
   sampleMs: 1_000,
-  /** Traces that are counted for a chart of traces that meet several conditions. */
+  /** Maximum number of traces sampled to chart a query with several conditions. */
   sampleTracesMax: 200,
-  /** Traces on each side of a comparison that says what some traces have in common. */
+  /** Maximum number of traces on each side of a trace comparison. */
   comparedTracesMax: 60,
-  /** Spans on each side that `compare()` of TraceQL looks at. */
+  /** Maximum number of spans that the TraceQL `compare()` function examines on each side. */
   comparedSpansMax: 2_000,
-  /** Bytes of adjacent blocks in which the service map looks for the parents of spans. */
+  /** Size of the run of adjacent blocks in which the service map searches for a span's parent. */
   sampleRunBytes: 2 * MiB,
-  /** The main thread converts JSON up to this size. A worker thread converts larger JSON. */
+  /** Maximum size of JSON that is converted on the main thread. Larger documents go to a worker thread. */
   jsonInlineBytesMax: 256 * KiB,
-  /** JSON that the worker thread writes in one step. */
+  /** Size of the JSON chunks that the worker thread produces. */
   jsonChunkBytes: 256 * KiB,
-  /** Steps of `nice` by which the thread that writes JSON yields to the rest of the node, so that a large answer does not delay heartbeats. */
+  /** `nice` increment of the JSON worker thread, so that a large response does not delay heartbeats. */
   jsonNice: 10,
-  /** A worker thread for JSON ends when nothing has used it for this long; it may take twice as long. */
+  /** A JSON worker thread exits after it has been idle for between one and two times this duration. */
   jsonThreadIdleMs: 10_000,
-  /** `quorate cluster transfer` fails when no new leader is known after this time. */
+  /** `quorate cluster transfer` fails if no new leader is elected within this time. */
   transferDeadlineMs: 3_000,
-  /** A leader that is told to stop tries for this long to hand over to another node. */
+  /** Time that a leader spends trying to transfer leadership during shutdown. */
   handOverMs: 1_000,
-  /** A node that stops waits at most this long until spans that only its own disk has, in mode ap, are copied. */
+  /** Maximum time that a node in AP mode waits during shutdown for its unreplicated spans to be replicated. */
   drainPatienceMs: 5_000,
-  /** After `quorate cluster ok-to-stop`, the node has this time to stop. Until it is back, or the time is over, no other node may stop. */
+  /** Time that a node has to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until the node is back or this time expires. */
   stopPermitMs: 60_000,
-  /** A node may stop only if enough others had the whole log at most this long ago. */
+  /** Maximum replication lag of the voters that must form a quorum for another node to be allowed to stop. */
   stopLagMs: 1_000,
-  /** Body of a request that changes the cluster. */
+  /** Maximum body size of a cluster administration request. */
   adminBodyBytesMax: 16 * KiB,
-  /** Any JSON body except an export, and any body on a route without a limit of its own. */
+  /** Maximum size of a JSON request body other than an export, and the default for routes without their own limit. */
   jsonBodyBytesMax: 1 * MiB,
-  /** Nesting of arrays and objects in any JSON body except an export. */
+  /** Maximum nesting depth of arrays and objects in a JSON request body other than an export. */
   jsonBodyDepthMax: 64,
-  /** Traces in one deletion. */
+  /** Maximum number of traces in one deletion. */
   deletionTracesMax: 1024 * 1024,
-  /** Body of a request of an agent. Its client can send an icon of itself. */
+  /** Maximum body size of an MCP request, which may include the client's icon. */
   mcpBodyBytesMax: 1 * MiB,
-  /** A node that asked the leader to confirm a lookup, and got no answer, asks again after this time. */
+  /** Interval at which a node retries an unanswered ReadIndex request. */
   readRetryMs: 150,
-  /** A node that sent spans to the leader, and does not see them in its own log, sends them again after this time. */
+  /** A node resends a block to the leader if the block has not appeared in its own copy of the log within this time. */
   forwardRetryMs: 400,
 
-  /** Size of one request, before and after decompression. */
+  /** Maximum size of a request, both before and after decompression. */
   requestBytesMax: 64 * MiB,
-  /** How many times its own size a compressed request may grow when decompressed; up to 1 MiB is always allowed. */
+  /** Maximum compression ratio of a request. Any request may expand to 1 MiB. */
   inflationRatioMax: 100,
-  /** Memory for all requests that are being received, decompressed and stored. The node answers 503 to requests above it (rule C6). */
+  /** Memory budget for all requests that are being received, decompressed and stored. Requests that exceed it are rejected with 503 (rule C6). */
   admissionBytesMax: 96 * MiB,
-  /** Memory kept from finished requests for the next ones. One buffer takes at most an eighth of it. */
+  /** Capacity of the pool of reusable request buffers. Buffers larger than an eighth of it are not pooled. */
   spareBufferBytesMax: 8 * MiB,
-  /** A node refuses exports while an earlier one has waited this long. So those that it takes are answered in time. An export waits for a place in a block. */
+  /** A node rejects new exports while an earlier one has been queued for this long. Shedding load lets the accepted exports, which queue for space in a block, meet their deadline. */
   queueWaitMsMax: 500,
-  /** Size of the URL and headers of an HTTP request. An access token that lists hundreds of groups fits. */
+  /** Maximum combined size of the URL and headers of an HTTP request. It is large enough for an access token that lists hundreds of groups. */
   headerBytesMax: 64 * KiB,
-  /** The headers of a request must arrive within this time. Refused requests count as `requestTimeoutMs`. */
+  /** Timeout for receiving the headers of a request. Metrics count violations under `requestTimeoutMs`. */
   headersTimeoutMs: 10_000,
-  /** A whole request must arrive within this time. */
+  /** Timeout for receiving a complete request. */
   requestTimeoutMs: 30_000,
-  /** A node closes a client connection on which nothing moved for this long. */
+  /** A node closes a client connection that has been idle for this long. */
   idleTimeoutMs: 75_000,
-  /** Connections from one remote address, for HTTP and gRPC separately. The node closes further ones at once. */
+  /** Maximum number of connections from one remote address, applied separately to HTTP and gRPC. Additional connections are closed immediately. */
   connectionsPerSourceMax: 1_024,
-  /** Connections over HTTP, and as many over gRPC, in percent of `ulimit -n`. The node closes further ones at once, because it could not write its log without files. */
+  /** Maximum number of client connections as a percentage of `ulimit -n`, applied separately to HTTP and gRPC. Additional connections are closed immediately, to leave file descriptors for the log. */
   connectionsPercentMax: 40,
-  /** Requests on one HTTP connection that wait for an earlier answer. The node closes a connection with more. */
+  /** Maximum number of pipelined requests on one HTTP connection. A connection that exceeds it is closed. */
   pipelinedRequestsMax: 16,
-  /** The log repeats a warning about the same mistake of the same client after this time. */
+  /** Minimum interval between log warnings about the same error from the same client. */
   clientWarningsMs: 60_000,
-  /** Warnings about mistakes of clients that the log takes in `clientWarningsMs`. */
+  /** Maximum number of warnings about client errors that are logged per `clientWarningsMs`. */
   clientWarningsMax: 20,
-  /** Of these, warnings about clients at one remote address. */
+  /** Maximum number of warnings that are logged for one remote address per `clientWarningsMs`. */
   clientWarningsPerSourceMax: 10,
-  /** The audit sums up refused requests of the same kind over this time. */
+  /** Window over which the audit log aggregates rejected requests of the same kind. */
   auditRefusalsMs: 60_000,
-  /** Refused requests that have a line of their own in the audit in `auditRefusalsMs`. */
+  /** Maximum number of rejected requests that get their own audit record per `auditRefusalsMs`. */
   auditRefusalsMax: 20,
-  /** Commands that may begin to sign somebody in, by client and minute. Each costs the identity provider a request. */
+  /** Maximum number of command-line sign-in attempts per client per minute. Each attempt sends a request to the identity provider. */
   signInsPerMinuteMax: 30,
-  /** Memory for lines that the file of `--audit` does not take, because its disk is full or slow. */
+  /** Memory for buffering audit records while the disk of the `--audit` file is full or slow. */
   auditWaitingBytesMax: 1 * MiB,
-  /** With `--self-traces`, an export that took this long becomes a span. */
+  /** With `--self-traces`, an export that takes at least this long is recorded as a span. */
   slowExportMs: 250,
-  /** Spans that a node makes of its own requests in a second, with `--self-traces`. It makes none of the requests above that. */
+  /** Maximum number of spans per second that a node records with `--self-traces`. Additional requests are not traced. */
   selfSpansPerSecondMax: 10,
-  /** gRPC calls at a time on one connection. */
+  /** Maximum number of concurrent gRPC calls per connection. */
   streamsPerConnectionMax: 256,
-  /** gRPC health checks at a time on one connection. They need no token. */
+  /** Maximum number of concurrent gRPC health checks per connection. Health checks require no token. */
   healthCallsPerConnectionMax: 16,
-  /** A node that stops waits this long for requests in progress. Then it closes their connections. */
+  /** Grace period for in-flight requests during shutdown. Their connections are closed when it expires. */
   stopPatienceMs: 6_000,
 
-  /** Size of one span, and of its resource and scope together. Larger spans are rejected and named in partial_success. */
+  /** Maximum size of a span, and of its resource and scope combined. Larger spans are rejected and reported in `partial_success`. */
   spanBytesMax: 4 * MiB,
-  /** Nesting of lists and maps in an attribute value. */
+  /** Maximum nesting depth of arrays and maps in an attribute value. */
   anyValueDepthMax: 32,
-  /** Attributes of one span, event, link, resource or scope. Agents have one for each part of each message. */
+  /** Maximum number of attributes per span, event, link, resource or scope. AI agent SDKs emit one for each part of each message. */
   attributesMax: 10_000,
-  /** Events of one span: ten times what SDKs send by default. */
+  /** Maximum number of events per span: ten times the SDK default. */
   eventsMax: 1_280,
-  /** Links of one span: ten times what SDKs send by default. */
+  /** Maximum number of links per span: ten times the SDK default. */
   linksMax: 1_280,
-  /** Protobuf fields of one span, one resource or one scope, nested ones included. This bounds the time that each takes. */
+  /** Maximum number of protobuf fields per span, resource or scope, including nested fields. This bounds the decoding time. */
   fieldsMax: 100_000,
-  /** Length of an attribute key. */
+  /** Maximum length of an attribute key. */
   keyBytesMax: 1 * KiB,
-  /** Size of an attribute value in protobuf. Agents have whole conversations in one: 3 MiB, and what is around them. */
+  /** Maximum protobuf size of an attribute value. AI agent SDKs put whole conversations into one value, so this allows 3 MiB plus overhead. */
   valueBytesMax: 3_584 * KiB,
-  /** Each scope is stored with a copy of its resource. All copies together may have this many times the size of the request, or 1 MiB if that is more. */
+  /** Each scope is stored with a copy of its resource. The total size of the copies is limited to this multiple of the request size, or to 1 MiB if that is larger. */
   sharedRatioMax: 16,
-  /** Spans of one request. Further spans are rejected and named in partial_success. A request with twice as many resources and scopes is refused. */
+  /** Maximum number of spans per request. Additional spans are rejected and reported in `partial_success`. A request with twice as many resources and scopes is rejected entirely. */
   spansPerRequestMax: 100_000,
 
-  /** The node closes a block, and sends it to the log, when it holds this many bytes of spans before compression. */
+  /** Uncompressed size at which a node seals a block and proposes it. */
   blockRawBytesTarget: 4 * MiB,
-  /** A block is compressed in frames of this many bytes. A larger trace has a frame of its own (rule C5). Larger frames take less space, and longer to open. With 72 KiB, an export of 512 usual spans has one frame less than with 64. */
+  /** Target uncompressed size of a frame. A larger trace gets its own frame (rule C5). Larger frames compress better but take longer to read. A typical export of 512 spans needs one frame fewer at 72 KiB than at 64 KiB. */
   frameRawBytesTarget: 72 * KiB,
-  /** Size of one block in the log. */
+  /** Maximum size of a block in the log. */
   blockBytesMax: 10 * MiB,
-  /** Blocks that one node has sent to the log and that are not yet committed. */
+  /** Maximum number of uncommitted blocks that one node may have proposed. */
   blocksInFlightMax: 4,
 
-  /** Log entries in one message from the leader to a follower. */
+  /** Maximum number of log entries in one append message. */
   appendEntriesMax: 64,
-  /** Bytes of log entries in one message from the leader to a follower. A single larger entry travels alone. */
+  /** Maximum size of the log entries in one append message. A single larger entry is sent alone. */
   appendBytesMax: 1 * MiB,
-  /** Messages with log entries that the leader sends to one follower before the first is confirmed. */
+  /** Maximum number of unacknowledged append messages per follower. */
   inflightMessagesMax: 32,
-  /** Bytes of log entries that the leader sends to one follower before the first is confirmed. */
+  /** Maximum size of the unacknowledged log entries per follower. */
   inflightBytesMax: 16 * MiB,
-  /** Bytes of log entries that the leader holds and that are not yet committed. Above it the leader takes no more spans. */
+  /** Maximum size of the leader's uncommitted entries. Above it, the leader stops accepting blocks. */
   uncommittedBytesMax: 64 * MiB,
-  /** Bytes of log entries that wait for the leader's own disk, committed or not. Above it the leader takes no more spans. */
+  /** Maximum size of the entries, committed or not, that the leader has yet to sync to its disk. Above it, the leader stops accepting blocks. */
   unsyncedBytesMax: 64 * MiB,
-  /** Blocks that reach the leader while it writes its log wait for each other, to share the next write, but no longer than this. */
+  /** Maximum group commit delay for blocks that reach the leader while it is writing its log. */
   gatherMsMax: 4,
-  /** Blocks below this size wait until earlier ones are committed, and a gateway joins exports below it: a small one costs nearly as much as a large one. */
+  /** Blocks below this size wait until earlier ones are committed, and a gateway batches exports below it, because a small write costs nearly as much as a large one. */
   smallBytes: 64 * KiB,
-  /** Below this size, blocks and writes of the log wait for senders that are about to send again. */
+  /** Blocks and log writes below this size wait for senders that are expected to send again shortly. */
   sharedBytesTarget: 1 * MiB,
-  /** Senders that were answered together have at least this long to send again. What the first of them sent waits for the others. */
+  /** Minimum time that a batch waits for the senders of the previous batch to send again. */
   returnMsMin: 4,
-  /** They have twice as long as they lately took, but at most this long. Nobody waits for senders that lately took longer. 48 ms would save 13 % of the CPU time at full load, and double the latency at a fixed rate. */
+  /** Maximum time that a batch waits for those senders. Within these bounds, it waits twice as long as they recently took, and it does not wait for slower senders. 48 ms would save 13% of CPU time at full load, but double the latency at a fixed rate. */
   returnMsMax: 16,
-  /** Memory for recent log entries, from which followers and lookups are served. */
+  /** Capacity of the cache of recent log entries, which serves followers and lookups. */
   entryCacheBytesMax: 16 * MiB,
-  /** Memory for encoded log entries, so that the leader encodes each entry once for its log and all followers. */
+  /** Capacity of the cache of encoded entries, which lets the leader encode each entry once for its log and all followers. */
   recordsBytesMax: 2 * MiB,
-  /** How far the old generation of V8's heap grows before it is collected, in percent of what was alive. The default of V8 is about 100. 225 would save some 15 MB, and cost more full collections. */
+  /** Growth of V8's old generation between collections, as a percentage of the live heap. V8's default is about 100. 225 would save about 15 MB at the cost of more full collections. */
   heapGrowingPercent: 300,
-  /** The same for a node that takes in no spans, or reads much from its disk. */
+  /** Replaces `heapGrowingPercent` on a node that is not ingesting spans, or is reading heavily from disk. */
   heapGrowingPercentReading: 40,
-  /** The number of bytes after which a node counts as reading much, or writing much. */
+  /** Number of bytes after which a node counts as read-heavy or write-heavy. */
   heapBytesNoted: 2 * MiB,
-  /** It counts as reading much for this time. */
+  /** Time for which a node continues to count as read-heavy. */
   heapReadingMs: 2_000,
-  /** Bytes of log entries in one answer to `quorate backup`, and so in one file of a backup. */
+  /** Target size of one response to `quorate backup`, and therefore of one backup file. */
   logPieceBytesTarget: 256 * MiB,
-  /** Bytes of log entries in one write to disk. */
+  /** Maximum size of the log entries in one disk write. */
   logBatchBytesMax: 4 * MiB,
-  /** Bytes at the end of the log that a node checks when it starts (rule F3). */
+  /** Size of the log tail that a node verifies at startup (rule F3). */
   logVerifyBytes: 64 * MiB,
 
-  /** Bytes of expired log entries that a node deletes in one step (rule E2). */
+  /** Maximum size of the expired entries deleted in one step (rule E2). */
   trimStepBytes: 32 * MiB,
-  /** Expired log entries that a node deletes in one step (rule E2). */
+  /** Maximum number of expired entries deleted in one step (rule E2). */
   trimStepEntriesMax: 2_000,
-  /** After each step of deleting expired entries the node rests this many times as long as the step took (rule E2). */
+  /** Delay after each step of deleting expired entries, as a multiple of the step's duration (rule E2). */
   trimRestRatio: 3,
 
-  /** A node that asked for a copy of a damaged log entry, and got none, asks the next node after this time. */
+  /** Timeout for fetching a corrupt entry from a peer, after which the next peer is tried. */
   repairRetryMs: 500,
-  /** Damaged log entries that a node repairs at a time. It also serves this many repairs of other nodes at a time. */
+  /** Maximum number of concurrent entry repairs, applied separately to a node's own repairs and to those it serves for peers. */
   repairsAtOnce: 4,
 
-  /** How fast the scrub reads the log. The scrub reads the whole log in the background to find damage (rule F3). */
+  /** Read rate of the scrub, which checks the whole log for corruption in the background (rule F3). */
   scrubBytesPerSecond: 1 * MiB,
-  /** Time between two reads of the scrub. */
+  /** Interval between the scrub's reads. */
   scrubTickMs: 250,
-  /** The scrub pauses while more bytes than this wait to be written to the log. */
+  /** The scrub pauses while more bytes than this are waiting to be written to the log. */
   scrubYieldBytes: 1 * MiB,
-  /** Time from the end of one pass of the scrub to the start of the next. */
+  /** Delay between the end of one scrub pass and the start of the next. */
   scrubRestMs: 3_600_000,
 
-  /** A node looks at the free space on its disk this often (rule A5). */
+  /** Interval at which a node checks its free disk space (rule A5). */
   spaceLookMs: 500,
-  /** Free space below which a node refuses exports; `--free-space-min` changes this. On disks above 40 GiB, the next limit is less, and counts. */
+  /** A node rejects exports when less than this share of its disk is free; `--free-space-min` overrides it. On disks above 40 GiB, `spaceLowBytesMax` is smaller and applies instead. */
   spaceLowPercent: 5,
   spaceLowBytesMax: 2048 * MiB,
-  /** A node also refuses exports while fewer bytes than this are free; on disks below 512 MiB, an eighth of the disk. */
+  /** A node also rejects exports when fewer bytes than this are free. On disks below 512 MiB, the threshold is an eighth of the disk. */
   spaceLowBytesMin: 64 * MiB,
-  /** A node stores no spans at all while fewer bytes than this are free, and a node that starts waits for them; on disks below 512 MiB, a sixteenth of the disk. */
+  /** With fewer free bytes than this, a node stores no spans at all, and startup waits for space. On disks below 512 MiB, the threshold is a sixteenth of the disk. */
   spaceReserveBytes: 32 * MiB,
-  /** Size of the ballast, a file that a node deletes when its disk is too full to start; on disks below 1 GiB, a sixteenth of the disk. */
+  /** Size of the ballast file, which a node deletes if its disk is too full to start. On disks below 1 GiB, it is a sixteenth of the disk. */
   ballastBytes: 64 * MiB,
-  /** A node begins to write the ballast this long after its start. */
+  /** Delay after startup before a node starts writing the ballast file. */
   ballastDelayMs: 10_000,
-  /** Bytes of the ballast that are written in one step. */
+  /** Number of bytes appended to the ballast file in one step. */
   ballastPieceBytes: 4 * MiB,
 
-  /** A leader hands over to another voter when its own disk was much slower for this long (rule G3). */
+  /** A leader transfers leadership after its disk has been much slower than another voter's for this long (rule G3). */
   reliefSlowDiskMs: 5_000,
-  /** A leader that is low on disk space for this long hands over to a voter that has space (rule G3). */
+  /** A leader that has been low on disk space for this long transfers leadership to a voter that has space (rule G3). */
   reliefLowSpaceMs: 1_000,
-  /** Shortest time between two such hand-overs in the whole cluster. */
+  /** Minimum cluster-wide interval between leadership transfers caused by disk problems. */
   reliefEveryMs: 60_000,
-  /** A hand-over that failed is tried again, with another voter, after this time. */
+  /** Delay before a failed leadership transfer is retried with another voter. */
   reliefRetryMs: 5_000,
 
-  /** A clock that is further from the median of the voters raises the clock alarm. While that node leads, nothing expires by age (rule E3). */
+  /** A node raises the clock alarm when its clock differs from the voters' median by more than this. Age-based retention is paused while that node is the leader (rule E3). */
   clockToleranceMs: 60_000,
-  /** The time that a voter reported for its clock is used for this long. */
+  /** Time for which a voter's reported clock reading remains valid. */
   clockReportMs: 60_000,
-  /** Seconds of stored spans that may expire in one second, so that a wrong clock cannot delete much. */
+  /** Maximum number of seconds of data that may expire per second, which limits how much a wrong clock can delete. */
   expiryPaceMax: 10,
 
-  /** Bytes that wait to be sent to one other node, for messages without spans. */
+  /** Capacity of the send queue per peer on the control channel, which carries no spans. */
   controlQueueBytesMax: 4 * MiB,
-  /** Bytes that wait to be sent to one other node, for messages with spans. */
+  /** Capacity of the send queue per peer on the bulk channel, which carries spans. */
   bulkQueueBytesMax: 48 * MiB,
-  /** Size of one message between nodes. */
+  /** Maximum size of a peer message. */
   frameBytesMax: 32 * MiB,
-  /** Size of the header of one message between nodes. */
+  /** Maximum size of the header of a peer message. */
   frameHeaderBytesMax: 16 * KiB,
-  /** Connections from other nodes that have not yet said which node they are. For a further one, the node closes the oldest. */
+  /** Maximum number of inbound peer connections that have not completed the handshake. Above it, the oldest is closed. */
   strangersMax: 64,
-  /** A node gives up a connection to another node that is not established after this time. */
+  /** Timeout for establishing a connection to a peer. */
   connectTimeoutMs: 2_000,
-  /** Wait before the first attempt to connect again to another node. It doubles with each failed attempt. */
+  /** Initial backoff before reconnecting to a peer. It doubles after each failed attempt. */
   reconnectMsMin: 50,
-  /** Longest wait between two attempts to connect to another node. */
+  /** Maximum backoff before reconnecting to a peer. */
   reconnectMsMax: 2_000,
-  /** A node checks an idle connection to another node this often. */
+  /** Ping interval on peer connections. */
   pingMs: 1_000,
-  /** A node closes a connection for messages without spans on which nothing arrived for this long, and connects again. */
+  /** A node reconnects after receiving nothing on a control connection for this long. */
   controlSilenceMs: 3_000,
-  /** A node closes a connection for messages with spans on which nothing arrived for this long, and connects again. */
+  /** A node reconnects after receiving nothing on a bulk connection for this long. */
   bulkSilenceMs: 10_000,
 
-  /** A gateway asks each member this often how it is, and which members there are. */
+  /** Interval at which a gateway probes each member for its health and the member list. */
   memberLookMs: 5_000,
-  /** It also asks when a request failed, or has no answer after this time. */
+  /** A gateway also probes a member when a request fails, or has had no response for this long. */
   memberSilenceMs: 500,
-  /** Shortest time between two such questions to one member. */
+  /** Minimum interval between probes of one member. */
   memberLookMsMin: 250,
-  /** A member that does not answer the question in this time is out: requests that wait for it go to another member. */
+  /** Probe timeout. A member that exceeds it is marked down, and its pending requests go to another member. */
   memberAnswerMs: 1_000,
-  /** A gateway asks a member again this long after it went out. The time doubles with each question that fails. */
+  /** Initial backoff before a gateway probes a member that is down. It doubles after each failed probe. */
   memberOutMsMin: 1_000,
-  /** Longest time between two questions to a member that is out. */
+  /** Maximum backoff before a gateway probes a member that is down. */
   memberOutMsMax: 30_000,
-  /** Requests that a gateway may send to a second member, in percent of all requests. With more, it would add to the load of a cluster that is overloaded. */
+  /** Retry budget of a gateway, as a percentage of all requests. More retries would add to the load on an overloaded cluster. */
   secondTriesPercentMax: 20,
-  /** Second tries that a gateway saves up for the moment when a member fails. */
+  /** Maximum number of unused retries that a gateway accumulates for when a member fails. */
   secondTriesSaved: 100,
-  /** If a cell has not acknowledged an export in this time, a gateway sends it to another cell, too. */
+  /** If a cell has not acknowledged an export within this time, a gateway also sends the export to another cell. */
   cellPatienceMs: 1_500,
-  /** Connections of a gateway to one member, for requests whose answers end soon. */
+  /** Maximum number of connections from a gateway to one member for non-streaming requests. */
   memberConnectionsMax: 256,
-  /** Streams of events and live tails that a gateway reads from one member. */
+  /** Maximum number of event streams and live tails that a gateway proxies from one member. */
   memberStreamsMax: 128,
-  /** Longest answer of a member to a request for a WebSocket that it refuses. */
+  /** Maximum size of a member's response to a rejected WebSocket upgrade. */
   socketRefusalBytesMax: 64 * 1024,
-  /** A gateway joins small exports that come while a node stores earlier ones. They wait no longer than this. */
+  /** Maximum time that a gateway holds small exports for batching while a node is storing earlier ones. */
   joinMsMax: 20,
-  /** Joined exports are sent at once when they have this many bytes together. */
+  /** Size at which a batch of exports is sent immediately. */
   joinedBytesTarget: 256 * KiB,
-  /** If a node did not take joined exports as a whole, the exports of these clients go one by one for this long. */
+  /** After a node has not accepted a batch in full, the exports of the affected clients are sent individually for this long. */
   apartMs: 60_000,
-  /** Tokens whose clients a gateway knows at a time, to join their small exports. */
+  /** Maximum number of tokens for which a gateway batches small exports at the same time. */
   joinersMax: 256,
-  /** Requests with metrics or logs that a gateway passes on at once. */
+  /** Maximum number of concurrent metrics or logs requests that a gateway forwards. */
   otherSignalsMax: 256,
 
-  /** Traces that the index gathers in memory before it writes them as one window (rule F2). */
+  /** Number of traces that the index buffers in memory before it writes them as one window (rule F2). */
   indexWindowTraces: 8_192,
-  /** After each block of an earlier version that a node summarises for searches, it rests for this time. */
+  /** Delay after each block while a node backfills summaries for blocks written by older versions. */
   summaryRestMs: 10,
-  /** After a failure, a node goes on summarising blocks of earlier versions after this time. */
+  /** Delay before the summary backfill resumes after a failure. */
   summaryRetryMs: 60_000,
-  /** A node looks this often whether it has blocks with deleted traces. */
+  /** Interval at which a node checks for blocks that contain deleted traces. */
   cleaningEveryMs: 1_000,
-  /** It takes deleted traces out of this many blocks before it has the disk forget what was there. */
+  /** Number of blocks that are purged of deleted traces before their old versions are compacted away. */
   cleanedAtOnce: 256,
-  /** Memory for summaries of index windows that searches have read. */
+  /** Capacity of the cache of window summaries that searches read. */
   searchSummaryBytesMax: 16 * MiB,
-  /** Memory for what index windows say about the spans of each minute. */
+  /** Capacity of the cache of per-minute rollups. */
   windowRowsBytesMax: 8 * MiB,
-  /** An export that comes again within this time is counted as one that may have been stored twice. */
+  /** An export that arrives again within this time is counted as a possible duplicate. */
   repeatedExportMs: 600_000,
-  /** Exports with which a new one is compared for that. */
+  /** Maximum number of recent exports that are tracked for duplicate detection. */
   recentExportsMax: 131_072,
-  /** Memory for sums of hours that statistics of long times have read. */
+  /** Capacity of the cache of hourly rollups, which serve statistics over long time ranges. */
   hourSumsBytesMax: 8 * MiB,
-  /** Memory for filters that say which index windows may hold a trace. Those of older windows are on disk. */
+  /** Memory for the filters that identify the index windows that may contain a trace. Filters of older windows stay on disk. */
   traceFilterBytesMax: 16 * MiB,
-  /** The index is written to disk after this many log entries, or after `indexFlushMs` (rule F1). */
+  /** The index is flushed after this many log entries or after `indexFlushMs`, whichever comes first (rule F1). */
   indexFlushEntries: 2_048,
-  /** The index is written to disk after this time, or after `indexFlushEntries` (rule F1). */
+  /** The index is flushed after this time or after `indexFlushEntries`, whichever comes first (rule F1). */
   indexFlushMs: 15_000,
-  /** Full windows of the index that are written to disk at a time. Eight at once would stall every node at the same entry. */
+  /** Number of full index windows per flush. Flushing eight at once would stall every node at the same entry. */
   indexFlushWindows: 1,
-  /** Windows of the index that stay after all their spans have expired, so that a lookup can say that a part of a trace has expired. */
+  /** Number of fully expired index windows that are retained, so that a lookup can report that part of a trace has expired. */
   indexExpiredWindows: 16,
-  /** Expired windows of the index that are deleted at a time. */
+  /** Maximum number of expired index windows deleted in one step. */
   indexCleanWindows: 64,
-  /** Keys of the index that are deleted in one batch. */
+  /** Maximum number of index keys deleted in one batch. */
   indexCleanKeys: 256,
-  /** Windows of the index that cover the whole retention. Only whole windows expire, so about this fraction of the retention expires at a time. */
+  /** Number of index windows into which the retention period is divided. Data expires one whole window at a time. */
   retentionWindows: 24,
-  /** Shortest time that a window of the index covers when it is closed for retention. */
+  /** Minimum time span of an index window that is closed for retention. */
   retentionWindowMsMin: 1_000,
-  /** Fewest bytes that a window of the index covers when it is closed for retention. */
+  /** Minimum amount of data in an index window that is closed for retention. */
   retentionWindowBytesMin: 1 * MiB,
-  /** The leader removes expired entries from the log at most this often. */
+  /** Minimum interval between trims of the log. */
   trimEveryMs: 5_000,
 
-  /** An `erase` entry names at most this many traces. A deletion of more has several entries. */
+  /** Maximum number of traces in one `erase` entry. Larger deletions use several entries. */
   erasedTracesMax: 16_384,
 
-  /** A file of the archive has at most this much of spans, before compression. */
+  /** Maximum uncompressed size of the spans in one archive file. */
   archiveRawBytesMax: 512 * MiB,
-  /** A node that leads looks this often whether a file of the archive is due. */
+  /** Interval at which the leader checks whether an archive file is due. */
   archiveLookMs: 500,
-  /** After a failure, the archive is tried again after this time, or after twice as long as the last time. */
+  /** Initial and maximum backoff after an archive failure. The delay doubles after each failure. */
   archiveRetryMs: 1_000,
   archiveRetryMsMax: 60_000,
-  /** An alarm tells operators when a file of the archive is due for longer. */
+  /** An alarm is raised when an archive file is overdue by more than this. */
   archiveLagMsMax: 900_000,
-  /** A trace is kept by the rules of its services in the file, and this long before and after it. */
+  /** The rules that select a trace for the archive consider its spans in the file, and within this margin before and after the file. */
   archiveAroundMs: 60_000,
-  /** Files of the archive expire at most this often. */
+  /** Minimum interval between expirations of archive files. */
   archiveExpireEveryMs: 600_000,
-  /** An upload to the archive ends after ten minutes at most. After this time, a deletion looks for files that came late. */
+  /** Delay after a deletion before the archive is swept for late uploads. An upload takes at most ten minutes. */
   archiveSweepAfterMs: 3_600_000,
-  /** Once traces were deleted, the leader looks this often for files in the archive that the log does not name. */
+  /** Once traces have been deleted, the leader sweeps the archive at this interval for files that the log does not reference. */
   archiveSweepEveryMs: 86_400_000,
-  /** Legal holds at a time. */
+  /** Maximum number of active legal holds. */
   holdsMax: 10_000,
-  /** Characters of the ticket of a hold or a deletion. */
+  /** Maximum length of the ticket of a hold or deletion, in characters. */
   ticketCharactersMax: 200,
 
-  /** A node that could not rebuild its index, mostly for lack of disk space, tries again after this time. */
+  /** Delay before a failed index rebuild is retried. The usual cause is a lack of disk space. */
   indexRebuildRetryMs: 1_000,
 } as const;
 
 export type Limits = { readonly [Name in keyof typeof limits]: number };
 
 /**
- * The limits that an operator may set (src/config/node-flags.ts): for the requests of clients, and for the scrub. All
- * others are the same on every node.
+ * The limits that an operator may override with flags (src/config/node-flags.ts): those on client requests, and the
+ * scrub rate. All others are identical on every node.
  */
 export const settableLimits = [
   'requestBytesMax',
@@ -495,10 +498,10 @@ export const settableLimits = [
 export type ClientLimits = Pick<Limits, (typeof settableLimits)[number]>;
 
 /**
- * The fixed limits that a client or an operator can meet: an answer, a deadline or `quorate_limits_met_total` shows them.
- * docs/limits.md has them in this order.
+ * The fixed limits that clients and operators can observe through a response, a timeout or `quorate_limits_met_total`.
+ * docs/limits.md lists them in this order.
  */
-export const shownLimits = [
+export const documentedLimits = [
   'writeDeadlineMs',
   'leaderlessMs',
   'queueWaitMsMax',
@@ -545,7 +548,7 @@ export const shownLimits = [
   'clockToleranceMs',
 ] as const satisfies readonly (keyof Limits)[];
 
-/** Bounds that tests replace by smaller ones. */
+/** The limits that tests override with smaller values. */
 export type Tuning = Pick<
   Limits,
   | 'archiveAroundMs'
@@ -562,22 +565,22 @@ export type Tuning = Pick<
   | 'trimEveryMs'
 >;
 
-/** Entries expire when they are older than `ageMs`, or when the log is larger than `bytes`. null: no limit. */
+/** Entries expire when they are older than `ageMs`, or when the log exceeds `bytes`. Null means no limit. */
 export interface RetentionLimits {
   readonly ageMs: number | null;
   readonly bytes: number | null;
 }
 
-/** A node refuses exports while less space than this is free. The smaller of the two values counts. */
+/** The free disk space below which a node rejects exports. The smaller of the two thresholds applies. */
 export interface FreeSpaceMin {
-  /** Of the disk. */
+  /** Percentage of the disk's capacity. */
   readonly percent: number;
   readonly bytes: number;
 }
 export const defaultFreeSpaceMin: FreeSpaceMin = { percent: limits.spaceLowPercent, bytes: limits.spaceLowBytesMax };
 
-function assertOrdered(ok: boolean, message: string): void {
-  if (ok) return;
+function assertOrdered(condition: boolean, message: string): void {
+  if (condition) return;
   throw new Error(
     `Quorate cannot start: two limits in src/common/limits.ts contradict each other: ${message}. Correct them.`,
   );

@@ -1,4 +1,4 @@
-/** The logger that the parts of a node use. In production it is pino. */
+/** The logging interface for a node's components. Production uses pino. */
 export interface Logger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;

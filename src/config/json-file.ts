@@ -2,7 +2,7 @@
  * Helpers that validate JSON configuration files. They throw ConfigError, which gives the path of the invalid value but
  * never quotes the value.
  */
-import { nearestName } from '../common/nearest-name.ts';
+import { findNearestName } from '../common/nearest-name.ts';
 import { type JsonDocument, readJson } from './json-text.ts';
 import { ConfigError } from './settings.ts';
 
@@ -33,7 +33,7 @@ export function expectObject(value: unknown, path: string, allowedKeys: readonly
     throw new ConfigError(`${path} must be an object with ${allowedKeys.join(', ')}`);
   for (const key of Object.keys(value)) {
     if (allowedKeys.includes(key)) continue;
-    const nearest = nearestName(key, allowedKeys);
+    const nearest = findNearestName(key, allowedKeys);
     throw new ConfigError(
       `${path} has an unknown key: ${nearest === undefined ? `the keys are ${allowedKeys.join(', ')}` : `did you mean "${nearest}"?`}`,
     );

@@ -47,7 +47,7 @@ import {
   resolvePeerTls,
   tlsSettings,
 } from './tls-flags.ts';
-import { manualPage } from '../common/own-files.ts';
+import { manualPage } from '../common/program-files.ts';
 
 /** The validated settings of `quorate start`. */
 export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelCaseValues<typeof telemetrySettings> {

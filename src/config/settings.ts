@@ -5,7 +5,7 @@
  * An unknown flag or config file key is rejected, with a suggestion of the nearest known name. An unknown variable only
  * causes a warning, because it may belong to another program. The tables are in the `*-flags.ts` files.
  */
-import { nearestName } from '../common/nearest-name.ts';
+import { findNearestName } from '../common/nearest-name.ts';
 import { type JsonDocument, readJson } from './json-text.ts';
 
 /** An invalid configuration. The message is a single sentence for the operator. */
@@ -185,7 +185,7 @@ function rejectUnknownSettings(
 ): void {
   for (const name of names) {
     if (known.includes(name)) continue;
-    const nearest = nearestName(name, known);
+    const nearest = findNearestName(name, known);
     const hint =
       nearest === undefined ? `The settings are ${known.map(format).join(', ')}.` : `Did you mean ${format(nearest)}?`;
     throw new ConfigError(`${format(name)}${origin} is not a setting of this command. ${hint}`);
@@ -205,7 +205,7 @@ export function describeUnknownVariables(variables: readonly string[], settings:
     (name) => name.startsWith('QUORATE_') && !known.includes(name) && !kubernetesVariablePattern.test(name),
   );
   return unknownNames.map((name) => {
-    const nearest = nearestName(name, known);
+    const nearest = findNearestName(name, known);
     return `${name} is not a setting and has no effect.${nearest === undefined ? '' : ` Did you mean ${nearest}?`}`;
   });
 }

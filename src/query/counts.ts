@@ -1,12 +1,12 @@
 /** Arithmetic on span counts and rollup rows. */
-import { fineBucketEnd } from '../common/duration-buckets.ts';
-import type { DurationHistogram } from '../common/duration-quantile.ts';
+import { getBucketUpperBoundNs } from '../common/duration-buckets.ts';
+import type { DurationHistogram } from '../common/duration-histogram.ts';
 import { nsPerUsNumber } from '../common/units.ts';
 import type { Rollup } from '../store/blocks/rollups.ts';
 
 export function toDurationHistogram({ longestUs, buckets, counts }: Rollup): DurationHistogram {
   // Below 16 µs, the bucket's upper bound is more precise than a whole number of microseconds.
-  const longestNs = Math.min(longestUs * nsPerUsNumber, fineBucketEnd(buckets.at(-1) ?? 0));
+  const longestNs = Math.min(longestUs * nsPerUsNumber, getBucketUpperBoundNs(buckets.at(-1) ?? 0));
   return { longestNs, buckets, counts };
 }
 

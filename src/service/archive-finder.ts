@@ -9,7 +9,7 @@ import type { ArchiveReader } from '../archive/archive-reader.ts';
 import { spansKey } from '../archive/file-name.ts';
 import { spanSql } from '../archive/span-sql.ts';
 import type { FileFault } from '../common/archive-faults.ts';
-import type { ArchiveReach } from '../common/http-answers.ts';
+import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { nsPerMs } from '../common/units.ts';
 import type { SpanCondition } from '../query/language/query.ts';
 import type { TraceIdPage, TraceFinder } from '../query/read-view.ts';
@@ -125,7 +125,10 @@ function partsIn(files: readonly ArchivedFile[], { fromNs, toNs }: TimeRangeNs):
 }
 
 /** What a search of this time may have to read. */
-export function reachOf(files: readonly ArchivedFile[], time: TimeRangeNs): Pick<ArchiveReach, 'files' | 'bytes'> {
+export function reachOf(
+  files: readonly ArchivedFile[],
+  time: TimeRangeNs,
+): Pick<ArchiveScanEstimate, 'files' | 'bytes'> {
   const read = new Set(partsIn(files, time).map(({ file }) => file));
   return { files: read.size, bytes: [...read].reduce((sum, { bytes }) => sum + bytes, 0) };
 }

@@ -13,7 +13,7 @@ import {
   UnknownFilesError,
 } from '../archive/archive-reader.ts';
 import { spansKey } from '../archive/file-name.ts';
-import { ArchiveFileError, type FileFault, listSkippedFiles, uniqueFaults } from '../common/archive-faults.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { readTrace } from '../otlp/read-trace.ts';
@@ -156,7 +156,7 @@ function describeGaps(
     if (trace === null) throw error;
     return { lacksArchive: true };
   }
-  const faults = uniqueFaults([...skipped, ...(error?.faults ?? []).filter(({ name }) => relevant.has(name))]);
+  const faults = deduplicateFaults([...skipped, ...(error?.faults ?? []).filter(({ name }) => relevant.has(name))]);
   if (faults.length === 0) return {};
   if (trace === null) throw new ArchiveFileError(faults);
   return { lacksArchive: true, skippedFiles: visibility.maskFaults(faults) };

@@ -5,9 +5,9 @@
  * there, so any node can answer the next page, and nothing is kept for a client.
  */
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
-import { type FileFault, uniqueFaults } from '../common/archive-faults.ts';
+import { type FileFault, deduplicateFaults } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
-import type { ArchiveReach } from '../common/http-answers.ts';
+import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
 import { crc32 } from '../platform/digest.ts';
@@ -181,7 +181,7 @@ export class Searches {
   }
 
   /** What a search of the archive may have to read. */
-  async reach(time: TimeRangeNs): Promise<ArchiveReach> {
+  async reach(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const { archive } = this.#archived;
     return { hasArchive: archive !== null, ...reachOf(await this.#expiredFiles(), time) };
   }
@@ -259,7 +259,7 @@ export class Searches {
       const { next, ...end } = yield* marking(results, findings.archived);
       const skipped = [...findings.skipped.values()];
       if (this.#archived.archive !== null) await requireStillArchived(this.#archived.archive, files, skipped);
-      const skippedFiles = uniqueFaults(view.visibility.maskFaults(skipped));
+      const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
       const hasTrimmed = covered.above > emptyLog.index && this.#oldestMs(files) * nsPerMsNumber > Number(time.fromNs);
       return {
         ...end,

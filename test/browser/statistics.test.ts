@@ -1,7 +1,7 @@
 /** Tests the statistics on the home page, the chart, the map and the service page, using spans that arrive late. */
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Change, ChangesAnswer } from '../../src/common/http-answers.ts';
+import type { DetectedChange, ChangesResponse } from '../../src/common/api-types.ts';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
@@ -83,7 +83,7 @@ test("shows when a service's version changed", async () => {
 test('shows a loading message and then the detected changes, each linked to its traces', async () => {
   const page = await browser.open('about:blank');
   const fromMs = Date.now() - 60 * minuteMs;
-  const change: Change = {
+  const change: DetectedChange = {
     ...{ kind: 'failed', service: 'web', operation: 'POST', to: 'push.example', attribute: null },
     ...{ sinceMs: [fromMs, fromMs + 5 * minuteMs], untilMs: null, q: 'service:web to:push.example error' },
     time: { from: `${fromMs}000000`, to: `${Date.now()}000000` },
@@ -97,7 +97,7 @@ test('shows a loading message and then the detected changes, each linked to its 
       usualMs: 30,
     },
   };
-  const responses: ChangesAnswer[] = [
+  const responses: ChangesResponse[] = [
     { changes: [], looked: null, isReading: true, share: 1 },
     { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5 },
   ];

@@ -6,7 +6,7 @@ import { type NodeConfig, nodeSettings, readNodeConfig } from '../../src/config/
 import { toVariableName } from '../../src/config/settings.ts';
 import { formatAddress } from '../../src/platform/pipe.ts';
 import { limits, settableLimits } from '../../src/common/limits.ts';
-import { nearestName } from '../../src/common/nearest-name.ts';
+import { findNearestName } from '../../src/common/nearest-name.ts';
 
 const cluster = 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319';
 const complete = { id: 'n1', data: '/data/n1', cluster };
@@ -373,10 +373,10 @@ describe('an unknown name is refused with the nearest known one', () => {
   });
 
   it('nearest is by edits', () => {
-    expect(nearestName('clutser', ['cluster', 'config'])).toBe('cluster');
-    expect(nearestName('zzz', ['cluster', 'config'])).toBeUndefined();
-    expect(nearestName('fo', ['id', 'to'])).toBe('to');
-    expect(nearestName('fo', ['id'])).toBeUndefined();
+    expect(findNearestName('clutser', ['cluster', 'config'])).toBe('cluster');
+    expect(findNearestName('zzz', ['cluster', 'config'])).toBeUndefined();
+    expect(findNearestName('fo', ['id', 'to'])).toBe('to');
+    expect(findNearestName('fo', ['id'])).toBeUndefined();
   });
 });
 

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Deletion } from '../../src/common/http-answers.ts';
+import type { Deletion } from '../../src/common/api-types.ts';
 import { OneNode } from '../api/one-node.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { OneGateway } from './one-gateway.ts';

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
-import type { Deletion } from '../../src/common/http-answers.ts';
+import type { Deletion } from '../../src/common/api-types.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { checkDirectory, compareReads } from './checks.ts';
 import { drawConfiguration } from './configurations.ts';

@@ -1,5 +1,5 @@
 /** What a client can rely on in an answer: the fields and their types, and the headers of Quorate. */
-import { sentEvents } from '../../src/common/sent-events.ts';
+import { readServerSentEvents } from '../../src/common/server-sent-events.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
 /** Objects whose keys are data, such as the names of services. */
@@ -30,6 +30,6 @@ export async function linesOfAnswer(url: string, request: RequestInit = {}): Pro
 
 /** The data of the first message that has any. */
 async function firstEvent({ body }: Response): Promise<string> {
-  for await (const { data } of sentEvents(body ?? new ReadableStream())) if (data !== null) return data;
+  for await (const { data } of readServerSentEvents(body ?? new ReadableStream())) if (data !== null) return data;
   throw new Error('the stream ended without a message');
 }

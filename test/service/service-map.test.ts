@@ -1,6 +1,6 @@
 /** The service map of a cluster against a plain list of the calls that were sent. */
 import { expect, test } from 'vitest';
-import type { MapEdge } from '../../src/common/http-answers.ts';
+import type { MapEdge } from '../../src/common/api-types.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { ServiceMapAnswer } from '../../src/query/analysis/named-map.ts';

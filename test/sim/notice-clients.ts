@@ -4,7 +4,7 @@
  */
 import { minutesKept } from '../../src/service/changes/call-table.ts';
 import { QuorateError } from '../../src/common/errors.ts';
-import type { Change } from '../../src/common/http-answers.ts';
+import type { DetectedChange } from '../../src/common/api-types.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
@@ -56,7 +56,7 @@ export class NoticeClients {
     if (kind === 'trim') this.#trimmed = decodeTrim(payload).position.index;
     if (kind === 'erase' && decodeTombstoneRecord(payload).isLast) this.#deletions.push(index);
     if (kind !== 'notice') return;
-    const { service } = JSON.parse(Buffer.from(payload).toString()) as Change;
+    const { service } = JSON.parse(Buffer.from(payload).toString()) as DetectedChange;
     // What was told longer ago than the page looks back is forgotten: the clocks of a cluster can jump by days.
     const sinceMs = timeMs - minutesKept * minuteMs;
     for (const [before, old] of this.#notices)
@@ -123,7 +123,7 @@ export class NoticeClients {
 
 const indexOf = (event: string): number => Number(event.split('-')[1]);
 
-const changeOf = (number: number): Change => ({
+const changeOf = (number: number): DetectedChange => ({
   ...{ kind: 'failed', service: `changed ${number}`, operation: null, to: null, attribute: null },
   ...{ sinceMs: [epochMs, epochMs], untilMs: null, q: 'error', qOf: '', time: { from: '1', to: '2' } },
   ...{ spans: 1, of: 2, counted: 'all', usual: 0, tookMs: 1, usualMs: 1 },

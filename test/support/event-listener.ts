@@ -1,5 +1,5 @@
 /** A client of `GET /api/v1/events` that reads server-sent events. */
-import { sentEvents } from '../../src/common/sent-events.ts';
+import { readServerSentEvents } from '../../src/common/server-sent-events.ts';
 
 export interface HeardEvent {
   readonly id: string;
@@ -24,7 +24,7 @@ export async function* listen(url: string, { after, signal }: { after?: string; 
   const headers = { accept: 'text/event-stream', ...(after === undefined ? {} : { 'last-event-id': after }) };
   const answer = await fetch(url, { headers, signal: signal ?? null });
   if (answer.status !== 200 || answer.body === null) throw new Error(`${answer.status} ${await answer.text()}`);
-  for await (const { id, data } of sentEvents(answer.body)) {
+  for await (const { id, data } of readServerSentEvents(answer.body)) {
     const heard: Heard = { place: id, event: data === null ? null : (JSON.parse(data) as HeardEvent) };
     yield heard;
   }

@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { thisVersion } from '../../cluster/local-process.ts';
-import type { Deletion } from '../../src/common/http-answers.ts';
+import type { Deletion } from '../../src/common/api-types.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { decodeEntry } from '../../src/store/log/entry.ts';

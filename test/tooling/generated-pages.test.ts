@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { flagGroups, startSettings } from '../../src/config/node-flags.ts';
-import { limits, settableLimits, shownLimits } from '../../src/common/limits.ts';
+import { limits, settableLimits, documentedLimits } from '../../src/common/limits.ts';
 import { explainedLimits, generatedPages } from './generated-pages.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -21,7 +21,7 @@ it('every limit is explained', () => {
 });
 
 it('each limit that a node can name in a refusal has a flag or stands in docs/limits.md', () => {
-  const known: readonly string[] = [...settableLimits, ...shownLimits];
+  const known: readonly string[] = [...settableLimits, ...documentedLimits];
   const sources = globSync('src/**/*.ts', { cwd: root }).map((path) => readFileSync(join(root, path), 'utf8'));
   const named = sources.flatMap((source) => [...source.matchAll(/\blimit: '(\w+)'/g)].map(([, name = '']) => name));
   expect(named.length).toBeGreaterThan(5);
@@ -30,8 +30,8 @@ it('each limit that a node can name in a refusal has a flag or stands in docs/li
 
 it('a limit is fixed or has a flag', () => {
   const settable: readonly string[] = settableLimits;
-  expect(shownLimits.filter((name) => settable.includes(name))).toEqual([]);
-  expect(new Set(shownLimits).size).toBe(shownLimits.length);
+  expect(documentedLimits.filter((name) => settable.includes(name))).toEqual([]);
+  expect(new Set(documentedLimits).size).toBe(documentedLimits.length);
 });
 
 it('each flag of quorate start is in one group', () => {

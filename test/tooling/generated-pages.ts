@@ -7,7 +7,7 @@ import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { credentialSettings } from '../../src/config/node-credentials.ts';
 import { flagGroups, nodeSettings, startSettings } from '../../src/config/node-flags.ts';
 import type { Setting, Settings } from '../../src/config/settings.ts';
-import { limits, shownLimits } from '../../src/common/limits.ts';
+import { limits, documentedLimits } from '../../src/common/limits.ts';
 import { chartSchema } from './chart-schema.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -130,7 +130,7 @@ export function explainedLimits(): ReadonlyMap<string, string> {
 
 function limitsPage(): string {
   const explained = explainedLimits();
-  const rows = shownLimits.map((name) => [
+  const rows = documentedLimits.map((name) => [
     code(name),
     formatLimit(name, limits[name]),
     // The rest of the comment, and the numbers of rules, are for those who read the code.

@@ -145,7 +145,7 @@ const rules: Readonly<Record<string, Rule>> = {
       'src/otlp/format-value.ts',
       'src/otlp/address-keys.ts',
     ],
-    deny: ['src/common/own-files.ts'],
+    deny: ['src/common/program-files.ts'],
     packages: ['preact', '@preact/signals'],
   },
   'ui/vite.config.ts': { allow: ['ui/saved/build.ts'], packages: ['vite'] },

@@ -1,6 +1,6 @@
 /** Tests the conversation list: grouping traces into conversations, and summing their usage. */
 import { expect, test } from 'vitest';
-import type { FoundTurn } from '../../src/common/http-answers.ts';
+import type { TurnOverview } from '../../src/common/api-types.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import {
   buildAgentsQuery,
@@ -12,11 +12,11 @@ import {
 import type { UsageRow } from '../../ui/views/usage/usage-rows.ts';
 import { formatTurnTime } from '../../ui/views/usage/turn-time.tsx';
 
-const turn: FoundTurn = {
+const turn: TurnOverview = {
   ...{ agent: 'support', conversation: 'c-17', asked: 'Fine.', first: 'Where is it?', failed: null, tokens: 100 },
   cost: 0.5,
 };
-const createTurnTrace = (traceId: string, overrides: Partial<FoundTurn> = {}) => ({
+const createTurnTrace = (traceId: string, overrides: Partial<TurnOverview> = {}) => ({
   ...{ traceId, startNs: '1797908928407550000', turn: { ...turn, ...overrides } },
 });
 const createUsageRow = (value: string, read: number, cost: number | null): UsageRow => ({

@@ -1,6 +1,6 @@
 /** Tests the list of detected changes on the home page, which must not present stale results as current. */
 import { expect, test } from 'vitest';
-import type { Change } from '../../src/common/http-answers.ts';
+import type { DetectedChange } from '../../src/common/api-types.ts';
 import { describeChangeContext, describeScanProgress } from '../../ui/views/traces/recent-changes.tsx';
 
 const nowMs = Date.UTC(2026, 11, 24, 3, 47, 9);
@@ -18,7 +18,7 @@ test('reports when change detection is lagging', () => {
 });
 
 test('lists the affected operations and alternative causes of a change', () => {
-  const change: Change = {
+  const change: DetectedChange = {
     ...{
       kind: 'failed',
       service: 'limits',

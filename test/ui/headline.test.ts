@@ -1,5 +1,5 @@
 /** Tests the headline of the traces view, which must count traces, like the list below it. */
-import type { RankedTrace } from '../../src/common/http-answers.ts';
+import type { RankedTrace } from '../../src/common/api-types.ts';
 import { expect, test } from 'vitest';
 import { buildTraceHeadline, type HeadlineInput } from '../../ui/views/traces/headline.ts';
 

@@ -1,11 +1,11 @@
 /** Tests the order of the trace list, which must use the same duration for a trace as the chart does. */
 import { expect, test } from 'vitest';
-import type { FoundTrace } from '../../src/common/http-answers.ts';
+import type { TraceOverview } from '../../src/common/api-types.ts';
 import { sortTraces } from '../../ui/views/traces/search.ts';
 import type { TraceOrder } from '../../ui/views/traces/search.ts';
 import { getRootDurationNs } from '../../ui/views/traces/trace-duration.ts';
 
-const createFoundTrace = (traceId: string, rootNs: string | undefined, durationNs: string): FoundTrace => ({
+const createFoundTrace = (traceId: string, rootNs: string | undefined, durationNs: string): TraceOverview => ({
   ...{ traceId, startNs: '1', durationNs, spans: 2, errors: 0, services: [] },
   root: { service: 'shop', name: 'order', ...(rootNs === undefined ? {} : { durationNs: rootNs }) },
 });

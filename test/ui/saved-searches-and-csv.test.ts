@@ -1,6 +1,6 @@
 /** Tests saved searches, and the CSV export of a trace list. */
 import { expect, test } from 'vitest';
-import type { RankedTrace } from '../../src/common/http-answers.ts';
+import type { RankedTrace } from '../../src/common/api-types.ts';
 import { suggestSavedSearches } from '../../ui/search-box/completion.ts';
 import { type SavedSearch, withSearch } from '../../ui/search-box/saved-searches.ts';
 import { formatTracesCsv } from '../../ui/views/traces/list-download.ts';

@@ -1,17 +1,22 @@
 /** Tests which listed traces are marked as slow for their operation, and which baseline a span is compared with. */
 import { expect, test } from 'vitest';
-import { joinedDurations, singleDuration } from '../../src/common/duration-quantile.ts';
-import { slowerText } from '../../src/common/format.ts';
-import type { FoundTrace, UsualCalls } from '../../src/common/http-answers.ts';
+import { joinedDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
+import { formatPercentileRank } from '../../src/common/format.ts';
+import type { TraceOverview, OperationBaseline } from '../../src/common/api-types.ts';
 import { findBaseline } from '../../ui/shared/latency-baseline.ts';
 import { findSlowTraces } from '../../ui/views/traces/slow-traces.ts';
 
-const createBaseline = (name: string, overrides: Partial<UsualCalls> = {}): UsualCalls => ({
+const createBaseline = (name: string, overrides: Partial<OperationBaseline> = {}): OperationBaseline => ({
   ...{ service: 'shop', name, kind: 'server', to: '', calls: 100 },
-  fineDurations: joinedDurations(Array.from({ length: 100 }, (_, index) => singleDuration((index + 1) * 1e6))),
+  fineDurations: joinedDurations(Array.from({ length: 100 }, (_, index) => toSingleValueHistogram((index + 1) * 1e6))),
   ...overrides,
 });
-const createFoundTrace = (traceId: string, name: string, ms: number, startNs = '1800000000000000000'): FoundTrace => ({
+const createFoundTrace = (
+  traceId: string,
+  name: string,
+  ms: number,
+  startNs = '1800000000000000000',
+): TraceOverview => ({
   ...{ traceId, startNs, durationNs: '1', spans: 1, errors: 0, services: [] },
   root: { service: 'shop', name, durationNs: String(ms * 1e6) },
 });
@@ -59,5 +64,5 @@ test.each([
   [4_986, 4_987, '99.9 % of 4,987'],
   [0, 1, '0 % of 1'],
 ])('formats a call that is slower than %i of %i', (shorter, calls, expected) => {
-  expect(slowerText(shorter, calls)).toBe(`slower than ${expected} such calls in that hour`);
+  expect(formatPercentileRank(shorter, calls)).toBe(`slower than ${expected} such calls in that hour`);
 });

@@ -1,6 +1,6 @@
 /** Tests the list of individual spans: its order, headline, footer and CSV export. */
 import { expect, test } from 'vitest';
-import type { RankedTrace } from '../../src/common/http-answers.ts';
+import type { RankedTrace } from '../../src/common/api-types.ts';
 import type { Histogram } from '../../ui/charts/heatmap-grid.ts';
 import { buildSearchParameters, type TraceOrder, type SearchCriteria } from '../../ui/views/traces/search.ts';
 import { formatSpansCsv } from '../../ui/views/traces/list-download.ts';

@@ -7,9 +7,9 @@ import {
   applyTailMessage,
   addNote,
 } from '../../ui/views/tail/tail-stream.ts';
-import type { FoundTrace } from '../../src/common/http-answers.ts';
+import type { TraceOverview } from '../../src/common/api-types.ts';
 
-const createFoundTrace = (traceId: string, spans = 1, startNs = '1'): FoundTrace => ({
+const createFoundTrace = (traceId: string, spans = 1, startNs = '1'): TraceOverview => ({
   traceId,
   startNs,
   durationNs: '1',

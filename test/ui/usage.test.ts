@@ -1,8 +1,8 @@
 /** Tests the usage page: rows that aggregate across models, and the queries for their calls. */
 import { expect, test } from 'vitest';
-import type { Usage } from '../../src/common/http-answers.ts';
+import type { ModelUsage } from '../../src/common/api-types.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { formatCompact, dollarText } from '../../ui/format.ts';
+import { formatCompact, formatDollars } from '../../ui/format.ts';
 import {
   groupingLabels,
   buildUsageQuery,
@@ -13,13 +13,13 @@ import {
 import { sortUsageRows } from '../../ui/views/usage/usage-table.tsx';
 
 const noUsage = { calls: 0, read: 0, cached: 0, written: 0 };
-const call: Usage = {
+const call: ModelUsage = {
   ...{ value: 'support', model: 'opal-4', calls: 2, errors: 0, tookNs: 2e9 },
   ...{ read: 900, cached: 100, written: 50, cost: 0.25, unpriced: noUsage },
   overTime: { calls: [0, 2], errors: [0, 0], tokens: [0, 950], cost: [0, 0.25] },
 };
 /** A model without a price. */
-const unpricedCall: Usage = {
+const unpricedCall: ModelUsage = {
   ...call,
   model: 'jade-1',
   errors: 1,
@@ -64,7 +64,7 @@ test.each(Object.keys(groupingLabels) as (keyof typeof groupingLabels)[])(
 );
 
 test('formats a vanishingly small cost without throwing', () => {
-  expect(dollarText(1e-110)).toBe(`$0.${'0'.repeat(20)}`);
+  expect(formatDollars(1e-110)).toBe(`$0.${'0'.repeat(20)}`);
 });
 
 test('matches a failure in a different span from the one that names the conversation', () => {
@@ -79,7 +79,7 @@ test('matches a failure in a different span from the one that names the conversa
 
 test('formats token counts and dollar amounts', () => {
   expect([0, 950, 12_345, 4_712_000].map(formatCompact)).toEqual(['0', '950', '12.3 k', '4.71 M']);
-  expect([0, 0.00421, 0.31, 3.1, 99.996, 12_345.6].map(dollarText)).toEqual([
+  expect([0, 0.00421, 0.31, 3.1, 99.996, 12_345.6].map(formatDollars)).toEqual([
     '$0',
     '$0.0042',
     '$0.31',

@@ -1,7 +1,7 @@
 /** Compares the duration of a call with its baseline: the calls to the same operation in the surrounding hour. */
-import { shorterThan } from '../../src/common/duration-quantile.ts';
-import { slowerText, usualCallsMin } from '../../src/common/format.ts';
-import type { UsualCalls } from '../../src/common/http-answers.ts';
+import { countShorterThan } from '../../src/common/duration-histogram.ts';
+import { formatPercentileRank, minBaselineCalls } from '../../src/common/format.ts';
+import type { OperationBaseline } from '../../src/common/api-types.ts';
 import { getJson } from '../api.ts';
 import { formatQueryValue } from '../search-box/query-syntax.ts';
 
@@ -15,11 +15,15 @@ export async function fetchBaselines(
   operations: readonly Operation[],
   atNs: bigint,
   signal: AbortSignal,
-): Promise<readonly UsualCalls[]> {
+): Promise<readonly OperationBaseline[]> {
   const q = operations
     .map(({ service, name }) => `service:${formatQueryValue(service)} operation:${formatQueryValue(name)}`)
     .join(' or ');
-  const response = await getJson<{ operations: readonly UsualCalls[] }>('/api/v1/usual', { q, at: `${atNs}` }, signal);
+  const response = await getJson<{ operations: readonly OperationBaseline[] }>(
+    '/api/v1/usual',
+    { q, at: `${atNs}` },
+    signal,
+  );
   return response.operations;
 }
 
@@ -28,10 +32,10 @@ export async function fetchBaselines(
  * Falls back to the baseline without an address.
  */
 export function findBaseline(
-  calls: readonly UsualCalls[],
+  calls: readonly OperationBaseline[],
   kind: string,
   attributes: readonly { readonly value: string }[],
-): UsualCalls | null {
+): OperationBaseline | null {
   const sameKind = calls.filter((baseline) => baseline.kind === (kind || 'unspecified'));
   const values = new Set(attributes.map(({ value }) => value));
   return sameKind.find(({ to }) => to !== '' && values.has(to)) ?? sameKind.find(({ to }) => to === '') ?? null;
@@ -48,8 +52,8 @@ export interface ObservedCall extends Operation {
 /** Returns `slower than 98 % of 4,987 such calls in that hour`, or null if there are too few calls to compare with. */
 export async function describeSlowness(call: ObservedCall, signal: AbortSignal): Promise<string | null> {
   const baseline = findBaseline(await fetchBaselines([call], call.atNs, signal), call.kind, call.attributes);
-  return baseline === null || baseline.calls < usualCallsMin ? null : formatSlowness(baseline, call.durationNs);
+  return baseline === null || baseline.calls < minBaselineCalls ? null : formatSlowness(baseline, call.durationNs);
 }
 
-export const formatSlowness = ({ calls, fineDurations }: UsualCalls, durationNs: number): string =>
-  slowerText(shorterThan(fineDurations, durationNs), calls);
+export const formatSlowness = ({ calls, fineDurations }: OperationBaseline, durationNs: number): string =>
+  formatPercentileRank(countShorterThan(fineDurations, durationNs), calls);

@@ -3,7 +3,7 @@
  * nodes look, so that the next leader can go on at once. Only the leader tells.
  */
 import { toError } from '../../common/errors.ts';
-import type { Change } from '../../common/http-answers.ts';
+import type { DetectedChange } from '../../common/api-types.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Changes } from '../../service/changes/service.ts';
@@ -26,7 +26,7 @@ const readingMs = 5_000;
 
 export class ChangeAlerts {
   readonly #options: ChangeAlertsOptions;
-  #now: readonly Change[] = [];
+  #now: readonly DetectedChange[] = [];
   #told = 0;
   #isClosed = false;
   #cancel: () => void;
@@ -34,7 +34,7 @@ export class ChangeAlerts {
   constructor(options: ChangeAlertsOptions) {
     this.#options = options;
     const { clock, meters } = options;
-    const count = (kind: Change['kind']): number =>
+    const count = (kind: DetectedChange['kind']): number =>
       this.#now.filter((change) => change.kind === kind && change.untilMs === null).length;
     meters.gauges(
       'kind',
@@ -72,7 +72,7 @@ export class ChangeAlerts {
     if (!this.#isClosed) this.#cancel = clock.after(nextMs, () => void this.#look());
   }
 
-  async #tell(found: readonly Change[]): Promise<void> {
+  async #tell(found: readonly DetectedChange[]): Promise<void> {
     const { told, webhook } = this.#options;
     for await (const { json } of told.tell(found)) {
       this.#told += 1;

@@ -1,11 +1,11 @@
 /** What the routes of deletions need. A node does it itself, and a gateway asks its clusters. */
 import type { DeletionOrder } from '../../service/deletion/deletions.ts';
-import type { DeletableTraces, Deletion, DeletionResult } from '../../common/http-answers.ts';
+import type { DeletionPreview, Deletion, DeletionResult } from '../../common/api-types.ts';
 import type { ToDelete, TracesToDelete } from '../../service/deletion/traces-to-delete.ts';
 import type { Principal } from '../auth/authorizer.ts';
 
 /** `uncopied`, `gaps` and `unfinished` are cumulative: those of the last part apply to the whole search. */
-export type FoundToDelete = TracesToDelete & Pick<DeletableTraces, 'uncopied' | 'gaps' | 'unfinished'>;
+export type FoundToDelete = TracesToDelete & Pick<DeletionPreview, 'uncopied' | 'gaps' | 'unfinished'>;
 
 export interface Deleting {
   /** `signal` ends the search. */

@@ -3,12 +3,12 @@ import type { DeletionOrder } from '../../service/deletion/deletions.ts';
 import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type {
-  DeletablePart,
-  DeletableTraces,
+  DeletionPreviewChunk,
+  DeletionPreview,
   DeletionCoverage,
   DeletionGap,
   DeletionGapReason,
-} from '../../common/http-answers.ts';
+} from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { ToDelete } from '../../service/deletion/traces-to-delete.ts';
 import { TraceIdList } from '../../service/trace-id-list.ts';
@@ -121,7 +121,7 @@ function fieldsIn(body: unknown, shape: string): Record<string, unknown> {
 export async function* deletableParts(
   found: AsyncGenerator<FoundToDelete, void, void>,
   traceIds: TraceIdList | null = null,
-): AsyncGenerator<DeletablePart, void, void> {
+): AsyncGenerator<DeletionPreviewChunk, void, void> {
   let [traces, spans, matching] = [0, 0, 0];
   for await (const part of found) {
     traceIds?.add(part.traceIds);
@@ -140,13 +140,13 @@ export async function* deletableParts(
 }
 
 /** The sums of all. */
-export async function lastOf(parts: AsyncGenerator<DeletablePart, void, void>): Promise<DeletableTraces> {
-  let last: DeletableTraces = { traces: 0, spans: 0, matching: 0, uncopied: [] };
+export async function lastOf(parts: AsyncGenerator<DeletionPreviewChunk, void, void>): Promise<DeletionPreview> {
+  let last: DeletionPreview = { traces: 0, spans: 0, matching: 0, uncopied: [] };
   for await (const part of parts) last = sumsOf(part);
   return last;
 }
 
-export function sumsOf(found: DeletableTraces): DeletableTraces {
+export function sumsOf(found: DeletionPreview): DeletionPreview {
   const { traces, spans, matching, uncopied, unfinished } = found;
   return { traces, spans, matching, uncopied, ...(unfinished && { unfinished }), ...summarizeGaps(readGaps(found)) };
 }

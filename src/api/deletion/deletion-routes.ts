@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
 import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import type { DeletablePart, DeletableTraces, DeletionResult } from '../../common/http-answers.ts';
+import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../../common/api-types.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { ndjson, sendStream, onCancel } from '../http/streaming.ts';
 import type { Deleting } from './deleting.ts';
@@ -27,7 +27,7 @@ export async function deletionRoutes(
 
   serve(routes.previewDeletion, async ({ body: wanted, request }, reply) => {
     const parts = deletableParts(deleting.find(wanted, request.principal, cancelledWith(reply)));
-    const end = (found: DeletableTraces): DeletableTraces => {
+    const end = (found: DeletionPreview): DeletionPreview => {
       const sums = sumsOf(found);
       request.outcome = { traces: sums.traces, spans: sums.spans };
       return sums;
@@ -92,11 +92,11 @@ function cancelledWith(reply: FastifyReply): AbortSignal {
 }
 
 async function* linesOf(
-  first: IteratorResult<DeletablePart, void>,
-  parts: AsyncGenerator<DeletablePart, void, void>,
-  end: (last: DeletablePart) => DeletableTraces,
+  first: IteratorResult<DeletionPreviewChunk, void>,
+  parts: AsyncGenerator<DeletionPreviewChunk, void, void>,
+  end: (last: DeletionPreviewChunk) => DeletionPreview,
 ): AsyncGenerator<string, void, void> {
-  let last: DeletablePart | null = null;
+  let last: DeletionPreviewChunk | null = null;
   for (let step = first; step.done !== true; step = await parts.next()) {
     last = step.value;
     yield `${JSON.stringify(last)}\n`;

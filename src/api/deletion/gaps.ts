@@ -3,7 +3,7 @@
  *
  * A response without `gaps` comes from a release that does not report them, so it never counts as complete.
  */
-import type { DeletionCoverage, DeletionGap, DeletionGapReason } from '../../common/http-answers.ts';
+import type { DeletionCoverage, DeletionGap, DeletionGapReason } from '../../common/api-types.ts';
 
 /** Whether a gap can leave a match readable in the cluster or its archive. */
 const mayRemainReadable: Readonly<Record<DeletionGapReason, boolean>> = {

@@ -2,7 +2,7 @@
 import { describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SearchBarrier } from '../../service/deletion/deletions.ts';
-import type { CleanedNode, DeletionGap } from '../../common/http-answers.ts';
+import type { NodePurgeStatus, DeletionGap } from '../../common/api-types.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { latestNs } from '../query/time-range.ts';
 import { createGap } from './gaps.ts';
@@ -29,7 +29,7 @@ export function findBarrierGaps({ isStale, uncopied }: SearchBarrier): DeletionG
 }
 
 /** `behind` lists the connected nodes that have not applied the deletion. */
-export function findNodeGaps(nodes: readonly CleanedNode[], behind: readonly string[]): DeletionGap[] {
+export function findNodeGaps(nodes: readonly NodePurgeStatus[], behind: readonly string[]): DeletionGap[] {
   const gaps: DeletionGap[] = [];
   if (behind.length > 0) {
     const message = `The deletion is not yet applied on ${behind.join(', ')}, where stale reads can return the traces until then. Check \`quorate deletions\`.`;

@@ -4,7 +4,7 @@
  */
 import type { FileFault } from '../../common/archive-faults.ts';
 import { bug, QuorateError } from '../../common/errors.ts';
-import type { Deletion, DeletionGap } from '../../common/http-answers.ts';
+import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../../service/searches.ts';

@@ -5,7 +5,7 @@
  * A deletion is irreversible, so the planned query selects only traces that are known to match. A test that cannot be decided from a
  * stored span counts as false, or as true where it is negated, and is reported as a gap.
  */
-import type { DeletionGap } from '../../common/http-answers.ts';
+import type { DeletionGap } from '../../common/api-types.ts';
 import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import { maskCardNumbers } from '../../otlp/redaction/card-numbers.ts';

@@ -1,6 +1,6 @@
 /** Converts errors to responses, so that an error code maps to the same status and body on every route. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, errorCodes, toError, QuorateError, statusesForExport } from '../../common/errors.ts';
+import { badRequest, errorCodes, toError, QuorateError, getExportStatuses } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { RpcStatus } from '../../otlp/responses.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
@@ -54,7 +54,7 @@ interface ExportRejection {
 /** Converts an error to the response for an exporter, over HTTP or gRPC. */
 export function toExportRejection(error: QuorateError): ExportRejection {
   const { code, client, retryAfterSeconds: requestedSeconds } = error;
-  const { http, grpc } = statusesForExport(code);
+  const { http, grpc } = getExportStatuses(code);
   const hasUsableDelay =
     errorCodes[code].retryable && requestedSeconds !== null && requestedSeconds <= exportRetryAfterSeconds.max;
   const retryAfterSeconds = hasUsableDelay ? Math.max(requestedSeconds, exportRetryAfterSeconds.min) : null;

@@ -6,7 +6,7 @@ import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { manualPage } from '../../common/own-files.ts';
+import { manualPage } from '../../common/program-files.ts';
 import { tracesOnlyMessage } from './error-responses.ts';
 import type { ClientWarnings } from './client-warnings.ts';
 import { detectProtocol } from './protocol-detection.ts';

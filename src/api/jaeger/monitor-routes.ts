@@ -3,7 +3,7 @@
  * metric families, as Jaeger gets them from Prometheus.
  */
 import type { FastifyInstance } from 'fastify';
-import { type DurationHistogram, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import { type DurationHistogram, joinedDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest } from '../../common/errors.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
@@ -77,7 +77,7 @@ export async function monitorRoutes(
     const quantile = Number(requiredIn(query, 'quantile', 'a number from 0 to 1'));
     if (!(quantile >= 0 && quantile <= 1)) throw badRequest('quantile must be a number from 0 to 1');
     return ({ durations }) => {
-      const ns = withinNs(durations, quantile);
+      const ns = computeQuantileNs(durations, quantile);
       return ns === null ? null : ns / Number(nsPerMs);
     };
   });

@@ -5,7 +5,7 @@
 import { Worker } from 'node:worker_threads';
 import { bug, toError, QuorateError } from '../../common/errors.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
-import { jsonWorker } from '../../common/own-files.ts';
+import { jsonWorker } from '../../common/program-files.ts';
 import { PendingRequests } from '../../platform/pending-requests.ts';
 import {
   type Chunk,

@@ -3,7 +3,7 @@
  * words of this tool. No page is longer than `charactersMax`.
  */
 import { formatDuration } from '../../common/format.ts';
-import type { Usage } from '../../common/http-answers.ts';
+import type { ModelUsage } from '../../common/api-types.ts';
 import type { Step, TraceSteps } from '../../otlp/agents/conversation.ts';
 import type { MessagePart } from '../../otlp/agents/messages.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
@@ -49,7 +49,7 @@ export class ConversationPage {
   add(
     spans: readonly DecodedSpan[],
     { steps, tokens, conversation, isPartial }: TraceSteps,
-    usage: Usage | null,
+    usage: ModelUsage | null,
   ): void {
     const byId = new Map(spans.map((span) => [span.spanId, span]));
     const startNs = spans.reduce(

@@ -2,7 +2,7 @@
  * What to say if nothing was found. An agent believes each sentence: so it says which time was searched, which names do not exist, and
  * what else to ask.
  */
-import { nearestName } from '../../common/nearest-name.ts';
+import { findNearestName } from '../../common/nearest-name.ts';
 import { hourMs, nsPerMs } from '../../common/units.ts';
 import { allCalls } from '../../query/analysis/agent-usage.ts';
 import { type AgentKeyword, findAgentKeyword } from '../../query/language/agent-keywords.ts';
@@ -80,7 +80,7 @@ async function namesOfCalls({ searches }: TraceReads, by: AgentKeyword, { lastMs
 
 /** Long ids are often cut. */
 const nearOf = (text: string, known: readonly string[]): string | undefined =>
-  (text.length >= 3 ? known.find((one) => one.startsWith(text)) : undefined) ?? nearestName(text, known);
+  (text.length >= 3 ? known.find((one) => one.startsWith(text)) : undefined) ?? findNearestName(text, known);
 
 /** Names that a trace must have. */
 function namesIn(query: TraceCondition): AskedName[] {

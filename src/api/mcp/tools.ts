@@ -4,11 +4,11 @@
  */
 import { McpServer } from '@modelcontextprotocol/server';
 import { z } from 'zod';
-import { countedText, dollarText, formatDuration } from '../../common/format.ts';
-import { joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import { formatCountAccuracy, formatDollars, formatDuration } from '../../common/format.ts';
+import { joinedDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { callsOf, errorsOf, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
-import type { CountedGroup, FoundTurn, MapEdge } from '../../common/http-answers.ts';
+import { sumCalls, sumErrors, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
+import type { GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
@@ -265,7 +265,9 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
         ...(others === null ? [] : [groupOf('other values', others)]),
         ...(without === null ? [] : [groupOf('without it', without)]),
       ];
-      const about = [countedText(counted), reachOf(summarisedFrom).slice(2)].filter((words) => words !== '').join('; ');
+      const about = [formatCountAccuracy(counted), reachOf(summarisedFrom).slice(2)]
+        .filter((words) => words !== '')
+        .join('; ');
       if (groups.length === 0) {
         const asked = parseQueryText(q);
         const isWord = usageKeys.some((word) => word === by);
@@ -364,7 +366,7 @@ interface Found {
 
 function rateOf({ name, kind, calls: [calls = 0], errors: [errors = 0], fineDurations }: CallSeries): string {
   const durations = joinedDurations(fineDurations);
-  const quantile = (of: number): string => formatDuration(BigInt(withinNs(durations, of) ?? 0));
+  const quantile = (of: number): string => formatDuration(BigInt(computeQuantileNs(durations, of) ?? 0));
   const about = `${textOf(name)}${kind === undefined ? '' : ` (${kind})`}`;
   if (calls === 0) return `- ${about}: no calls`;
   return `- ${about}: ${calls} calls, ${share(errors, calls)} failed, p50 ${quantile(0.5)}, p95 ${quantile(0.95)}, p99 ${quantile(0.99)}`;
@@ -376,15 +378,15 @@ function lineOf({ from, to, query, about, ...calls }: MapEdge): string {
   return `${line}${about === true ? ' (an estimate)' : ''}${query === undefined ? '' : `: ${textOf(query)}`}`;
 }
 
-function groupOf(name: string, group: CountedGroup): string {
-  const [calls, { p50Ns, p95Ns, longestNs }] = [callsOf(group), group];
+function groupOf(name: string, group: GroupStatistics): string {
+  const [calls, { p50Ns, p95Ns, longestNs }] = [sumCalls(group), group];
   const [half, most, longest] = [p50Ns ?? 0, p95Ns ?? 0, longestNs].map((ns) => formatDuration(BigInt(ns)));
-  return `- ${name}: ${calls} calls, ${share(errorsOf(group), calls)} failed, p50 ${half}, p95 ${most}, longest ${longest}`;
+  return `- ${name}: ${calls} calls, ${share(sumErrors(group), calls)} failed, p50 ${half}, p95 ${most}, longest ${longest}`;
 }
 
 function summaryOf(
   { traceId, startNs, durationNs, root, spans, errors, services }: TraceSummary,
-  turn: FoundTurn | null,
+  turn: TurnOverview | null,
 ): string {
   const name = root === null ? 'no root' : `${textOf(root.service)} ${JSON.stringify(textOf(root.name))}`;
   const names = services.slice(0, 8).map((service) => textOf(service.name));
@@ -392,13 +394,13 @@ function summaryOf(
 }
 
 /** What an AI agent was asked, and what went wrong. */
-function aboutTurn({ conversation, asked, failed, tokens, cost }: FoundTurn): string {
+function aboutTurn({ conversation, asked, failed, tokens, cost }: TurnOverview): string {
   const parts = [
     conversation === null ? null : `conversation ${quoted(conversation)}`,
     asked === null ? null : `asked ${beginningOf(asked)}`,
     failed === null ? null : `${quoted(failed.name ?? 'a model')} failed: ${beginningOf(failed.error)}`,
     `${tokens} tokens`,
-    cost === null ? null : `cost ${dollarText(cost)}`,
+    cost === null ? null : `cost ${formatDollars(cost)}`,
   ];
   return parts.flatMap((part) => (part === null ? [] : `, ${part}`)).join('');
 }

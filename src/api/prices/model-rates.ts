@@ -1,5 +1,5 @@
 /** The rates of one model in a LiteLLM price file, and the cost of a call at these rates. */
-import type { Price } from '../../common/http-answers.ts';
+import type { Price } from '../../common/api-types.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
 
 export interface ModelRates {

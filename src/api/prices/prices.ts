@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { parseJsonFile } from '../../config/json-file.ts';
-import type { PricesAnswer } from '../../common/http-answers.ts';
+import type { PricesResponse } from '../../common/api-types.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
@@ -15,7 +15,7 @@ export interface PriceList {
   /** Returns US dollars, or null if the price is unknown. */
   readonly costOf: (call: BilledCall) => number | null;
   /** Of those of these models that have one. */
-  readonly pricesOf: (models: readonly string[]) => Promise<PricesAnswer>;
+  readonly pricesOf: (models: readonly string[]) => Promise<PricesResponse>;
 }
 
 export const noPrices: PriceList = { costOf: () => null, pricesOf: async () => ({ prices: [] }) };
@@ -60,7 +60,7 @@ export class Prices implements PriceList {
     return rates && computeCost(rates, call);
   }
 
-  async pricesOf(models: readonly string[]): Promise<PricesAnswer> {
+  async pricesOf(models: readonly string[]): Promise<PricesResponse> {
     const prices = [...new Set(models)].flatMap((model) => {
       const rates = this.#resolve(model, null);
       return rates === null ? [] : [{ model, ...getStandardPrice(rates) }];

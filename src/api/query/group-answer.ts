@@ -1,6 +1,6 @@
 /** The answer of `GET /api/v1/groups`: spans by the values of a field or an attribute, each group with a query for its spans. */
-import { withinNs } from '../../common/duration-quantile.ts';
-import type { CountedGroup, GroupsAnswer } from '../../common/http-answers.ts';
+import { computeQuantileNs } from '../../common/duration-histogram.ts';
+import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import {
   getPrimarySpanCondition,
@@ -39,7 +39,7 @@ export async function findGroups(
   query: QueryParameters<typeof routes.groupSpans>,
   nowMs: number,
   consistency: Consistency | null,
-): Promise<StatisticsRead<GroupsAnswer>> {
+): Promise<StatisticsRead<GroupsResponse>> {
   const key = parseGroupKey(query.by);
   const asked = query.q;
   const took = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
@@ -50,7 +50,7 @@ export async function findGroups(
     ? await reads.statistics.groups(consistency, grouped, traces)
     : await groupsInTraces(reads, grouped, traces, consistency);
   const { groups, others, without, ...rest } = answer;
-  const groupOf = (series: SpanSeries, condition: SpanCondition | null): CountedGroup => ({
+  const groupOf = (series: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
     query: condition === null ? null : queryFor(traces, condition),
     ...withQuantiles(series),
   });
@@ -98,11 +98,11 @@ async function groupsInTraces(
   return { answer: { ...groups, counted: countedBetween(sumCounts(all), answer), ...rest }, ...freshness };
 }
 
-const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<CountedGroup, 'query'> => ({
+const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStatistics, 'query'> => ({
   ...series,
   longestNs: fineDurations.longestNs,
-  p50Ns: withinNs(fineDurations, 0.5),
-  p95Ns: withinNs(fineDurations, 0.95),
+  p50Ns: computeQuantileNs(fineDurations, 0.5),
+  p95Ns: computeQuantileNs(fineDurations, 0.95),
   fineDurations,
 });
 

@@ -7,7 +7,7 @@ import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
-import type { FoundTrace, RankedTrace } from '../../common/http-answers.ts';
+import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
 import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjson, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
@@ -96,7 +96,15 @@ const rankedBody = (found: RankedSummary): RankedTrace => ({
   ...(found.isArchived === true ? { archived: true } : {}),
 });
 
-export function traceBody({ traceId, startNs, durationNs, root, spans, errors, services }: TraceSummary): FoundTrace {
+export function traceBody({
+  traceId,
+  startNs,
+  durationNs,
+  root,
+  spans,
+  errors,
+  services,
+}: TraceSummary): TraceOverview {
   return {
     traceId,
     startNs: String(startNs),

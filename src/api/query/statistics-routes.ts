@@ -1,6 +1,6 @@
 /** Listings and statistics: services, their operations and attributes, how often they call one another, and spans over time. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import { joinedDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
   byAddress,
@@ -120,10 +120,15 @@ export async function statisticsRoutes(
 /** What an element of a list becomes in the answer. */
 type BodyOf = (element: unknown) => unknown;
 
-/** How long the calls of the whole time took: see `withinNs`. */
+/** How long the calls of the whole time took: see `computeQuantileNs`. */
 function withQuantiles(series: CallSeries): object {
   const all = joinedDurations(series.fineDurations);
-  return { ...series, longestNs: all.longestNs, p50Ns: withinNs(all, 0.5), p95Ns: withinNs(all, 0.95) };
+  return {
+    ...series,
+    longestNs: all.longestNs,
+    p50Ns: computeQuantileNs(all, 0.5),
+    p95Ns: computeQuantileNs(all, 0.95),
+  };
 }
 
 /** A job that can pause after each element of a long list. */

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
-import type { UsageAnswer } from '../../common/http-answers.ts';
+import type { UsageResponse } from '../../common/api-types.ts';
 import { wantedCalls } from '../../query/analysis/agent-usage.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -37,7 +37,7 @@ export async function usageRoutes(
       query.consistency,
     );
     void reply.headers(freshnessHeaders(store.id, freshness));
-    const answer: UsageAnswer = {
+    const answer: UsageResponse = {
       usage,
       fromMs: steps.fromMs,
       stepMs: steps.stepMs,

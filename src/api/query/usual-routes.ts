@@ -1,7 +1,7 @@
 /** `GET /api/v1/usual`: how long calls usually take, by operation, so that one of them can be called slow (docs/http.md). */
 import type { FastifyInstance } from 'fastify';
-import { withinNs } from '../../common/duration-quantile.ts';
-import type { UsualCalls } from '../../common/http-answers.ts';
+import { computeQuantileNs } from '../../common/duration-histogram.ts';
+import type { OperationBaseline } from '../../common/api-types.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders } from './freshness.ts';
@@ -26,11 +26,11 @@ export async function usualRoutes(
   });
 }
 
-const withQuantiles = ({ fineDurations, ...calls }: UsualCalls) => ({
+const withQuantiles = ({ fineDurations, ...calls }: OperationBaseline) => ({
   ...calls,
   longestNs: fineDurations.longestNs,
-  p50Ns: withinNs(fineDurations, 0.5),
-  p95Ns: withinNs(fineDurations, 0.95),
+  p50Ns: computeQuantileNs(fineDurations, 0.5),
+  p95Ns: computeQuantileNs(fineDurations, 0.95),
   fineDurations,
 });
 

@@ -6,7 +6,7 @@
 import { fileURLToPath } from 'node:url';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { builtUi } from '../../common/own-files.ts';
+import { builtUi } from '../../common/program-files.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { negotiateCoding } from '../http/compression.ts';
 import { noSuchPathError } from '../http/wrong-endpoint.ts';

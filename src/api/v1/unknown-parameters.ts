@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
-import { misspeltName } from '../../common/nearest-name.ts';
+import { findTypoCorrection } from '../../common/nearest-name.ts';
 
 /** Some clients send these everywhere, and none of them says what is asked for. `_=1798552320` keeps caches from answering. */
 const ignored = /^(_.*|lastEventId|(access_?)?token)$/i;
@@ -77,6 +77,6 @@ function suggestCorrection(word: string, names: readonly string[]): string | nul
   const condition = names.includes('q') && Object.hasOwn(conditions, word) ? conditions[word] : undefined;
   if (condition !== undefined)
     return `write it into the query, as in q=${condition}${condition.endsWith(':') ? '...' : ''}`;
-  const near = word.length < misspelledLengthMin ? undefined : misspeltName(word, names.map(plain));
+  const near = word.length < misspelledLengthMin ? undefined : findTypoCorrection(word, names.map(plain));
   return near === undefined ? null : `write ${names.find((one) => plain(one) === near)}. It takes ${names.join(', ')}`;
 }

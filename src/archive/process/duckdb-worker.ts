@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type * as DuckDb from '@duckdb/node-bindings';
 import { toError } from '../../common/errors.ts';
-import { duckDbBinding } from '../../common/own-files.ts';
+import { duckDbBinding } from '../../common/program-files.ts';
 
 try {
   const duckdb = createRequire(import.meta.url)(fileURLToPath(duckDbBinding)) as typeof DuckDb;

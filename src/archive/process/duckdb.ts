@@ -10,7 +10,7 @@ import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { QuorateError } from '../../common/errors.ts';
-import { duckDbBinding, duckDbWorker } from '../../common/own-files.ts';
+import { duckDbBinding, duckDbWorker } from '../../common/program-files.ts';
 
 const memoryLimitMb = 150;
 /** Where DuckDB's own installer puts it. */

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { ArchiveListener, FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
-import { archiveReader } from '../../common/own-files.ts';
+import { archiveReader } from '../../common/program-files.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
 import { TraceFilters } from './trace-filters.ts';

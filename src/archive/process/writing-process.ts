@@ -4,7 +4,7 @@
  */
 import { mkdir } from 'node:fs/promises';
 import type { ArchiveListener } from '../../common/archive-faults.ts';
-import { archiveWriter } from '../../common/own-files.ts';
+import { archiveWriter } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, CleanTask, WriteTask } from '../archive-worker.ts';

@@ -1,6 +1,6 @@
 /** Reads a stream of server-sent events, from one node after the other: any of them goes on where the one before ended. */
 import { limits } from '../../common/limits.ts';
-import { sentEvents } from '../../common/sent-events.ts';
+import { readServerSentEvents } from '../../common/server-sent-events.ts';
 import { requestCluster } from './ask-cluster.ts';
 import { CommandError } from '../command.ts';
 import { openAnswer, ApiRequestError } from './fetch-json.ts';
@@ -33,7 +33,7 @@ export async function* followStream(
       if (isBroken) told(`Reading on from ${node}.`);
       isBroken = false;
       if (body !== null)
-        for await (const { id, data } of sentEvents(body)) {
+        for await (const { id, data } of readServerSentEvents(body)) {
           silence.refresh();
           after = id;
           if (data !== null) yield JSON.parse(data) as unknown;

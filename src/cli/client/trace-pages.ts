@@ -2,10 +2,10 @@
  * The traces that match a query, newest first, from as many requests as it takes: a node ends an answer at its time
  * limit, and says where to go on.
  */
-import { type FileFault, uniqueFaults } from '../../common/archive-faults.ts';
+import { type FileFault, deduplicateFaults } from '../../common/archive-faults.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
-import type { ArchiveReach, FoundTrace } from '../../common/http-answers.ts';
+import type { ArchiveScanEstimate, TraceOverview } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { brokenOff, fetchJson, fetchLines, timeoutMs } from './fetch-json.ts';
 
@@ -57,7 +57,7 @@ export class TracePages {
   }
 
   /** The next `count` traces, or fewer at the end. `onWait` is called when a node has to be asked again for them. */
-  async *take(count: number, onWait: () => void): AsyncGenerator<FoundTrace, void, undefined> {
+  async *take(count: number, onWait: () => void): AsyncGenerator<TraceOverview, void, undefined> {
     let left = count;
     for (;;) {
       const limit = String(Math.min(left, pageTracesMax));
@@ -68,7 +68,7 @@ export class TracePages {
           end = line;
         } else {
           left -= 1;
-          yield line as FoundTrace;
+          yield line as TraceOverview;
         }
       }
       if (end === undefined) throw brokenOff(this.#url);
@@ -80,7 +80,7 @@ export class TracePages {
       this.#next = end.next;
       this.#searchedToNs = end.searchedTo;
       this.patternBytes = end.patternBytes ?? null;
-      this.skippedFiles = uniqueFaults([...this.skippedFiles, ...(end.skippedFiles ?? [])]);
+      this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...(end.skippedFiles ?? [])]);
       if (end.expired === true) this.older = (await this.#isArchived()) ? 'archived' : 'expired';
       if (left <= 0 || end.next === null) return;
       onWait();
@@ -100,8 +100,8 @@ export class TracePages {
 export async function archiveReach(
   url: string,
   { q = null, from = null, to = null }: SearchParameters,
-): Promise<ArchiveReach> {
-  return (await fetchJson(url, `/api/v1/traces/archived${queryString({ q, from, to })}`)) as ArchiveReach;
+): Promise<ArchiveScanEstimate> {
+  return (await fetchJson(url, `/api/v1/traces/archived${queryString({ q, from, to })}`)) as ArchiveScanEstimate;
 }
 
 const isEnd = (line: unknown): line is PageEnd => typeof line === 'object' && line !== null && 'next' in line;

@@ -4,7 +4,7 @@
 import { buffer } from 'node:stream/consumers';
 import { createGap } from '../../api/deletion/gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import type { DeletableTraces, DeletionGap } from '../../common/http-answers.ts';
+import type { DeletionPreview, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
@@ -50,7 +50,7 @@ export class DeletionPlan {
   }
 
   /** `matches`: the traces that the condition matches now. */
-  describeUnfinished(matches: ReadonlySet<string>): Pick<DeletableTraces, 'unfinished'> {
+  describeUnfinished(matches: ReadonlySet<string>): Pick<DeletionPreview, 'unfinished'> {
     const [latest] = this.#unfinished;
     if (latest === undefined) return {};
     const traces = new Set(this.#unfinished.flatMap(({ traceIds }) => traceIds)).size;

@@ -1,5 +1,5 @@
 /** What changed in several cells. Each finds its own changes, and a change of several cells is one line. */
-import type { Change, ChangesAnswer } from '../../common/http-answers.ts';
+import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
 import { byEnd } from '../../service/changes/service.ts';
 import { countChange } from '../../service/changes/count-change.ts';
@@ -10,9 +10,11 @@ import { JoinedReads, type JoinOptions } from './joined-reads.ts';
 
 export const joinedChanges = (options: JoinOptions): QueryService['changes'] => ({
   read: async (services) => {
-    const answers = await AskedCells.during(options, null, (cells) => cells.json<ChangesAnswer>('/api/v1/changes', {}));
+    const answers = await AskedCells.during(options, null, (cells) =>
+      cells.json<ChangesResponse>('/api/v1/changes', {}),
+    );
     const reads = new JoinedReads(options, services);
-    const changes: Change[] = [];
+    const changes: DetectedChange[] = [];
     for (const change of distinct(answers.flatMap((answer) => answer.changes))) {
       const [such, all] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
       const time = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
@@ -36,8 +38,8 @@ export const joinedChanges = (options: JoinOptions): QueryService['changes'] => 
 });
 
 /** Of several lines about one change, the one with the most spans stays. */
-function distinct(changes: readonly Change[]): Change[] {
-  const found: Change[] = [];
+function distinct(changes: readonly DetectedChange[]): DetectedChange[] {
+  const found: DetectedChange[] = [];
   for (const change of changes.toSorted((one, other) => other.spans - one.spans))
     if (!found.some((known) => isSameChange(known, change))) found.push(change);
   return found.toSorted(byEnd);

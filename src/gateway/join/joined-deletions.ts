@@ -12,13 +12,13 @@ import { createGap, readGaps } from '../../api/deletion/gaps.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
 import type {
-  CleanedFiles,
-  DeletablePart,
-  DeletableTraces,
+  ArchivePurgeStatus,
+  DeletionPreviewChunk,
+  DeletionPreview,
   Deletion,
   DeletionGap,
   DeletionResult,
-} from '../../common/http-answers.ts';
+} from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -132,7 +132,7 @@ async function* searchCells(
   admin: CellAdmin,
   body: object,
   signal: AbortSignal,
-): AsyncGenerator<{ readonly cell: string; readonly line: DeletablePart | DeletableTraces }, void, void> {
+): AsyncGenerator<{ readonly cell: string; readonly line: DeletionPreviewChunk | DeletionPreview }, void, void> {
   const summary = 'nothing was deleted, because the search failed';
   // All searches start first: once the response to the client streams, it can no longer report why a cell failed.
   const { results, failures } = await admin.settle((cell) =>
@@ -143,7 +143,7 @@ async function* searchCells(
     for (const { cell, value } of results) {
       try {
         let isComplete = false;
-        for await (const line of readJsonLines<DeletablePart | DeletableTraces>(value)) {
+        for await (const line of readJsonLines<DeletionPreviewChunk | DeletionPreview>(value)) {
           isComplete = !('traceIds' in line);
           yield { cell: cell.name, line };
         }
@@ -205,7 +205,7 @@ const qualify = (cell: string, deletion: Deletion): Deletion => ({
   nodes: deletion.nodes.map((node) => ({ ...node, id: `${cell}/${node.id}` })),
 });
 
-function mergeCleanedFiles(deletions: readonly Deletion[]): CleanedFiles | null {
+function mergeCleanedFiles(deletions: readonly Deletion[]): ArchivePurgeStatus | null {
   const archives = deletions.flatMap(({ cell, archive }) => (archive === null ? [] : [{ ...archive, cell }]));
   if (archives.length === 0) return null;
   const times = archives.map(({ sinceMs }) => sinceMs);

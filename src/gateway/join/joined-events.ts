@@ -19,7 +19,7 @@ import { traceBody } from '../../api/query/search-routes.ts';
 import { createRouter } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
-import { sentEvents } from '../../common/sent-events.ts';
+import { readServerSentEvents } from '../../common/server-sent-events.ts';
 import { Pause } from '../../platform/pause.ts';
 import { TraceMatcher } from '../../query/filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
@@ -118,7 +118,7 @@ export async function joinedEventRoutes(server: FastifyInstance, options: Omit<J
       for (let body = stream; ; body = await opened(cell, cells, place, wanted).catch(passing)) {
         try {
           if (body !== null)
-            for await (const { id, data } of sentEvents(
+            for await (const { id, data } of readServerSentEvents(
               Readable.toWeb(body) as ReadableStream<Uint8Array<ArrayBuffer>>,
             )) {
               place = id;

@@ -1,6 +1,6 @@
 /** The routes of a node that read traces, over several cells: they are the same code, with another store. */
 import type { PriceList } from '../../api/prices/prices.ts';
-import type { PricesAnswer } from '../../common/http-answers.ts';
+import type { PricesResponse } from '../../common/api-types.ts';
 import { AskedCells, type AskOptions } from './asked-cells.ts';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { createErrorHandler } from '../../api/http/error-responses.ts';
@@ -83,7 +83,7 @@ const joinedPrices = (options: AskOptions): PriceList => ({
   costOf: () => null,
   pricesOf: (models) =>
     AskedCells.during(options, null, async (cells) => {
-      const answers = await cells.json<PricesAnswer>('/api/v1/prices', { model: models });
+      const answers = await cells.json<PricesResponse>('/api/v1/prices', { model: models });
       const byModel = new Map(answers.flatMap(({ prices }) => prices).map((price) => [price.model, price]));
       return { prices: [...byModel.values()] };
     }),

@@ -7,7 +7,7 @@
  */
 import type { FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
-import type { ArchiveReach } from '../../common/http-answers.ts';
+import type { ArchiveScanEstimate } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -104,7 +104,7 @@ export class JoinedSearches implements NodeSearches {
     return { found: resumed(await found.next(), found), ...cells.freshness };
   }
 
-  async reach({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveReach> {
+  async reach({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const parameters = { from: timeText(fromNs), to: timeText(toNs) };
     const answers = await AskedCells.during(this.#options, null, (cells) =>
       Promise.all(
@@ -117,7 +117,7 @@ export class JoinedSearches implements NodeSearches {
       ),
     );
     const all = answers.flatMap((answer) =>
-      answer === null ? [] : [JSON.parse(answer.body.toString()) as ArchiveReach],
+      answer === null ? [] : [JSON.parse(answer.body.toString()) as ArchiveScanEstimate],
     );
     return {
       hasArchive: all.some(({ hasArchive }) => hasArchive),

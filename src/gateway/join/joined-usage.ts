@@ -2,7 +2,7 @@
  * The usage of AI agents across cells. Each cell counts its own model calls, at its own prices. An agent's total may include calls that
  * another cell has, so the cells defer totals, and the gateway counts what remains of them in the whole trace. It has no prices for that.
  */
-import type { UsageAnswer } from '../../common/http-answers.ts';
+import type { UsageResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
@@ -38,7 +38,7 @@ export async function joinUsage(
     // Releases before 0.7.0 reject this parameter, and count no totals.
     const added = cells.names.length > 1 ? { deferTotals: 'true' } : {};
     return {
-      responses: await cells.jsonWith<UsageAnswer>('/api/v1/usage', parameters, added),
+      responses: await cells.jsonWith<UsageResponse>('/api/v1/usage', parameters, added),
       freshness: cells.freshness,
     };
   });

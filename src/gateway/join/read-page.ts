@@ -4,7 +4,7 @@ import {
   type FileFault,
   parseSkippedHeader,
   listSkippedFiles,
-  uniqueFaults,
+  deduplicateFaults,
 } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { LogIndex } from '../../raft/types.ts';
@@ -47,7 +47,7 @@ export async function readPage(
   };
   const asked = cells.names.filter((cell) => places?.has(cell) !== false);
   const answers = (await Promise.all(asked.map(read))).filter((answer) => answer !== null);
-  const skippedFiles = uniqueFaults(faults);
+  const skippedFiles = deduplicateFaults(faults);
   if (answers.length === 0 && skippedFiles.length > 0)
     throw new ArchiveFileError(skippedFiles, 'this trace may be in a part of the archive that cannot be read: ');
   const next = answers.flatMap(({ cell, headers }): [string, string][] => {

@@ -2,7 +2,7 @@
  * A trace as one turn of a conversation, in a form that can be sent as JSON or between browser threads. Times are
  * nanoseconds as decimal strings. Maps and lists are JSON strings, in which integers keep all their digits.
  */
-import type { FoundTrace } from '../../common/http-answers.ts';
+import type { TraceOverview } from '../../common/api-types.ts';
 import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure } from '../span-outcome.ts';
 import { formatValueAsJson } from '../format-value.ts';
@@ -20,7 +20,7 @@ export interface Turn extends Omit<TraceSteps, 'steps'> {
 
 /** The response of `GET /api/v1/turns`, oldest turn first. */
 export interface TurnsResponse {
-  readonly turns: readonly (FoundTrace & Turn)[];
+  readonly turns: readonly (TraceOverview & Turn)[];
   /** The `after` parameter for the next page. Null on the last page. */
   readonly next: string | null;
   /** True if the search timed out, so the oldest traces may be missing. */

@@ -8,7 +8,7 @@
  * A span counts in the minute of its start, so a chart has as many spans as the search below it. Scans drop resent spans.
  * Rollups cannot, so `counted` then gives bounds.
  */
-import type { Counted } from '../../common/http-answers.ts';
+import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
@@ -63,7 +63,7 @@ export interface AggregateRequest extends SpanSelection {
 }
 
 export type Aggregated<Result> = Result & {
-  readonly counted: Counted;
+  readonly counted: CountAccuracy;
   /** Null unless the result is estimated from a sample. */
   readonly sample: Sample | null;
   /** The result lacks spans with these start times. See `computeCompleteFromMs`. */

@@ -1,12 +1,12 @@
 /** Call rates: the calls, errors and durations of services and operations over time. A resent span counts twice. */
-import { coarseBucketOf } from '../../common/duration-buckets.ts';
+import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import {
   type DurationHistogram,
-  DurationSum,
-  fromDoublingBuckets,
+  HistogramAccumulator,
+  fromPowerOfTwoBuckets,
   joinedDurations,
-} from '../../common/duration-quantile.ts';
-import type { Counted } from '../../common/http-answers.ts';
+} from '../../common/duration-histogram.ts';
+import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import { hasAddress } from '../../otlp/address-keys.ts';
@@ -128,7 +128,7 @@ export const byAddress: Grouping = {
 
 /** A series while its calls are added up. */
 interface OpenSeries extends Omit<CallSeries, 'durations'> {
-  readonly fineDurations: (DurationSum | null)[];
+  readonly fineDurations: (HistogramAccumulator | null)[];
 }
 
 /** A series in one window. */
@@ -143,7 +143,7 @@ export interface CallRatesAnswer extends Summarised {
   readonly fromMs: number;
   readonly stepMs: number;
   readonly series: readonly CallSeries[];
-  readonly counted: Counted;
+  readonly counted: CountAccuracy;
 }
 
 interface CallSeriesList {
@@ -215,7 +215,7 @@ class CallRates implements Aggregator<CallSeriesList> {
     this.spans += spans;
     calls[step] = (calls[step] as number) + spans;
     if (status === statusCode.error) errors[step] = (errors[step] as number) + spans;
-    (fineDurations[step] ??= new DurationSum()).add(toDurationHistogram(row));
+    (fineDurations[step] ??= new HistogramAccumulator()).add(toDurationHistogram(row));
   }
 
   result(): CallSeriesList {
@@ -270,7 +270,7 @@ function doublingBuckets(durations: DurationHistogram | null): number[] {
   if (durations === null) return doubling;
   const { buckets, counts } = durations;
   for (let at = 0; at < buckets.length; at += 1)
-    addToBucket(doubling, coarseBucketOf(buckets[at] as number), counts[at] as number);
+    addToBucket(doubling, toCoarseBucket(buckets[at] as number), counts[at] as number);
   return doubling;
 }
 
@@ -311,5 +311,5 @@ export function mergeRates(results: readonly CellRates[]): CellRates {
 /** Nodes before version 0.4.0 report only power-of-two buckets. */
 const withFineDurations = (series: Omit<CallSeries, 'fineDurations'> & Partial<CallSeries>): CallSeries => ({
   ...series,
-  fineDurations: series.fineDurations ?? series.durations.map(fromDoublingBuckets),
+  fineDurations: series.fineDurations ?? series.durations.map(fromPowerOfTwoBuckets),
 });

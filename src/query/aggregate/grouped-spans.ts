@@ -4,12 +4,12 @@
  */
 import {
   type DurationHistogram,
-  DurationSum,
+  HistogramAccumulator,
   joinedDurations,
-  scaledDurations,
-  singleDuration,
-} from '../../common/duration-quantile.ts';
-import type { Counted } from '../../common/http-answers.ts';
+  scaleHistogram,
+  toSingleValueHistogram,
+} from '../../common/duration-histogram.ts';
+import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
@@ -72,7 +72,7 @@ export const groupsMax = (steps: number): number =>
   Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / steps));
 
 export interface SpanGroupsAnswer extends Summarised, Omit<SpanGroups, 'hasMore'> {
-  readonly counted: Counted;
+  readonly counted: CountAccuracy;
 }
 
 /** See `aggregate`. */
@@ -94,7 +94,7 @@ class SeriesSum {
   spans = 0;
   readonly #calls = new Map<number, number>();
   readonly #errors = new Map<number, number>();
-  readonly #durations = new DurationSum();
+  readonly #durations = new HistogramAccumulator();
 
   add({ step, durations, isError, spans }: SpansAlike): void {
     this.spans += spans;
@@ -114,7 +114,7 @@ class SeriesSum {
     const scaled = (spans = 0): number => Math.round(spans * scale);
     const overTime = (counts: ReadonlyMap<number, number>): number[] =>
       Array.from({ length: steps }, (_, step) => scaled(counts.get(step)));
-    const fineDurations = scaledDurations(this.#durations, scale);
+    const fineDurations = scaleHistogram(this.#durations, scale);
     return { calls: overTime(this.#calls), errors: overTime(this.#errors), fineDurations };
   }
 }
@@ -157,7 +157,7 @@ export class GroupSums implements Aggregator<SpanGroups> {
     const { startNs, durationNs, statusCode } = fields;
     this.#add(this.#values.ofSpan(scope, bytes, fields), {
       step: findStepIndex(this.#grouped.steps, Number(startNs / nsPerMs)),
-      durations: singleDuration(durationNs),
+      durations: toSingleValueHistogram(durationNs),
       isError: statusCode === statusCodes.error,
       spans: 1,
     });

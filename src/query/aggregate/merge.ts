@@ -2,7 +2,7 @@
  * Fields that several results share, and helpers to merge the results of a gateway's cells. Each export is stored in
  * exactly one cell, so span counts add up.
  */
-import type { Counted } from '../../common/http-answers.ts';
+import type { CountAccuracy } from '../../common/api-types.ts';
 import { addToBucket, sumCounts } from '../counts.ts';
 import type { Sample } from '../scan/sample.ts';
 
@@ -69,12 +69,12 @@ export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a 
 interface CellCount {
   readonly counts: readonly number[];
   /** Nodes before version 0.4.0 report only `sample`. */
-  readonly counted?: Counted;
+  readonly counted?: CountAccuracy;
   readonly sample?: Sample;
 }
 
 /** Bounds add up. Sampled shares are averaged, weighted by each cell's spans. */
-export function mergeCounted(results: readonly CellCount[]): Counted {
+export function mergeCounted(results: readonly CellCount[]): CountAccuracy {
   const cells = results.map(({ counts, sample, counted = toCounted(sample) }) => {
     const spans = sumCounts(counts);
     const bounds = typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spans, atMost: spans };
@@ -90,5 +90,5 @@ export function mergeCounted(results: readonly CellCount[]): Counted {
   return results.every(({ counted = 'all' }) => counted === 'all') ? 'all' : { atLeast, atMost };
 }
 
-const toCounted = (sample: Sample | undefined): Counted =>
+const toCounted = (sample: Sample | undefined): CountAccuracy =>
   sample === undefined ? 'all' : { share: sample.blocks / Math.max(1, sample.of) };

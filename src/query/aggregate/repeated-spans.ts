@@ -2,7 +2,7 @@
  * Handles spans that are stored twice because their export was resent (rule C4). A scan drops the copies with `SeenSpans`.
  * Where that is impossible, `countRepeated` gives an upper bound on them.
  */
-import type { Counted } from '../../common/http-answers.ts';
+import type { CountAccuracy } from '../../common/api-types.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
@@ -14,11 +14,11 @@ import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 
 /** Returns the bounds on a count of `spans`, up to `repeated` of which may be copies. */
-export const countedOnce = (spans: number, repeated: number): Counted =>
+export const countedOnce = (spans: number, repeated: number): CountAccuracy =>
   repeated === 0 ? 'all' : { atLeast: Math.max(0, spans - repeated), atMost: spans };
 
 /** The inverse of `countedOnce`. Nodes before version 0.4.0 do not report `counted`. */
-export const mayBeTwice = ({ counted = 'all' }: { readonly counted?: Counted }): number =>
+export const mayBeTwice = ({ counted = 'all' }: { readonly counted?: CountAccuracy }): number =>
   typeof counted === 'object' && 'atLeast' in counted ? counted.atMost - counted.atLeast : 0;
 
 interface RepeatedOptions {

@@ -6,7 +6,7 @@ import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { getResourceAttributes, readServiceName, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { fineBucketOf, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
+import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 
@@ -48,7 +48,7 @@ export class ScannedRows implements Rollups {
     let row = this.#rows.get(key);
     if (row === undefined) this.#rows.set(key, (row = { minute, series, longestNs: 0, counts: new Map() }));
     const { durationNs } = fields;
-    const bucket = fineBucketOf(durationNs);
+    const bucket = toFineBucket(durationNs);
     row.longestNs = Math.max(row.longestNs, durationNs);
     row.counts.set(bucket, (row.counts.get(bucket) ?? 0) + 1);
   }

@@ -1,6 +1,6 @@
 /** The histogram: how many spans match a query, by start time and duration. */
-import { coarseBucketOf } from '../../common/duration-buckets.ts';
-import type { Counted } from '../../common/http-answers.ts';
+import { toCoarseBucket } from '../../common/duration-buckets.ts';
+import type { CountAccuracy } from '../../common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
@@ -49,7 +49,7 @@ export class StepSum implements Aggregator<CountedOverTime> {
     if (step < 0) return;
     // A week has millions of buckets, and `entries` would make an object for each.
     for (let at = 0; at < buckets.length; at += 1)
-      this.#add(step, coarseBucketOf(buckets[at] as number), status === statusCodes.error, counts[at] as number);
+      this.#add(step, toCoarseBucket(buckets[at] as number), status === statusCodes.error, counts[at] as number);
   }
 
   addSpan(_: Scope, __: Buffer, { startNs, durationNs, statusCode }: SpanFields): void {
@@ -76,7 +76,7 @@ export type SpansOverTime = Aggregated<CountedOverTime>;
 export interface HistogramAnswer extends CountedOverTime {
   readonly fromMs: number;
   readonly stepMs: number;
-  readonly counted: Counted;
+  readonly counted: CountAccuracy;
   /** The time in ns from which the counts are complete, or null if all are. */
   readonly searchedTo: string | null;
   readonly sample?: Sample;

@@ -2,8 +2,13 @@
  * How long calls usually take, by operation: what a slow one is compared with. It comes from the rows of the index, so only
  * the labels of spans can choose which operations count, and minutes count whole.
  */
-import { type DurationHistogram, DurationSum, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
-import type { Counted, UsualCalls } from '../../common/http-answers.ts';
+import {
+  type DurationHistogram,
+  HistogramAccumulator,
+  joinedDurations,
+  computeQuantileNs,
+} from '../../common/duration-histogram.ts';
+import type { CountAccuracy, OperationBaseline } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
@@ -24,20 +29,20 @@ import { countedOnce, mayBeTwice } from './repeated-spans.ts';
 /** Operations in an answer. */
 const operationsMax = 200;
 
-interface OpenCalls extends UsualCalls {
+interface OpenCalls extends OperationBaseline {
   calls: number;
-  readonly fineDurations: DurationSum;
+  readonly fineDurations: HistogramAccumulator;
 }
 
 interface Baselines {
-  readonly operations: readonly UsualCalls[];
+  readonly operations: readonly OperationBaseline[];
   /** The durations of all calls that can match, including those of unlisted operations. */
   readonly all: DurationHistogram;
   readonly hasMore: boolean;
 }
 
 export interface UsualAnswer extends Summarised, TimeRangeMs, Omit<Baselines, 'hasMore'> {
-  readonly counted: Counted;
+  readonly counted: CountAccuracy;
 }
 
 /** Covers every minute that `time` touches. Throws a PatternError if the query has an invalid or oversized pattern. */
@@ -80,7 +85,7 @@ export function mergeBaselines(results: readonly UsualAnswer[]): Omit<UsualAnswe
 class UsualDurations implements Aggregator<Baselines> {
   readonly #pruner: Pruner;
   readonly #operations = new Map<string, OpenCalls>();
-  readonly #all = new DurationSum();
+  readonly #all = new HistogramAccumulator();
   /** By series number in the current batch. See `#callsOf`. */
   #batch: (OpenCalls | null | undefined)[] = [];
   #hasUnlisted = false;
@@ -133,18 +138,18 @@ class UsualDurations implements Aggregator<Baselines> {
     const known = this.#operations.get(key);
     if (known !== undefined) return known;
     if (this.#operations.size >= limits.statisticsSeriesMax) return null;
-    const calls = { service, name, kind, to, calls: 0, fineDurations: new DurationSum() };
+    const calls = { service, name, kind, to, calls: 0, fineDurations: new HistogramAccumulator() };
     this.#operations.set(key, calls);
     return calls;
   }
 }
 
 /** The same for the same calls. */
-const keyOf = ({ service, name, kind, to }: Pick<UsualCalls, 'service' | 'name' | 'kind' | 'to'>): string =>
+const keyOf = ({ service, name, kind, to }: Pick<OperationBaseline, 'service' | 'name' | 'kind' | 'to'>): string =>
   [service, name, kind, to].join('\0');
 
 /** Those that are listed, the ones with the most calls first. */
-const busiest = (operations: readonly UsualCalls[]): UsualCalls[] =>
+const busiest = (operations: readonly OperationBaseline[]): OperationBaseline[] =>
   operations
     .filter(({ calls }) => calls > 0)
     .toSorted((one, other) => other.calls - one.calls || (keyOf(one) < keyOf(other) ? -1 : 1))
@@ -158,7 +163,7 @@ const usualShare = 0.95;
  * The slowest twentieth of the calls of each operation, and to each address: requests to a slow server always take long. The
  * busiest operations come first: a gateway sends the condition to its cells as text, and a query has a limit.
  */
-export function slowForTheirKind(operations: readonly UsualCalls[]): SpanCondition {
+export function slowForTheirKind(operations: readonly OperationBaseline[]): SpanCondition {
   const ofKnownKinds = operations.filter(({ kind }) => spanKinds.some((one) => one === kind));
   const byName = Map.groupBy(ofKnownKinds, ({ service, name, kind }) => keyOf({ service, name, kind, to: '' }));
   const slow: SpanCondition[] = [];
@@ -168,10 +173,10 @@ export function slowForTheirKind(operations: readonly UsualCalls[]): SpanConditi
     return Array.from(byAddress, ([address, alike]) => ({ alike, went: wentTo(address, [...byAddress.keys()]) }));
   });
   for (const { alike, went } of alikeCalls) {
-    const [{ service, name, kind }] = alike as [UsualCalls, ...UsualCalls[]];
-    const durations = new DurationSum();
+    const [{ service, name, kind }] = alike as [OperationBaseline, ...OperationBaseline[]];
+    const durations = new HistogramAccumulator();
     for (const { fineDurations } of alike) durations.add(fineDurations);
-    const usualNs = withinNs(durations, usualShare);
+    const usualNs = computeQuantileNs(durations, usualShare);
     if (usualNs === null || sumCounts(durations.counts) < callsMin || durations.longestNs <= usualNs) continue;
     const condition: SpanCondition = {
       kind: 'and',

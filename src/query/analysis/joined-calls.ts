@@ -2,9 +2,9 @@
  * Finds the calls whose callers name no address. If there are many spans, a sample says who calls whom, and the index how many spans
  * each one stands for. The sample does not depend on the time that is asked for, so it is remembered.
  */
-import { fromDoublingBuckets, joinedDurations, scaledDurations } from '../../common/duration-quantile.ts';
+import { fromPowerOfTwoBuckets, joinedDurations, scaleHistogram } from '../../common/duration-histogram.ts';
 import { QuorateError } from '../../common/errors.ts';
-import type { MapEdge } from '../../common/http-answers.ts';
+import type { MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
@@ -174,7 +174,7 @@ export function mergeCalls(results: readonly FoundCalls[], together: number): Fo
       calls: scaled(edge.calls),
       errors: scaled(edge.errors),
       durations: edge.durations.map(scaled),
-      fineDurations: scaledDurations(edge.fineDurations, scale),
+      fineDurations: scaleHistogram(edge.fineDurations, scale),
       ...(scale === 1 ? {} : { about: true as const }),
     };
   });
@@ -193,5 +193,5 @@ export function mergeCalls(results: readonly FoundCalls[], together: number): Fo
 /** Nodes before version 0.4.0 report only power-of-two buckets. */
 const withFineEdge = (edge: Omit<MapEdge, 'fineDurations'> & Partial<MapEdge>): MapEdge => ({
   ...edge,
-  fineDurations: edge.fineDurations ?? joinedDurations([fromDoublingBuckets(edge.durations)]),
+  fineDurations: edge.fineDurations ?? joinedDurations([fromPowerOfTwoBuckets(edge.durations)]),
 });

@@ -2,8 +2,8 @@
  * The service map. A line is all calls of one service to one address, as rows count them, so its numbers are exact. Who answered
  * there is known from the traces of a few calls (called-names.ts). Calls without an address are found in traces (service-map.ts).
  */
-import { joinedDurations } from '../../common/duration-quantile.ts';
-import type { MapEdge, MapNode } from '../../common/http-answers.ts';
+import { joinedDurations } from '../../common/duration-histogram.ts';
+import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { CallSeries } from '../aggregate/call-rates.ts';
 import type { Summarised } from '../aggregate/merge.ts';

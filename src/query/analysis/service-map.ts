@@ -3,8 +3,8 @@
  * for them: the parents of spans are looked for among the spans of adjacent blocks, where nearly all of them are. All other calls
  * are in rows (named-map.ts).
  */
-import { DurationSum, scaledDurations, singleDuration } from '../../common/duration-quantile.ts';
-import type { MapEdge, MapNode } from '../../common/http-answers.ts';
+import { HistogramAccumulator, scaleHistogram, toSingleValueHistogram } from '../../common/duration-histogram.ts';
+import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
 import { type AttributeRanges, readServiceName, SpanFields } from '../../otlp/span-fields.ts';
@@ -48,7 +48,7 @@ interface OpenEdge {
   calls: number;
   errors: number;
   readonly durations: number[];
-  readonly fineDurations: DurationSum;
+  readonly fineDurations: HistogramAccumulator;
 }
 
 const kinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
@@ -178,12 +178,20 @@ export class ServiceMap {
     const key = [from, to, ...series.map(({ number }) => number)].join('\0');
     const edge =
       this.#edges.get(key) ??
-      ({ from, to, series, calls: 0, errors: 0, durations: [], fineDurations: new DurationSum() } satisfies OpenEdge);
+      ({
+        from,
+        to,
+        series,
+        calls: 0,
+        errors: 0,
+        durations: [],
+        fineDurations: new HistogramAccumulator(),
+      } satisfies OpenEdge);
     this.#edges.set(key, edge);
     edge.calls += 1;
     if (isError) edge.errors += 1;
     addToBucket(edge.durations, bucketOf(durationNs), 1);
-    edge.fineDurations.add(singleDuration(durationNs));
+    edge.fineDurations.add(toSingleValueHistogram(durationNs));
   }
 
   /** `weights`: what the spans stand for, if they are a sample. */
@@ -203,7 +211,7 @@ function joinedEdge(edges: readonly [OpenEdge, ...OpenEdge[]], weights: SpanWeig
   const [{ from, to }] = edges;
   let [calls, errors] = [0, 0];
   const durations: number[] = [];
-  const fineDurations = new DurationSum();
+  const fineDurations = new HistogramAccumulator();
   for (const edge of edges) {
     const weight = weights?.of(edge.series) ?? 1;
     calls += weight * edge.calls;
@@ -218,7 +226,7 @@ function joinedEdge(edges: readonly [OpenEdge, ...OpenEdge[]], weights: SpanWeig
     calls: Math.round(calls),
     errors: Math.round(errors),
     durations: durations.map(Math.round),
-    fineDurations: scaledDurations(fineDurations, 1),
+    fineDurations: scaleHistogram(fineDurations, 1),
     ...(weights === null ? {} : { about: true }),
   };
 }

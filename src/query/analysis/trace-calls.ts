@@ -1,5 +1,5 @@
 /** Finds the model calls in the stored spans of one trace, and prices them. */
-import type { Usage } from '../../common/http-answers.ts';
+import type { ModelUsage } from '../../common/api-types.ts';
 import { type CallMetadata, readCallMetadata } from '../../otlp/agents/call.ts';
 import {
   type BilledCall,
@@ -116,7 +116,7 @@ export function toUsage(
   call: BilledCall & Pick<TraceCall<unknown>, 'spans'>,
   value: string | null,
   costOf: CostOf,
-): Usage {
+): ModelUsage {
   const [{ startNs, endNs, isError }] = call.spans;
   const used = { calls: 1, ...sumTokens([call]) };
   const cost = priceCall(call, costOf);
@@ -133,7 +133,7 @@ export function toUsage(
 }
 
 /** Returns the sum of all model calls in a trace, or null if it has none. */
-export function sumTraceUsage(spans: readonly DecodedSpan[], costOf: CostOf): Usage | null {
+export function sumTraceUsage(spans: readonly DecodedSpan[], costOf: CostOf): ModelUsage | null {
   const [first, ...others] = findTraceCalls(spans.map((span) => toCallSpan(span, null))).map((call) =>
     toUsage(call, call.model, costOf),
   );

@@ -2,7 +2,7 @@
  * What AI agents were asked in each trace that a search finds, what went wrong, and what it cost. Of other traces, it looks only at
  * the names of attributes.
  */
-import type { FoundTurn } from '../../common/http-answers.ts';
+import type { TurnOverview } from '../../common/api-types.ts';
 import { type CallMetadata, readCall } from '../../otlp/agents/call.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
@@ -33,7 +33,7 @@ interface FoundCall {
 
 export class TraceTurns {
   readonly #costOf: CostOf;
-  readonly #found = new Map<string, FoundTurn>();
+  readonly #found = new Map<string, TurnOverview>();
   readonly #fields = new SpanFields();
 
   constructor(costOf: CostOf) {
@@ -69,7 +69,7 @@ export class TraceTurns {
     return false;
   }
 
-  #summed(all: readonly FoundCall[], tree: readonly CallSpan<null>[]): Omit<FoundTurn, 'asked' | 'first'> {
+  #summed(all: readonly FoundCall[], tree: readonly CallSpan<null>[]): Omit<TurnOverview, 'asked' | 'first'> {
     const models = findTraceCalls(tree);
     const costs = models.flatMap((call) => priceCall(call, this.#costOf) ?? []);
     const unpricedCalls = models.filter((call) => isBillable(call) && priceCall(call, this.#costOf) === null).length;
@@ -86,7 +86,7 @@ export class TraceTurns {
   }
 
   /** null: no agent called anything in it, or the trace is too large. */
-  of(traceId: string): FoundTurn | null {
+  of(traceId: string): TurnOverview | null {
     return this.#found.get(traceId) ?? null;
   }
 }
@@ -99,7 +99,7 @@ const foundCall = (found: SpanSlice, span: DecodedSpan, facts: CallMetadata): Fo
 });
 
 /** What people said, as the first call has it. */
-function* asked(all: readonly FoundCall[]): Generator<void, Pick<FoundTurn, 'asked' | 'first'>, void> {
+function* asked(all: readonly FoundCall[]): Generator<void, Pick<TurnOverview, 'asked' | 'first'>, void> {
   const short = all.filter(({ found: { start, end } }) => end - start <= askedBytesMax);
   for (const { found } of short.filter(({ facts }) => facts.kind !== 'tool').slice(0, askedSpansMax)) {
     const said = (readCall(readStored(found))?.input ?? [])
@@ -115,7 +115,7 @@ function* asked(all: readonly FoundCall[]): Generator<void, Pick<FoundTurn, 'ask
 const beginningOf = (text = ''): string => text.slice(0, charactersMax).toWellFormed();
 
 /** A model that refused is usually asked again, so only the last call of one counts. */
-function failureIn(all: readonly FoundCall[]): FoundTurn['failed'] {
+function failureIn(all: readonly FoundCall[]): TurnOverview['failed'] {
   const last = all.findLast(({ facts }) => facts.kind === 'model');
   const failed = all.find(({ facts, error }) => facts.kind === 'tool' && error !== null) ?? last;
   if (failed === undefined || failed.error === null) return null;

@@ -1,12 +1,12 @@
 /** Adds up what calls of AI agents used, by value and model, and in steps of time. Or what several clusters have added up. */
-import type { Usage, Used, UsedOverTime } from '../../common/http-answers.ts';
+import type { ModelUsage, UsageTotals, UsageSeries } from '../../common/api-types.ts';
 import { valueCharactersMax } from '../aggregate/group-values.ts';
 
 export interface SummedUsage {
   /** Those with the most tokens first. */
-  readonly usage: readonly Usage[];
+  readonly usage: readonly ModelUsage[];
   /** Of all. */
-  readonly overTime: UsedOverTime;
+  readonly overTime: UsageSeries;
   /** There were too many values, so some are left out. */
   readonly hasMore: boolean;
 }
@@ -29,11 +29,11 @@ const emptySeries = (count: number): Series => {
   return { calls: zeros(), errors: zeros(), tokens: zeros(), cost: zeros() };
 };
 
-const tokensOf = ({ read, written }: Used): number => read + written;
+const tokensOf = ({ read, written }: UsageTotals): number => read + written;
 
 export class UsageSums {
   readonly #count: number;
-  readonly #sums = new Map<string, Usage & { readonly overTime: Series | null }>();
+  readonly #sums = new Map<string, ModelUsage & { readonly overTime: Series | null }>();
   readonly #all: Series;
   #hasMore = false;
 
@@ -43,7 +43,7 @@ export class UsageSums {
     this.#all = emptySeries(count);
   }
 
-  addCall(usage: Usage, step: number): void {
+  addCall(usage: ModelUsage, step: number): void {
     const { calls, errors, cost } = usage;
     const used = { calls, errors, tokens: tokensOf(usage), cost: cost ?? 0 };
     for (const series of [this.#all, this.#add(usage)])
@@ -68,7 +68,7 @@ export class UsageSums {
   }
 
   /** Returns where its steps are to be added. If some of them are unknown, none are kept. */
-  #add(usage: Usage, hasSteps = true): Series | null {
+  #add(usage: ModelUsage, hasSteps = true): Series | null {
     const key = JSON.stringify([usage.value, usage.model]);
     const known = this.#sums.get(key);
     const isLong = usage.value === longValue || usage.model === longValue;
@@ -84,13 +84,13 @@ export class UsageSums {
   }
 }
 
-function addTo(series: Series | null, more: UsedOverTime | null): void {
+function addTo(series: Series | null, more: UsageSeries | null): void {
   if (series === null || more === null) return;
   for (const name of seriesNames)
     for (const [step, value] of more[name].entries()) series[name][step] = (series[name][step] ?? 0) + value;
 }
 
-export const together = (one: Usage, other: Usage): Usage => ({
+export const together = (one: ModelUsage, other: ModelUsage): ModelUsage => ({
   ...one,
   ...plus(one, other),
   errors: one.errors + other.errors,
@@ -99,7 +99,7 @@ export const together = (one: Usage, other: Usage): Usage => ({
   unpriced: plus(one.unpriced, other.unpriced),
 });
 
-const plus = (one: Used, other: Used): Used => ({
+const plus = (one: UsageTotals, other: UsageTotals): UsageTotals => ({
   calls: one.calls + other.calls,
   read: one.read + other.read,
   cached: one.cached + other.cached,

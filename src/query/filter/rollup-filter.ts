@@ -1,5 +1,5 @@
 /** Evaluates a condition on rollup rows, by their labels and duration buckets. */
-import { fineBucketEnd, fineBuckets } from '../../common/duration-buckets.ts';
+import { getBucketUpperBoundNs, fineBucketCount } from '../../common/duration-buckets.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import type { DurationBounds, Pruner } from './pruning.ts';
 
@@ -13,9 +13,9 @@ interface RollupMatch {
   readonly isDecided: boolean;
 }
 
-const boundsByBucket: readonly DurationBounds[] = Array.from({ length: fineBuckets }, (_, bucket) => ({
-  shortestNs: bucket === 0 ? 0 : fineBucketEnd(bucket - 1) + 1,
-  longestNs: bucket === fineBuckets - 1 ? Infinity : fineBucketEnd(bucket),
+const boundsByBucket: readonly DurationBounds[] = Array.from({ length: fineBucketCount }, (_, bucket) => ({
+  shortestNs: bucket === 0 ? 0 : getBucketUpperBoundNs(bucket - 1) + 1,
+  longestNs: bucket === fineBucketCount - 1 ? Infinity : getBucketUpperBoundNs(bucket),
 }));
 
 export class RollupFilter {
@@ -43,7 +43,7 @@ export class RollupFilter {
   }
 
   #evaluateBucket(series: number, bucket: number): Verdict {
-    const key = series * fineBuckets + bucket;
+    const key = series * fineBucketCount + bucket;
     const cached = this.#bucketVerdicts.get(key);
     if (cached !== undefined) return cached;
     const verdict = this.#evaluate(series, boundsByBucket[bucket]);

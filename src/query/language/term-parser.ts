@@ -2,7 +2,7 @@
  * Parses one term of a query, such as `service:checkout`, `>200ms`, `user.id=4711` or `or`. Whitespace ends a term,
  * except within quotes and patterns. parse-query.ts has the grammar and combines the terms.
  */
-import { misspeltName, nearestName } from '../../common/nearest-name.ts';
+import { findTypoCorrection, findNearestName } from '../../common/nearest-name.ts';
 import { type Speaker, speakers } from '../../otlp/agents/message-search.ts';
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import { buildAgentCondition, agentKeywords } from './agent-keywords.ts';
@@ -139,7 +139,7 @@ export class TermParser {
     const name = key.text.slice('said.'.length);
     const speaker = speakers.find((candidate) => candidate === name);
     if (speaker !== undefined || key.text === 'said') return speaker ?? null;
-    const nearest = /^(agent|ai|model)$/i.test(name) ? 'assistant' : nearestName(name, speakers);
+    const nearest = /^(agent|ai|model)$/i.test(name) ? 'assistant' : findNearestName(name, speakers);
     throw new ParseError(
       key,
       `${quoteForMessage(name)} says nothing. Write ${speakers.map((candidate) => `\`said.${candidate}:\``).join(' or ')}, or \`said:\` for all.`,
@@ -236,7 +236,7 @@ export class TermParser {
     if (/[:=!<>]/.test(this.#source.text.charAt(space.end))) fixes.push(this.#source.with(space, ''));
     else if (space.text !== '' && /^(service|operation|name|kind|status|last)$/i.test(word.text))
       fixes.push(this.#source.with({ start: word.start, end: space.end }, `${word.text.toLowerCase()}:`));
-    const nearest = misspeltName(word.text.toLowerCase(), ['error', 'root']);
+    const nearest = findTypoCorrection(word.text.toLowerCase(), ['error', 'root']);
     if (nearest !== undefined) fixes.push(this.#source.with(word, nearest));
     if (/^\d.*\D/.test(word.text)) fixes.push(this.#source.with(word, `>${word.text}`));
     if (previous?.kind === 'text')
@@ -300,7 +300,7 @@ export class TermParser {
     const word = value.text.toLowerCase().replace(/^(span_kind|status_code)_/, '');
     const index = value.kind === 'text' ? allowed.indexOf(word) : -1;
     if (index !== -1) return index;
-    const nearest = /^fail/i.test(word) ? 'error' : nearestName(word, allowed);
+    const nearest = /^fail/i.test(word) ? 'error' : findNearestName(word, allowed);
     throw new ParseError(
       value,
       `${quoteForMessage(value.text)} is not a ${key.text}. Write ${allowed.slice(0, -1).join(', ')} or ${allowed.at(-1)}. An attribute of this name needs quotes: \`"${key.text}"=...\`.`,
@@ -320,7 +320,7 @@ export class TermParser {
     if (age !== undefined && lookbackKeywords.has(name))
       return [this.#source.with({ start: key.start, end: value.end }, `last:${age}`)];
     if (lookbackKeywords.has(name) || optionKeywords.has(name)) return [];
-    const nearest = key.isQuoted ? undefined : misspeltName(name, [...fieldKeywords, 'version']);
+    const nearest = key.isQuoted ? undefined : findTypoCorrection(name, [...fieldKeywords, 'version']);
     return [
       ...(nearest === undefined ? [] : [this.#source.with(key, nearest)]),
       this.#source.with({ start: key.end, end: value.start }, '='),

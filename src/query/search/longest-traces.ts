@@ -2,7 +2,7 @@
  * Finds the traces with the longest matching spans. A search returns results by time, so this one is restricted to
  * spans above a duration threshold, which the duration histogram from the index provides.
  */
-import { type DurationHistogram, longestOver } from '../../common/duration-quantile.ts';
+import { type DurationHistogram, findTailThresholdNs } from '../../common/duration-histogram.ts';
 import { narrowQuery } from '../language/query-rewrites.ts';
 import { findScoredTraces } from './scored-traces.ts';
 import type { RankedSummary, SearchOptions, SearchRequest } from './search.ts';
@@ -24,7 +24,7 @@ export async function findLongestTraces(
   options: SearchOptions,
 ): Promise<OrderedTraces> {
   for (let spans = limit; ; spans *= growthFactor) {
-    const overNs = longestOver(durations, spans);
+    const overNs = findTailThresholdNs(durations, spans);
     const longQuery =
       overNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', compare: '>', ns: BigInt(overNs) });
     const result = await findScoredTraces(

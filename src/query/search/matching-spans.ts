@@ -2,7 +2,7 @@
  * Collects the spans of each result trace that meet the query's primary span condition, for a list of individual spans.
  * The list is complete because traces are ordered the same way: the top spans overall are in the top traces.
  */
-import type { MatchingSpan, RankedTrace } from '../../common/http-answers.ts';
+import type { MatchingSpan, RankedTrace } from '../../common/api-types.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';

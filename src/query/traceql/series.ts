@@ -3,7 +3,7 @@
  * are in seconds, and are counted in buckets of powers of two of nanoseconds.
  */
 import { limits } from '../../common/limits.ts';
-import { coarseBucketOf, type Rollup } from '../../store/blocks/rollups.ts';
+import { toCoarseBucket, type Rollup } from '../../store/blocks/rollups.ts';
 import { bucketOf } from '../../store/blocks/summariser.ts';
 import { compares } from './arithmetic.ts';
 import type { Note } from './run.ts';
@@ -123,7 +123,7 @@ export class MetricSeries {
     if (cell === undefined) return;
     // A week has millions of buckets, and `entries` would make an object for each.
     for (let at = 0; at < buckets.length; at += 1) {
-      const bucket = coarseBucketOf(buckets[at] as number);
+      const bucket = toCoarseBucket(buckets[at] as number);
       addTo(cell, bucket, 2 ** bucket, counts[at] as number);
     }
   }

@@ -13,7 +13,7 @@ import type { PeerLink } from '../transport/peer-link.ts';
 import type { Founding, Hello, PeerMessage } from '../transport/transport.ts';
 import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import { type FormatRange, formatLevelOfModes } from '../../raft/format-level.ts';
-import { manualPage } from '../../common/own-files.ts';
+import { manualPage } from '../../common/program-files.ts';
 
 export interface FounderOptions {
   readonly self: ReplicaId;

@@ -13,7 +13,7 @@ import { oneOf, nodeId, nullable, type Read, shortString, variants } from '../..
 import { packFields, FrameError, readHeader } from './fields.ts';
 import { encodeFrame, type Frame, fieldsOf } from './frame.ts';
 import { hello, type Hello, type Refusal, refusalCodes, longText } from './transport.ts';
-import { manualPage } from '../../common/own-files.ts';
+import { manualPage } from '../../common/program-files.ts';
 
 export type Signal = Read<typeof anySignal>;
 const anySignal = variants('signal', {

@@ -2,7 +2,7 @@
  * What else tells the calls of a change from others: a version and its pods, a platform and the service that only it asks. Only
  * people know which of them is the cause, so they need them side by side.
  */
-import type { ChangeAlternative } from '../../common/http-answers.ts';
+import type { ChangeAlternative } from '../../common/api-types.ts';
 import { between, type CallChange } from './call-changes.ts';
 import type { ChangeLine } from './one-line-each.ts';
 

@@ -2,19 +2,19 @@
  * A change as an event. The leader puts each new change into the log, so its event has a place there like those of blocks: all nodes
  * have it, and each listener gets it once.
  */
-import { changeText } from '../../common/change-text.ts';
-import type { Change } from '../../common/http-answers.ts';
+import { formatChange } from '../../common/format-change.ts';
+import type { DetectedChange } from '../../common/api-types.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { BlockEvent, EventName, VisibleEventFilter } from '../block-event.ts';
 
-export const noticeOf = (change: Change): Uint8Array => Buffer.from(JSON.stringify(change));
+export const noticeOf = (change: DetectedChange): Uint8Array => Buffer.from(JSON.stringify(change));
 
-export const changeIn = ({ payload }: Pick<Entry, 'payload'>): Change =>
-  JSON.parse(Buffer.from(payload).toString()) as Change;
+export const changeIn = ({ payload }: Pick<Entry, 'payload'>): DetectedChange =>
+  JSON.parse(Buffer.from(payload).toString()) as DetectedChange;
 
 /** null: the filter leaves it out. */
 export function changeEvent(
-  change: Change,
+  change: DetectedChange,
   { visibility, onlyErrors }: VisibleEventFilter,
   { id, source }: EventName,
 ): BlockEvent | null {
@@ -28,7 +28,7 @@ export function changeEvent(
     time: new Date(change.sinceMs[0]).toISOString(),
     datacontenttype: 'application/json',
     // Chat programs show it.
-    text: changeText(change),
+    text: formatChange(change),
     data: change,
   };
   return { id, json: JSON.stringify(event) };

@@ -1,5 +1,5 @@
 /** Counts what the queries of a change find, so that its numbers agree with the lists that they link to. */
-import type { Change, Counted } from '../../common/http-answers.ts';
+import type { DetectedChange, CountAccuracy } from '../../common/api-types.ts';
 import { minuteMs } from '../../common/units.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
@@ -24,7 +24,7 @@ export interface CountedChange {
 export async function countChange(
   { such, all, time }: CountedChange,
   counters: Counters,
-): Promise<Pick<Change, 'spans' | 'of' | 'counted'>> {
+): Promise<Pick<DetectedChange, 'spans' | 'of' | 'counted'>> {
   const found = await countSpans(such, time, counters);
   const of = await countSpans(all, time, counters);
   return {
@@ -38,9 +38,11 @@ async function countSpans(
   query: TraceCondition,
   time: TimeRangeNs,
   { searches, statistics }: Counters,
-): Promise<{ readonly spans: number; readonly counted: Counted }> {
+): Promise<{ readonly spans: number; readonly counted: CountAccuracy }> {
   // A busy node runs out of time after the newest spans. It is asked again for the others, as long as it gets further.
-  const ofSpans = async (spans: TraceCondition): Promise<{ readonly spans: number; readonly counted: Counted }> => {
+  const ofSpans = async (
+    spans: TraceCondition,
+  ): Promise<{ readonly spans: number; readonly counted: CountAccuracy }> => {
     let sum = 0;
     for (let { toNs } = time; ;) {
       const { answer } = await statistics.histogram(null, createStepsWithin({ ...time, toNs }, minuteMs), spans);

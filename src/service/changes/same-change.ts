@@ -1,11 +1,11 @@
 /** Whether two lines are about one change, although they were found at different times, or in different cells. */
-import type { Change } from '../../common/http-answers.ts';
+import type { DetectedChange } from '../../common/api-types.ts';
 
 /** The first minutes of a change are the least clear. */
 const apartMsMax = 300_000;
 
-export function isSameChange(one: Change, other: Change): boolean {
-  const isApart = (a: Change, b: Change): boolean => a.sinceMs[0] - b.sinceMs[1] > apartMsMax;
+export function isSameChange(one: DetectedChange, other: DetectedChange): boolean {
+  const isApart = (a: DetectedChange, b: DetectedChange): boolean => a.sinceMs[0] - b.sinceMs[1] > apartMsMax;
   const [ours, theirs] = [one.attribute, other.attribute];
   // No call has two values of a key.
   if (ours !== null && ours.key === theirs?.key && ours.value !== theirs.value) return false;

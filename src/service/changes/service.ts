@@ -4,7 +4,7 @@
  * no others.
  */
 import { toError } from '../../common/errors.ts';
-import type { Change, ChangesAnswer } from '../../common/http-answers.ts';
+import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { Services } from '../../otlp/services.ts';
@@ -37,7 +37,7 @@ export interface ChangesOptions {
 
 /** What was found at one minute, for clients with the same rights. */
 interface Board {
-  answer: ChangesAnswer;
+  answer: ChangesResponse;
   work: Promise<void> | null;
 }
 
@@ -48,10 +48,10 @@ const boardsMax = 16;
 /** A question waits so long for new lines. */
 const timeoutMs = 1_500;
 const pollIntervalMs = 20;
-const nothing: ChangesAnswer = { changes: [], looked: null, isReading: true, share: 1 };
+const nothing: ChangesResponse = { changes: [], looked: null, isReading: true, share: 1 };
 
 /** What is over can wait. */
-export const byEnd = (one: Change, other: Change): number =>
+export const byEnd = (one: DetectedChange, other: DetectedChange): number =>
   Number(one.untilMs !== null) - Number(other.untilMs !== null);
 
 export class Changes {
@@ -87,7 +87,7 @@ export class Changes {
   }
 
   /** What is known by now. The first question begins the search, and gets `isReading` until that has read everything. */
-  async read(services: Services): Promise<ChangesAnswer> {
+  async read(services: Services): Promise<ChangesResponse> {
     const visibility = Visibility.forServices(services);
     const { clock } = this.#options.parts.platform;
     // Nobody has asked for a while: what was found then may be over.
@@ -108,7 +108,7 @@ export class Changes {
   }
 
   /** What was told in the last three hours; null: this node still reads. Rejects as `LogReader.readRange` does. */
-  async told(): Promise<readonly Change[] | null> {
+  async told(): Promise<readonly DetectedChange[] | null> {
     const { watched, isUpToDate } = this.#watcher;
     if (watched === null || !isUpToDate) return null;
     const notices = [...watched.notices];
@@ -145,7 +145,7 @@ export class Changes {
     try {
       const found = begin < end ? await pace.run(findingChanges({ table, visibility, begin, end })) : [];
       const lines = oneLineEach(found, callees, visibility).slice(0, linesMax);
-      const changes: Change[] = [];
+      const changes: DetectedChange[] = [];
       for (const line of lines) {
         const change = await this.#count(line, { begin, end }, visibility);
         if (change.spans > 0) changes.push(change);
@@ -161,7 +161,7 @@ export class Changes {
     line: ChangeLine,
     { begin: first, end: last }: { readonly begin: number; readonly end: number },
     visibility: Visibility,
-  ): Promise<Change> {
+  ): Promise<DetectedChange> {
     const { first: change } = line;
     const { kind, operation, attribute, since, before, tookMs, usualMs } = change;
     const atMs = (minute: number): number => (first + minute) * minuteMs;
@@ -202,7 +202,7 @@ async function affectedBy(
   such: TraceCondition,
   time: TimeRangeNs,
   searches: Pick<Searches, 'page'>,
-): Promise<NonNullable<Change['affects']>> {
+): Promise<NonNullable<DetectedChange['affects']>> {
   const request = { query: { traces: such, lastMs: null }, time, limit: tracesMax, after: null, workMs };
   const { traces } = await searches.page(request, null);
   const roots = traces.flatMap(({ root }) => (root === null ? [] : { service: root.service, operation: root.name }));

@@ -5,7 +5,7 @@
  *
  * The events also go to the webhook of this node. If the node dies between the two, the webhook lacks one.
  */
-import type { Change } from '../../common/http-answers.ts';
+import type { DetectedChange } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
@@ -32,7 +32,7 @@ export class ToldChanges {
    * Tells those that are new, if this node leads, and yields the event of each as soon as it is committed: it never comes again.
    * Rejects with `unavailable` while the leader reaches no majority, and as `LogReader.readRange` does.
    */
-  async *tell(found: readonly Change[]): AsyncGenerator<BlockEvent, void, void> {
+  async *tell(found: readonly DetectedChange[]): AsyncGenerator<BlockEvent, void, void> {
     const { replica } = this.#node.requireGroup();
     const { role, term } = replica.status;
     if (role !== 'leader' || found.length === 0) return;

@@ -2,7 +2,7 @@
  * Finds all traces that a deletion is about: those that match a query, up to the log entry at which the search began, and in the
  * archive. It goes page by page, so a million traces need no more memory than a few thousand.
  */
-import { type FileFault, uniqueFaults } from '../../common/archive-faults.ts';
+import { type FileFault, deduplicateFaults } from '../../common/archive-faults.ts';
 import { limits } from '../../common/limits.ts';
 import type { Query } from '../../query/language/query.ts';
 import { MatchingSpanCollector } from '../../query/search/matching-spans.ts';
@@ -56,7 +56,7 @@ export async function* tracesToDelete(
       isArchived = true;
       continue;
     }
-    skippedFiles = uniqueFaults([...skippedFiles, ...(end.skippedFiles ?? [])]);
+    skippedFiles = deduplicateFaults([...skippedFiles, ...(end.skippedFiles ?? [])]);
     yield {
       traceIds: traces.map(({ traceId }) => traceId),
       spans: traces.reduce((sum, { spans }) => sum + spans, 0),

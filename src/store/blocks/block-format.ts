@@ -71,7 +71,7 @@ export const sectionTags = {
    * - the number of rows; per row: its series; its minute as a distance from that of the block time, where 2n is n minutes earlier and
    *   2n - 1 is n minutes later; its longest duration in us, rounded up: first the lower 32 bits, then the higher ones; its number of
    *   buckets
-   * - per row and bucket with spans: its number (`fineBucketOf`) as a distance from the one before; its spans
+   * - per row and bucket with spans: its number (`toFineBucket`) as a distance from the one before; its spans
    */
   summary: 4,
   /** Salt u32, and the 16 shards of a Bloom filter over the hashes of all attributes (value-filter.ts, canonical-value.ts). */

@@ -5,7 +5,7 @@
  */
 import type { Labels } from './series-labels.ts';
 
-export { coarseBucketOf, fineBucketOf, fineBuckets } from '../../common/duration-buckets.ts';
+export { toCoarseBucket, toFineBucket, fineBucketCount } from '../../common/duration-buckets.ts';
 
 /** What the spans of a series have in common. */
 export interface RollupLabels extends Labels {
@@ -25,7 +25,7 @@ export interface Rollup {
   readonly series: number;
   /** The longest duration, rounded up. */
   readonly longestUs: number;
-  /** `fineBucketOf` of the durations, ascending, and the number of spans in each. */
+  /** `toFineBucket` of the durations, ascending, and the number of spans in each. */
   readonly buckets: Uint16Array;
   readonly counts: Uint32Array;
 }

@@ -1,7 +1,7 @@
 /** The series of a summary in format 2, and their rows, as they stand in its table (`sectionTags.summary`). */
 import { CorruptionError } from '../storage-errors.ts';
 import type { ByteWriter, VarintReader } from '../varint.ts';
-import { fineBuckets } from './rollups.ts';
+import { fineBucketCount } from './rollups.ts';
 
 export interface RowColumns {
   /** Per place: the numbers of its service and its version in the texts. */
@@ -119,7 +119,7 @@ function areAscending(bucketsEnd: Uint32Array, bucket: Uint16Array): boolean {
   let at = 0;
   for (let row = 0; row < bucketsEnd.length; row += 1) {
     const end = bucketsEnd[row] as number;
-    if (at >= end || (bucket[end - 1] as number) >= fineBuckets) return false;
+    if (at >= end || (bucket[end - 1] as number) >= fineBucketCount) return false;
     for (at += 1; at < end; at += 1) if ((bucket[at - 1] as number) >= (bucket[at] as number)) return false;
   }
   return true;

@@ -1,5 +1,5 @@
 /** Runs wasm/summarise.ts, which says what its functions do. */
-import { summariseWasm } from '../../common/own-files.ts';
+import { summarizeWasm } from '../../common/program-files.ts';
 import { webAssembly } from '../../platform/web-assembly.ts';
 import { toDataView } from '../record.ts';
 
@@ -32,7 +32,7 @@ type Exports = Functions & { readonly [name in Numbers]: { value: number } } & {
   readonly [time in 'nearMin' | 'nearMax' | 'farMin' | 'farMax']: { readonly value: bigint };
 } & { readonly memory: { readonly buffer: ArrayBuffer } };
 
-const instantiate = webAssembly(summariseWasm);
+const instantiate = webAssembly(summarizeWasm);
 
 export class SummaryCore {
   readonly wasm = instantiate() as Exports;

@@ -5,7 +5,7 @@
  *
  * Sums of hours are made here, too: `add` also takes the rows of windows (hour-sums.ts).
  */
-import { fineBuckets } from '../../common/duration-buckets.ts';
+import { fineBucketCount } from '../../common/duration-buckets.ts';
 import type { BlockRollups } from '../blocks/block-rows.ts';
 import { grown } from '../blocks/columns.ts';
 import { NameTable } from '../blocks/name-table.ts';
@@ -138,7 +138,7 @@ function columnsOf({ places, operations, series, rows, longestUs, cells, counts 
   // Each flush does this for thousands of cells, and `from` with a function takes twenty times as long as a loop.
   const cellNumbers = new Uint32Array(counts.length);
   for (let cell = 0; cell < cellNumbers.length; cell += 1) cellNumbers[cell] = cell;
-  const byBucket = sorted(cellNumbers, cells.second, fineBuckets).order;
+  const byBucket = sorted(cellNumbers, cells.second, fineBucketCount).order;
   const { order, end } = sorted(byBucket, cells.first, longestUs.length);
   const [bucket, ordered] = [new Uint16Array(order.length), new Uint32Array(order.length)];
   for (let at = 0; at < order.length; at += 1) {

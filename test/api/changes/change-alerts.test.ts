@@ -8,16 +8,16 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ChangeAlerts } from '../../../src/api/changes/change-alerts.ts';
 import { openWebhook } from '../../../src/api/changes/webhook.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
-import { changeText } from '../../../src/common/change-text.ts';
+import { formatChange } from '../../../src/common/format-change.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
-import type { Change } from '../../../src/common/http-answers.ts';
+import type { DetectedChange } from '../../../src/common/api-types.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
 const nowMs = 1_800_000_000_000;
-const failing: Change = {
+const failing: DetectedChange = {
   ...{ kind: 'failed', service: 'cards', operation: null, to: null },
   attribute: { key: 'service.version', value: '7.33.0' },
   ...{ sinceMs: [nowMs - 120_000, nowMs - 60_000], untilMs: null, q: 'service:cards error', qOf: 'service:cards' },
@@ -25,8 +25,8 @@ const failing: Change = {
 };
 
 test('a change is a sentence', () => {
-  expect(changeText(failing)).toBe('cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %');
-  const waiting: Change = {
+  expect(formatChange(failing)).toBe('cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %');
+  const waiting: DetectedChange = {
     ...{
       ...failing,
       kind: 'slow',
@@ -38,7 +38,7 @@ test('a change is a sentence', () => {
     },
     attribute: { key: 'tenant.id', value: 'kestrel' },
   };
-  expect(changeText(waiting)).toBe('loans waits 250 ms for bureau.example instead of 120 ms, if tenant.id=kestrel');
+  expect(formatChange(waiting)).toBe('loans waits 250 ms for bureau.example instead of 120 ms, if tenant.id=kestrel');
 });
 
 test('the webhook gets the events that this node tells', async () => {

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from '
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { findArchiveGaps } from '../../../src/api/deletion/location-gaps.ts';
-import type { DeletionResult } from '../../../src/common/http-answers.ts';
+import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { decodeDeletions } from '../../../src/store/log/deletion-list.ts';
 import { archivedNode, fakeDuckDb } from '../../support/archived-node.ts';
 import { deepTest, sampleCases } from '../../support/depth.ts';

@@ -3,7 +3,7 @@
  * whenever it may have missed one.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { DeletionGapReason } from '../../../src/common/http-answers.ts';
+import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import type { RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
 import { OneNode } from '../one-node.ts';
 import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Deletion } from '../../../src/common/http-answers.ts';
+import type { Deletion } from '../../../src/common/api-types.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { testToken, tokenEntry } from '../../support/secrets.ts';
 import { OneNode } from '../one-node.ts';

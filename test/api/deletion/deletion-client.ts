@@ -1,6 +1,6 @@
 /** Requests to the deletion routes of a real node. */
 import { expect } from 'vitest';
-import type { DeletablePart, DeletionCoverage, DeletionGapReason } from '../../../src/common/http-answers.ts';
+import type { DeletionPreviewChunk, DeletionCoverage, DeletionGapReason } from '../../../src/common/api-types.ts';
 import type { OneNode } from '../one-node.ts';
 
 export function postJson(
@@ -21,7 +21,7 @@ export async function findTraces(node: OneNode, body: object): Promise<DeletionC
   const lines = text
     .trimEnd()
     .split('\n')
-    .map((line) => JSON.parse(line) as Partial<DeletablePart>);
+    .map((line) => JSON.parse(line) as Partial<DeletionPreviewChunk>);
   const { complete, gaps } = lines.at(-1) as DeletionCoverage;
   return { traceIds: lines.flatMap(({ traceIds = [] }) => traceIds).toSorted(), complete, gaps };
 }

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ArchiveStatus } from '../../../src/archive/archive-status.ts';
-import type { DeletionResult } from '../../../src/common/http-answers.ts';
+import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { wordsStored } from '../../support/stored-bytes.ts';

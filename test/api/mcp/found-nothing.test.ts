@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { unknownName } from '../../../src/api/mcp/found-nothing.ts';
-import type { Usage } from '../../../src/common/http-answers.ts';
+import type { ModelUsage } from '../../../src/common/api-types.ts';
 import type { TraceReads } from '../../../src/service/trace-store.ts';
 
 /** Reads that know these tools. `searchedToNs`: see `AgentUsage`. */
 const readsWith = (tools: readonly string[], searchedToNs: bigint | null): TraceReads => {
-  const usage = tools.map((value) => ({ value }) as Usage);
+  const usage = tools.map((value) => ({ value }) as ModelUsage);
   const searches = { usage: () => Promise.resolve({ usage, searchedToNs, hasMore: false }) };
   return { searches } as unknown as TraceReads;
 };

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { FoundTurn, Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { type FormName, formNames, model } from '../../support/agents/forms.ts';
 import { Talk, type Truth } from '../../support/agents/talk.ts';
@@ -50,14 +50,14 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function usageAnswer(parameters: Readonly<Record<string, string>>): Promise<UsageAnswer> {
+async function usageAnswer(parameters: Readonly<Record<string, string>>): Promise<UsageResponse> {
   const response = await fetch(`${node.url}/api/v1/usage?${new URLSearchParams(parameters).toString()}`);
-  const answer = (await response.json()) as UsageAnswer;
+  const answer = (await response.json()) as UsageResponse;
   expect([response.status, answer.searchedTo]).toEqual([200, null]);
   return answer;
 }
 
-const usageOf = async (parameters: Readonly<Record<string, string>>): Promise<readonly Usage[]> =>
+const usageOf = async (parameters: Readonly<Record<string, string>>): Promise<readonly ModelUsage[]> =>
   (await usageAnswer(parameters)).usage;
 
 test('sums by model are those of all calls, each once', async () => {
@@ -179,7 +179,7 @@ test('turns come in pages', async () => {
 test.each(formNames)('%s: a list says what was asked, what failed, and what it cost', async (form) => {
   const parameters = new URLSearchParams({ q: `conversation:${sessions.get(form)}`, order: 'oldest', turns: 'true' });
   const answer = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
-  const { traces } = (await answer.json()) as { traces: { turn: FoundTurn }[] };
+  const { traces } = (await answer.json()) as { traces: { turn: TurnOverview }[] };
   const found = traces.map(({ turn }) => turn);
   expect(found.map(({ conversation }) => conversation)).toEqual(Array(4).fill(sessions.get(form)));
   expect(found.map(({ asked }) => asked?.slice(0, 12))).toEqual(told.map(({ ask }) => ask.slice(0, 12)));

@@ -1,6 +1,6 @@
 /** A chart has as many spans as a full scan finds, whatever the query and the time, and however late the spans came. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Counted } from '../../../src/common/http-answers.ts';
+import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
@@ -72,7 +72,7 @@ test(`a chart has the spans of a full scan (SEED=${freshSeed})`, async () => {
     const answer = await fetch(`${node.url}/api/v1/traces/histogram?${parameters}`);
     const { counts, counted } = (await answer.json()) as {
       readonly counts: readonly number[];
-      readonly counted: Counted;
+      readonly counted: CountAccuracy;
     };
     const sum = counts.reduce((all, count) => all + count, 0);
     const message = `${q} from ${from} to ${to}`;

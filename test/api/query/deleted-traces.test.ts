@@ -3,7 +3,7 @@
  * and one that got others in the same blocks, and then deleted their traces. The routes come from reading-routes.ts.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import type { Deletion } from '../../../src/common/http-answers.ts';
+import type { Deletion } from '../../../src/common/api-types.ts';
 import { requests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { jaegerMethods } from '../../../src/api/jaeger/grpc-methods.ts';
 import { readExportResponse } from '../../../src/otlp/responses.ts';

@@ -1,7 +1,7 @@
 /** `GET /api/v1/events`, as clients use it. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { sentEvents } from '../../../src/common/sent-events.ts';
+import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { type Heard, type HeardEvent, listen } from '../../support/event-listener.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute } from '../../support/shop-model.ts';
@@ -129,7 +129,7 @@ async function tailed(query: string, exports: () => Promise<void>, count = 1): P
   const { body } = await fetch(`${node.url}/api/v1/tail?q=${encodeURIComponent(query)}`);
   if (body === null) throw new Error('an answer without a body');
   const messages: object[] = [];
-  for await (const { data } of sentEvents(body)) {
+  for await (const { data } of readServerSentEvents(body)) {
     if (data === null) await exports();
     else messages.push(JSON.parse(data) as object);
     if (messages.length === count) break;

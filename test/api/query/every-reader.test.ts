@@ -6,7 +6,7 @@ import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/cli
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
-import type { Counted, GroupsAnswer, MapEdge } from '../../../src/common/http-answers.ts';
+import type { CountAccuracy, GroupsResponse, MapEdge } from '../../../src/common/api-types.ts';
 import { JoinedCells } from '../../gateway/join/joined-cells.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
@@ -149,7 +149,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + freshSeed + ')', (site) => 
       readonly calls: readonly number[];
       readonly errors: readonly number[];
     }[];
-    readonly counted: Counted;
+    readonly counted: CountAccuracy;
   }
 
   test('services, also those of `quorate services`', async () => {
@@ -230,7 +230,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + freshSeed + ')', (site) => 
     const inTrace = new Set(once.filter(({ service }) => service === 'bill').map(({ traceId }) => traceId));
     const due = once.filter(({ name, traceId }) => name === 'POST /buy' && inTrace.has(traceId));
     const q = encodeURIComponent('{service:shop operation:"POST /buy"} {service:bill}');
-    const { groups, counted } = await json<GroupsAnswer>(`/api/v1/groups?by=tenant&q=${q}&${range}`);
+    const { groups, counted } = await json<GroupsResponse>(`/api/v1/groups?by=tenant&q=${q}&${range}`);
     const found = Object.fromEntries(groups.map(({ value, calls }) => [value, sumOf(calls)]));
     const sum = sumOf(Object.values(found));
     // On a busy machine, a sample counts, but never none.
@@ -256,7 +256,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + freshSeed + ')', (site) => 
   test('a chart of traces has as many as the complete list', async () => {
     for (const condition of ['', ' error', ...tenants.map((tenant) => ` tenant=${tenant}`), ' >200ms', ' <=50ms']) {
       const path = `?q=${encodeURIComponent(`root${condition}`)}&${range}`;
-      const { counts, counted } = await json<{ readonly counts: readonly number[]; readonly counted: Counted }>(
+      const { counts, counted } = await json<{ readonly counts: readonly number[]; readonly counted: CountAccuracy }>(
         `/api/v1/traces/histogram${path}`,
       );
       const traces = await listOf(path);

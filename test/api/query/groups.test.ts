@@ -1,6 +1,6 @@
 /** Groups of spans, against a full scan: how many spans each value has, and that the query of a group finds exactly these. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
+import type { GroupStatistics, GroupsResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -91,7 +91,7 @@ const keys = [...new Set(spans.flatMap((span) => naiveAttributes(span).map(({ ke
     !Object.hasOwn(fields, key),
 );
 
-async function groupsOf(parameters: Readonly<Record<string, string>>): Promise<GroupsAnswer> {
+async function groupsOf(parameters: Readonly<Record<string, string>>): Promise<GroupsResponse> {
   // On a busy machine, a node can take too long.
   const answer = await eventually('an answer with groups', async () => {
     const given = await fetch(`${node.url}/api/v1/groups?${new URLSearchParams(parameters).toString()}`);
@@ -99,7 +99,7 @@ async function groupsOf(parameters: Readonly<Record<string, string>>): Promise<G
   });
   const body = await answer.text();
   expect(answer.status, `${JSON.stringify(parameters)} ${body.slice(0, 300)}`).toBe(200);
-  return JSON.parse(body) as GroupsAnswer;
+  return JSON.parse(body) as GroupsResponse;
 }
 
 function randomQuery(): { readonly q: string; readonly condition: SpanCondition } {
@@ -149,7 +149,7 @@ test(`groups have the spans of a full scan, and so have their queries (SEED=${fr
     const expected = Map.groupBy(each, ({ text }) => text);
     const sizes = Array.from(expected, ([text, alike]) => [text, alike.length]);
     expect(Object.fromEntries(found), about).toEqual(Object.fromEntries(sizes));
-    const agrees = (group: CountedGroup | null, alike: readonly NaiveSpan[]): void => {
+    const agrees = (group: GroupStatistics | null, alike: readonly NaiveSpan[]): void => {
       const durations = alike.map((span) => Number(naiveDuration(span))).toSorted((a, b) => a - b);
       const longest = durations.at(-1) ?? 0;
       expect(sumOf(group?.calls), about).toBe(alike.length);

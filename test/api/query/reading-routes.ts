@@ -4,7 +4,7 @@
  */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { expect } from 'vitest';
-import { sentEvents } from '../../../src/common/sent-events.ts';
+import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute, kinds } from '../../support/shop-model.ts';
 import type { OneNode } from '../one-node.ts';
@@ -315,7 +315,7 @@ export const tailed = async (node: OneNode, query: string, token: string): Promi
   const headers = { authorization: `Bearer ${token}` };
   const { body } = await fetch(`${node.url}/api/v1/tail?after=0&${query}`, { headers });
   if (body === null) throw new Error('an answer without a body');
-  for await (const { data } of sentEvents(body))
+  for await (const { data } of readServerSentEvents(body))
     if (data !== null) return data.includes('truncated') ? tailed(node, query, token) : data;
   return null;
 };

@@ -1,6 +1,6 @@
 /** The service map against a plain list of the calls that were sent. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 

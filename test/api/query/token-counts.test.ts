@@ -1,6 +1,6 @@
 /** Each model call counts once, and the usage report, the conversation and the trace list agree on its tokens. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { FoundTurn, Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { JoinedCells } from '../../gateway/join/joined-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf, type Values } from '../../support/json-spans.ts';
@@ -45,9 +45,9 @@ const agent = (more: Values = {}): Values => ({
 const tool = { 'gen_ai.operation.name': 'execute_tool', 'gen_ai.tool.name': 'ask' };
 const response = (id: string): Values => ({ 'gen_ai.response.id': id });
 
-const getUsage = async (from: string, q: string, by = 'model'): Promise<readonly Usage[]> =>
-  (await getJson<UsageAnswer>(`${from}/api/v1/usage`, { q, by })).usage;
-const sum = (usage: readonly Usage[], name: 'calls' | 'read' | 'cached'): number =>
+const getUsage = async (from: string, q: string, by = 'model'): Promise<readonly ModelUsage[]> =>
+  (await getJson<UsageResponse>(`${from}/api/v1/usage`, { q, by })).usage;
+const sum = (usage: readonly ModelUsage[], name: 'calls' | 'read' | 'cached'): number =>
   usage.reduce((total, one) => total + one[name], 0);
 
 test.for<[string, readonly Row[], calls: number, read: number]>([
@@ -217,7 +217,7 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
     }
   const [turn] = (await getJson<TurnsResponse>(`${url}/api/v1/turns`, { q })).turns;
   expect(turn?.tokens.read).toBe(read);
-  const { traces } = await getJson<{ traces: { turn: FoundTurn }[] }>(`${url}/api/v1/traces`, { q, turns: 'true' });
+  const { traces } = await getJson<{ traces: { turn: TurnOverview }[] }>(`${url}/api/v1/traces`, { q, turns: 'true' });
   expect(traces[0]?.turn.tokens).toBe(read + (turn?.tokens.written ?? 0));
 });
 

@@ -1,7 +1,7 @@
 /** The turns of a conversation lie in two cells, and the gateway answers about agents as if they were one. */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { FoundTurn, UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { TurnOverview, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { model } from '../../support/agents/forms.ts';
 import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
@@ -25,7 +25,7 @@ afterAll(() => cells.stop());
 
 test('usage is the sum of all cells', async () => {
   const answer = await fetch(`${cells.url}/api/v1/usage?q=last:1h`);
-  const { usage, overTime } = (await answer.json()) as UsageAnswer;
+  const { usage, overTime } = (await answer.json()) as UsageResponse;
   const sum = (fact: 'calls' | 'input' | 'output'): number => traces.reduce((all, { truth }) => all + truth[fact], 0);
   expect(usage).toMatchObject([{ value: model, calls: sum('calls'), read: sum('input'), written: sum('output') }]);
   expect(overTime.calls.reduce((all, calls) => all + calls, 0)).toBe(sum('calls'));
@@ -52,10 +52,10 @@ test('so has the page of its turns', async () => {
 
 test('a list says what was asked in each of them', async () => {
   const answer = await fetch(`${cells.url}/api/v1/traces?q=conversation:${talk.session}&turns=true`);
-  const { traces: found } = (await answer.json()) as { traces: { traceId: string; turn: FoundTurn }[] };
+  const { traces: found } = (await answer.json()) as { traces: { traceId: string; turn: TurnOverview }[] };
   expect(found.map(({ traceId }) => traceId)).toEqual(traces.map(({ traceId }) => traceId).toReversed());
   expect(found.map(({ turn }) => turn.asked?.slice(0, 8))).toEqual(['Thanks! ', 'Fine, do', 'Then I w', 'My order']);
   const by = await fetch(`${cells.url}/api/v1/usage?q=last:1h&by=trace`);
-  const { usage } = (await by.json()) as UsageAnswer;
+  const { usage } = (await by.json()) as UsageResponse;
   expect(new Set(usage.map(({ value }) => value))).toEqual(new Set(traces.map(({ traceId }) => traceId)));
 });

@@ -1,6 +1,6 @@
 /** What changed in several cells: a change that both have is one line, with the spans of both. */
 import { expect, onTestFinished, test } from 'vitest';
-import type { Change, ChangesAnswer } from '../../../src/common/http-answers.ts';
+import type { DetectedChange, ChangesResponse } from '../../../src/common/api-types.ts';
 import { noParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { exportOf } from '../../service/changes/span-export.ts';
 import { JoinedCells } from './joined-cells.ts';
@@ -8,7 +8,7 @@ import { JoinedCells } from './joined-cells.ts';
 const minuteMs = 60_000;
 const beginMs = Math.floor(Date.now() / minuteMs - 10) * minuteMs;
 
-const failing: Change = {
+const failing: DetectedChange = {
   ...{ kind: 'failed', service: 'cards', operation: null, to: null, attribute: null, untilMs: null },
   ...{ sinceMs: [beginMs, beginMs], q: 'service:cards error', qOf: 'service:cards', counted: 'all' },
   time: { from: `${beginMs}000000`, to: `${beginMs + 5 * minuteMs}000000` },
@@ -39,7 +39,7 @@ test('a change of two cells is one line', async () => {
       return 'isReading' in given ? Buffer.from(JSON.stringify({ ...given, changes: [ended, found] })) : answer;
     });
   }
-  const answer = (await (await fetch(`${cells.url}/api/v1/changes`)).json()) as ChangesAnswer;
+  const answer = (await (await fetch(`${cells.url}/api/v1/changes`)).json()) as ChangesResponse;
   expect(answer.changes).toMatchObject([
     { kind: 'failed', service: 'cards', spans: 2, of: 7, counted: 'all' },
     { kind: 'slow' },

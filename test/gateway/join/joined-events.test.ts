@@ -1,6 +1,6 @@
 /** Events of several cells, as listeners get them from a gateway. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type SentEvent, sentEvents } from '../../../src/common/sent-events.ts';
+import { type ServerSentEvent, readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { type Heard, listen } from '../../support/event-listener.ts';
 import { JoinedCells } from './joined-cells.ts';
 
@@ -95,12 +95,12 @@ async function nextEvent(
 test('a live tail shows a trace with its spans from all cells', async () => {
   const stop = new AbortController();
   const tail = await fetch(`${cells.url}/api/v1/tail?q={service:a}{service:b}`, { signal: stop.signal });
-  const heard = sentEvents(tail.body as ReadableStream<Uint8Array<ArrayBuffer>>);
+  const heard = readServerSentEvents(tail.body as ReadableStream<Uint8Array<ArrayBuffer>>);
   await heard.next();
   const trace = await send(0, 'a');
   await send(1, 'b', trace);
   for (;;) {
-    const { data } = (await heard.next()).value as SentEvent;
+    const { data } = (await heard.next()).value as ServerSentEvent;
     if (data === null) continue;
     expect(JSON.parse(data)).toMatchObject({ traces: [{ traceId: trace, spans: 2 }] });
     break;

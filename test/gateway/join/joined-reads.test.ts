@@ -1,7 +1,7 @@
 /** Several cells answer as one node that has all their spans, however the exports went to them. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
-import type { Counted, GroupsAnswer } from '../../../src/common/http-answers.ts';
+import type { CountAccuracy, GroupsResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { OneNode } from '../../api/one-node.ts';
@@ -147,7 +147,7 @@ test.each(countedPaths)('%s counts what one node counts', async (path) => {
 });
 
 interface Counts {
-  readonly counted?: Counted;
+  readonly counted?: CountAccuracy;
   readonly counts?: readonly number[];
   readonly series?: readonly { readonly calls: readonly number[] }[];
   readonly groups?: readonly { readonly calls: readonly number[] }[];
@@ -224,15 +224,15 @@ describe('statistics', () => {
   });
 
   test('groups of an attribute have the spans of all cells', async () => {
-    const [joined, expected] = await both<GroupsAnswer>(`/api/v1/groups?by=user&${started}`);
-    const callsIn = ({ groups }: GroupsAnswer): Map<string, number> =>
+    const [joined, expected] = await both<GroupsResponse>(`/api/v1/groups?by=user&${started}`);
+    const callsIn = ({ groups }: GroupsResponse): Map<string, number> =>
       new Map(groups.map(({ value, calls }) => [value, sumOf(calls)]));
     expect([...callsIn(joined).keys()].toSorted()).toEqual([...callsIn(expected).keys()].toSorted());
     for (const [value, calls] of callsIn(expected))
       expect(callsIn(joined).get(value), value).toBeGreaterThanOrEqual(calls);
     expect(joined.groups[0]?.query).toMatch(/^user=/);
     // What a cell does not list by itself is among the others.
-    const { groups, others } = await json<GroupsAnswer>(cells.url, `/api/v1/groups?by=user&limit=1&${started}`);
+    const { groups, others } = await json<GroupsResponse>(cells.url, `/api/v1/groups?by=user&limit=1&${started}`);
     expect([groups.length, others?.query]).toEqual([1, `user!=${groups[0]?.value}`]);
   });
 

@@ -1,10 +1,10 @@
 /** The answers of several cells, joined to one. */
 import { expect, test } from 'vitest';
-import { joinedDurations, singleDuration } from '../../../src/common/duration-quantile.ts';
+import { joinedDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
 import { mergeCounted } from '../../../src/query/aggregate/merge.ts';
 import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
-import type { Counted } from '../../../src/common/http-answers.ts';
+import type { CountAccuracy } from '../../../src/common/api-types.ts';
 
 test('the types of an attribute come in the order of one node, whichever cell has which', () => {
   const cells = [['integer'], ['bool', 'text'], ['integer', 'double']].map((types) => ({
@@ -23,7 +23,7 @@ test('durations of several cells are as if one had counted them all', () => {
     calls: [ns.length],
     errors: [0],
     durations: [[]],
-    fineDurations: [joinedDurations(ns.map(singleDuration))],
+    fineDurations: [joinedDurations(ns.map(toSingleValueHistogram))],
   });
   const cell = (series: CallSeries) => ({ series: [series], counted: 'all' as const, summarisedFrom: null });
   const [one, other] = [
@@ -39,7 +39,7 @@ test('durations of several cells are as if one had counted them all', () => {
 });
 
 test('an answer of several cells says how it was counted', () => {
-  const cell = (spans: number, counted?: Counted, sample?: { blocks: number; of: number }) => ({
+  const cell = (spans: number, counted?: CountAccuracy, sample?: { blocks: number; of: number }) => ({
     counts: [spans],
     ...(counted === undefined ? {} : { counted }),
     ...(sample === undefined ? {} : { sample }),

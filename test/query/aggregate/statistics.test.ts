@@ -11,7 +11,7 @@ import {
   type Grouping,
   inAll,
 } from '../../../src/query/aggregate/call-rates.ts';
-import { withinNs } from '../../../src/common/duration-quantile.ts';
+import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
@@ -149,7 +149,7 @@ describe('calls, errors and durations', () => {
         expect(durations.longestNs).toBe(1_000 * Math.ceil(longest / 1_000));
         for (const share of [0.01, 0.5, 0.95, 1]) {
           const exact = naiveQuantile(spans, share) as number;
-          const within = withinNs(durations, share) as number;
+          const within = computeQuantileNs(durations, share) as number;
           expect(within).toBeGreaterThanOrEqual(exact);
           expect(within).toBeLessThanOrEqual(Math.min(1.0625 * exact, durations.longestNs));
         }

@@ -1,7 +1,7 @@
 /** How long calls usually take, against plain counts of the same spans. */
 import { expect, test } from 'vitest';
-import { joinedDurations, shorterThan, singleDuration } from '../../../src/common/duration-quantile.ts';
-import type { UsualCalls } from '../../../src/common/http-answers.ts';
+import { joinedDurations, countShorterThan, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
+import type { OperationBaseline } from '../../../src/common/api-types.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
@@ -34,7 +34,7 @@ async function usualOf(q: string, services: Services = null, stored = windows): 
 }
 
 const isLike =
-  ({ service, name, kind }: Pick<UsualCalls, 'service' | 'name' | 'kind'>) =>
+  ({ service, name, kind }: Pick<OperationBaseline, 'service' | 'name' | 'kind'>) =>
   (span: NaiveSpan): boolean =>
     naiveService(span) === service && span.name === name && spanKinds[span.kind ?? 0] === kind;
 const longest = (spans: readonly NaiveSpan[]): number => Math.max(...spans.map((span) => Number(naiveDuration(span))));
@@ -54,7 +54,7 @@ test.each(['', 'root', 'service:checkout', 'service:checkout kind:client', 'erro
       // "Slower than 98 %" is never too much, and a bucket is 1/16 long.
       for (const span of alike.slice(0, 5)) {
         const ns = Number(naiveDuration(span));
-        const shorter = shorterThan(one.fineDurations, ns);
+        const shorter = countShorterThan(one.fineDurations, ns);
         expect(shorter).toBeLessThanOrEqual(alike.filter((other) => naiveDuration(other) < ns).length);
         expect(shorter).toBeGreaterThanOrEqual(
           alike.filter((other) => 1.0625 * Number(naiveDuration(other)) < ns).length,
@@ -86,11 +86,11 @@ test('at most a twentieth of the calls of each operation are slow, and none of t
 });
 
 test('requests to a slow server are not slow for their kind', () => {
-  const callsTo = (to: string, ms: number): UsualCalls => ({
+  const callsTo = (to: string, ms: number): OperationBaseline => ({
     ...{ service: 'loans', name: 'GET', kind: 'client', to, calls: 100 },
-    fineDurations: joinedDurations(Array.from({ length: 100 }, (_, at) => singleDuration(ms * (1 + at) * 1e6))),
+    fineDurations: joinedDurations(Array.from({ length: 100 }, (_, at) => toSingleValueHistogram(ms * (1 + at) * 1e6))),
   });
-  const textOf = (...operations: readonly UsualCalls[]): string =>
+  const textOf = (...operations: readonly OperationBaseline[]): string =>
     formatQuery({ traces: { kind: 'some', spans: slowForTheirKind(operations) }, lastMs: null });
   const kind = 'service:loans operation:GET kind:client';
   expect(textOf(callsTo('bureau.example', 900), callsTo('customers', 5), callsTo('10.0.3.7', 30))).toMatch(

@@ -1,6 +1,6 @@
 /** Lines of the service map, from counted calls and the traces of a few of them. */
 import { expect, test } from 'vitest';
-import { singleDuration } from '../../../src/common/duration-quantile.ts';
+import { toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import type { Answerer } from '../../../src/query/analysis/called-names.ts';
 import { linesIn, namedMap } from '../../../src/query/analysis/named-map.ts';
 import type { JoinedCalls } from '../../../src/query/analysis/service-map.ts';
@@ -11,7 +11,7 @@ const called = (name: string, kind: string, to: string, calls: number): CallSeri
   calls: [calls, 1],
   errors: [1, 0],
   durations: [[0, calls], [1]],
-  fineDurations: [singleDuration(2), null],
+  fineDurations: [toSingleValueHistogram(2), null],
 });
 const nobody: Answerer = { service: null, database: null, broker: null };
 const everything = { at: null, hops: 1 };

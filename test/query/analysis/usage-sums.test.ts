@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Usage } from '../../../src/common/http-answers.ts';
+import type { ModelUsage } from '../../../src/common/api-types.ts';
 import { keptValue, UsageSums } from '../../../src/query/analysis/usage-sums.ts';
 
 const used = { calls: 1, read: 10, cached: 4, written: 5 };
-const usage = (value: string): Usage => ({
+const usage = (value: string): ModelUsage => ({
   ...{ value, model: 'opal-4', ...used, errors: 1, tookNs: 7, cost: 0.5, overTime: null },
   unpriced: { calls: 0, read: 0, cached: 0, written: 0 },
 });

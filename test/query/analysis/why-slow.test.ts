@@ -12,8 +12,8 @@ import {
 } from '../../../cluster/sample/protobuf-writer.ts';
 import { attribute } from '../../../cluster/sample/span-fields.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
-import { joinedDurations, singleDuration, withinNs } from '../../../src/common/duration-quantile.ts';
-import type { GroupsAnswer } from '../../../src/common/http-answers.ts';
+import { joinedDurations, toSingleValueHistogram, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import type { GroupsResponse } from '../../../src/common/api-types.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { compareTraces } from '../../../src/query/analysis/compare-traces.ts';
@@ -165,10 +165,10 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
 }
 
 /** The operations that customers ask for, as a node counts them. */
-const operationsOf = (traces: readonly BankTrace[]): Pick<GroupsAnswer, 'groups'> => ({
+const operationsOf = (traces: readonly BankTrace[]): Pick<GroupsResponse, 'groups'> => ({
   groups: [...Map.groupBy(traces, ({ root }) => root.name)].map(([value, its]) => {
-    const fineDurations = joinedDurations(its.map(({ durationNs }) => singleDuration(Number(durationNs))));
-    const [p50Ns, p95Ns] = [withinNs(fineDurations, 0.5), withinNs(fineDurations, 0.95)];
+    const fineDurations = joinedDurations(its.map(({ durationNs }) => toSingleValueHistogram(Number(durationNs))));
+    const [p50Ns, p95Ns] = [computeQuantileNs(fineDurations, 0.5), computeQuantileNs(fineDurations, 0.95)];
     const query = `root operation:${JSON.stringify(value)}`;
     const { longestNs } = fineDurations;
     return { value, query, calls: [its.length], errors: [0], longestNs, p50Ns, p95Ns, fineDurations };

@@ -1,7 +1,7 @@
 /** What changed, from exports to lines: equal on all nodes, with numbers that the list has, too. */
 import { beforeAll, expect, test } from 'vitest';
 import { noParent, type Place, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
-import type { ChangesAnswer } from '../../../src/common/http-answers.ts';
+import type { ChangesResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import type { Services } from '../../../src/otlp/services.ts';
@@ -59,7 +59,7 @@ async function write(node: ClusterNode, sent: readonly (readonly WatchedSpan[])[
 }
 
 /** Asks until the node has read everything. */
-async function changesOf({ opened }: ClusterNode, services: Services = null): Promise<ChangesAnswer> {
+async function changesOf({ opened }: ClusterNode, services: Services = null): Promise<ChangesResponse> {
   for (let tries = 0; tries < 50; tries += 1) {
     const answer = await cluster.scheduler.complete(opened.changes.read(services));
     if (!answer.isReading) return answer;

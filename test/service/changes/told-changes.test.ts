@@ -1,6 +1,6 @@
 /** Each change is told once in a cluster, and every node has the event. */
 import { expect, test } from 'vitest';
-import type { Change } from '../../../src/common/http-answers.ts';
+import type { DetectedChange } from '../../../src/common/api-types.ts';
 import type { Services } from '../../../src/otlp/services.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { BlockEvent, EventFilter } from '../../../src/service/block-event.ts';
@@ -9,29 +9,29 @@ import { deepTest } from '../../support/depth.ts';
 import { type ClusterNode, readyStage, StoreCluster } from '../store-cluster.ts';
 
 const atMs = 1_767_225_600_000;
-const failing: Change = {
+const failing: DetectedChange = {
   ...{ kind: 'failed', service: 'cards', operation: null, to: null },
   attribute: { key: 'service.version', value: '7.33.0' },
   ...{ sinceMs: [atMs - 120_000, atMs - 60_000], untilMs: null, q: 'service:cards error', qOf: 'service:cards' },
   ...{ time: { from: '1', to: '2' }, spans: 107, of: 2_130, counted: 'all', usual: 0.002, tookMs: 3, usualMs: 3 },
 };
-const slow: Change = { ...failing, kind: 'slow', service: 'loans' };
+const slow: DetectedChange = { ...failing, kind: 'slow', service: 'loans' };
 
-async function tell({ told }: TraceStore, found: readonly Change[]): Promise<readonly BlockEvent[]> {
+async function tell({ told }: TraceStore, found: readonly DetectedChange[]): Promise<readonly BlockEvent[]> {
   const events: BlockEvent[] = [];
   for await (const event of told.tell(found)) events.push(event);
   return events;
 }
 
 /** As once a minute on every node. */
-async function look(cluster: StoreCluster, found: readonly Change[]): Promise<string[]> {
+async function look(cluster: StoreCluster, found: readonly DetectedChange[]): Promise<string[]> {
   const told: string[] = [];
   for (const { store } of cluster.nodes) {
     if (store === null) continue;
     for (let isReading = true; isReading; await cluster.runFor(500))
       ({ isReading } = await cluster.scheduler.complete(store.changes.read(null)));
     const events = await cluster.scheduler.complete(tell(store, found));
-    told.push(...events.map(({ json }) => (JSON.parse(json) as { readonly data: Change }).data.service));
+    told.push(...events.map(({ json }) => (JSON.parse(json) as { readonly data: DetectedChange }).data.service));
   }
   return told;
 }

@@ -10,7 +10,7 @@ import {
 import type { Deleting } from '../../../src/api/deletion/deleting.ts';
 import { nodeDeleting } from '../../../src/api/deletion/node-deleting.ts';
 import type { Principal } from '../../../src/api/auth/authorizer.ts';
-import type { DeletableTraces, DeletionGap, DeletionResult } from '../../../src/common/http-answers.ts';
+import type { DeletionPreview, DeletionGap, DeletionResult } from '../../../src/common/api-types.ts';
 import type { Mode } from '../../../src/raft/types.ts';
 import { traceIdOf } from '../../store/exports.ts';
 import { type ClusterNode, smallExport, type Stage, StoreCluster } from '../store-cluster.ts';
@@ -33,7 +33,7 @@ const deletingOn = ({ opened: store }: ClusterNode): Deleting =>
   nodeDeleting({ store, archive: store.archive, cluster: store.cluster, deletions: store.deletions, redaction: null });
 
 /** Searches for the span of trace 1. */
-function find({ cluster }: Stage, node: ClusterNode): Promise<DeletableTraces> {
+function find({ cluster }: Stage, node: ClusterNode): Promise<DeletionPreview> {
   const wanted = parseDeletionCondition({ where: 'operation:"span of 1"' }, 0);
   return cluster.scheduler.complete(lastOf(deletableParts(deletingOn(node).find(wanted, admin, signal))));
 }
@@ -146,7 +146,7 @@ test('after a switch to mode cp, a node that is down is named until it has copie
 });
 
 test('a node without a leader reports a stale search in mode ap, and rejects the search in mode cp', async () => {
-  const findWhileCutOff = async (mode: Mode): Promise<DeletableTraces> => {
+  const findWhileCutOff = async (mode: Mode): Promise<DeletionPreview> => {
     const stage = await startCluster(mode);
     cutOff(stage, stage.followers[0]);
     await write(stage, stage.leader);

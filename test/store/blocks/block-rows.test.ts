@@ -8,7 +8,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { BlockSummary, labelsOf } from '../../../src/store/blocks/block-summary.ts';
 import { BlockJoiner } from '../../../src/store/blocks/join-blocks.ts';
-import { fineBucketOf, type RollupLabels, type Rollups } from '../../../src/store/blocks/rollups.ts';
+import { toFineBucket, type RollupLabels, type Rollups } from '../../../src/store/blocks/rollups.ts';
 import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { spanFields } from '../../otlp/bytes.ts';
@@ -122,7 +122,7 @@ test('the buckets of the scan are those of `fineBucketOf`', () => {
     for (let place = 0n; place <= 16n; place += 1n)
       for (const near of [-1n, 0n, 1n]) {
         const ns = 2n ** power + (place * 2n ** power) / 16n + near;
-        expect([ns, fineBucketOf(Number(ns))]).toEqual([ns, scannedBucket(ns)]);
+        expect([ns, toFineBucket(Number(ns))]).toEqual([ns, scannedBucket(ns)]);
       }
 });
 

@@ -1,5 +1,5 @@
 /** Service map fixtures. */
-import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import type { ServiceMap } from '../../../ui/views/map/service-map.ts';
 
 /** Parses space-separated edges. `a>b:30/2` means that a calls b 30 times, and two of those calls fail. */

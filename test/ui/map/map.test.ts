@@ -1,5 +1,5 @@
 /** Tests the service map: neighborhoods, keyboard navigation, service search, and the query for an edge's traces. */
-import type { MapNode } from '../../../src/common/http-answers.ts';
+import type { MapNode } from '../../../src/common/api-types.ts';
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { getEdgeSeverity, getEdgeColor } from '../../../ui/views/map/edge-severity.ts';

@@ -1,16 +1,16 @@
 /** The cost of the model calls in a set of traces, as reported by the spans or computed by the node from `--prices`. */
-import type { Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
-import { dollarText } from '../../format.ts';
+import { formatDollars } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 
-type PricedUsage = Pick<Usage, 'model' | 'cost'> & {
-  readonly unpriced: Pick<Usage['unpriced'], 'calls'> & Partial<Usage['unpriced']>;
+type PricedUsage = Pick<ModelUsage, 'model' | 'cost'> & {
+  readonly unpriced: Pick<ModelUsage['unpriced'], 'calls'> & Partial<ModelUsage['unpriced']>;
 };
 
 export interface TracesUsage {
   /** The `value` of each entry is a trace ID. */
-  readonly usage: readonly Usage[];
+  readonly usage: readonly ModelUsage[];
   /** Whether the query timed out before all calls were counted. */
   readonly isPartial: boolean;
 }
@@ -27,7 +27,7 @@ const maxTracesPerQuery = 80;
 
 /** Queries by trace ID, because many SDKs set the conversation ID on only one span of a trace. */
 export async function fetchUsage({ traceIds, from, to }: TraceSelection, signal: AbortSignal): Promise<TracesUsage> {
-  const requests: Promise<UsageAnswer>[] = [];
+  const requests: Promise<UsageResponse>[] = [];
   for (let offset = 0; offset < traceIds.length; offset += maxTracesPerQuery) {
     const conditions = traceIds.slice(offset, offset + maxTracesPerQuery).map((id) => `trace:${id}`);
     requests.push(getJson('/api/v1/usage', { q: conditions.join(' or '), by: 'trace', from, to }, signal));
@@ -66,7 +66,7 @@ export function describeCost(usage: readonly PricedUsage[], isPartial = false): 
     ...(costs.length === 0
       ? []
       : [
-          `The tokens cost ${unpriced.length === 0 && !isPartial && !hasUncounted ? 'about' : 'more than'} ${dollarText(cost)}.`,
+          `The tokens cost ${unpriced.length === 0 && !isPartial && !hasUncounted ? 'about' : 'more than'} ${formatDollars(cost)}.`,
         ]),
     ...(unpriced.length === 0
       ? []

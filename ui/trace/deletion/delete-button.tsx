@@ -4,7 +4,7 @@
  */
 import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { DeletionResult } from '../../../src/common/http-answers.ts';
+import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { navigate } from '../../router.ts';
 import { getJson, request } from '../../api.ts';
 import { pluralize } from '../../format.ts';

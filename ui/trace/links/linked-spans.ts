@@ -2,7 +2,7 @@
  * Resolves span links between traces. Only the consumer of a message stores the link to its producer, so the reverse
  * direction requires a search.
  */
-import type { FoundTrace } from '../../../src/common/http-answers.ts';
+import type { TraceOverview } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
 import { toMs, toNs } from '../../format.ts';
 
@@ -69,7 +69,7 @@ export async function resolveLink(
   signal: AbortSignal,
 ): Promise<LinkedSpan> {
   const parameters = { q: `trace:${link.traceId}`, from: 0, limit: 1 };
-  const { traces } = await getJson<{ traces: readonly FoundTrace[] }>('/api/v1/traces', parameters, signal);
+  const { traces } = await getJson<{ traces: readonly TraceOverview[] }>('/api/v1/traces', parameters, signal);
   const [trace] = traces;
   const root = trace?.root;
   return {

@@ -4,8 +4,8 @@
 import '../services/rates.css';
 import './groups.css';
 import { useMemo, useRef } from 'preact/hooks';
-import { callsOf, errorsOf, type GroupOrder, groupOrders } from '../../../src/common/group-orders.ts';
-import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
+import { sumCalls, sumErrors, type GroupOrder, groupOrders } from '../../../src/common/group-orders.ts';
+import type { GroupStatistics, GroupsResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, pushParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
@@ -41,7 +41,7 @@ interface Row {
   /** Null for the rows that cover all other values, or no value. */
   readonly value: string | null;
   readonly fallbackLabel: string;
-  readonly group: CountedGroup;
+  readonly group: GroupStatistics;
 }
 
 export function GroupsView() {
@@ -53,7 +53,7 @@ export function GroupsView() {
     JSON.stringify([parameters, period.key]),
     async (signal) => ({
       by,
-      response: await getJson<GroupsAnswer>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
+      response: await getJson<GroupsResponse>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
     }),
     { isIncomplete: ({ response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
   );
@@ -140,12 +140,12 @@ export function GroupsView() {
   );
 }
 
-const getEndMs = ({ fromMs, stepMs, groups, others, without }: GroupsAnswer): number =>
+const getEndMs = ({ fromMs, stepMs, groups, others, without }: GroupsResponse): number =>
   fromMs + stepMs * ((groups[0] ?? others ?? without)?.calls.length ?? 1);
 
 /** The rows for other values and for no value always come last. */
-function buildRows({ groups, others, without }: GroupsAnswer, order: GroupOrder): Row[] {
-  const createExtraRow = (id: string, fallbackLabel: string, group: CountedGroup | null): Row[] =>
+function buildRows({ groups, others, without }: GroupsResponse, order: GroupOrder): Row[] {
+  const createExtraRow = (id: string, fallbackLabel: string, group: GroupStatistics | null): Row[] =>
     group === null ? [] : [{ id, value: null, fallbackLabel, group }];
   return [
     ...groups
@@ -174,7 +174,7 @@ function GroupRow({
   readonly isCurrent: boolean;
 }) {
   const { query, calls, errors, p50Ns, p95Ns, longestNs } = group;
-  const [total, failed] = [callsOf(group), errorsOf(group)];
+  const [total, failed] = [sumCalls(group), sumErrors(group)];
   const name =
     value === null || value === '' ? <span class="quiet">{fallbackLabel}</span> : <bdi title={value}>{value}</bdi>;
   return (
@@ -199,17 +199,17 @@ function GroupRow({
 }
 
 /** Describes the period that was counted, which is shorter than requested if older spans are not summarized yet. */
-const describePeriod = ({ summarisedFrom }: GroupsAnswer, { label }: Period): string =>
+const describePeriod = ({ summarisedFrom }: GroupsResponse, { label }: Period): string =>
   summarisedFrom === null ? label : `since ${formatClock(summarisedFrom, settings.value.zone)}`;
 
 /** Adjacent conditions apply to the same span. In a query with several groups, the first selects the counted spans. */
 const addErrorCondition = (query: string): string =>
   query.startsWith('{') ? query.replace(/^\{/, '{error ') : `${query} error`;
 
-function Headline(props: { readonly by: string; readonly response: GroupsAnswer; readonly periodLabel: string }) {
+function Headline(props: { readonly by: string; readonly response: GroupsResponse; readonly periodLabel: string }) {
   const { by, response, periodLabel } = props;
   const { groups, others, without } = response;
-  const spans = [...groups, others, without].reduce((sum, group) => sum + (group === null ? 0 : callsOf(group)), 0);
+  const spans = [...groups, others, without].reduce((sum, group) => sum + (group === null ? 0 : sumCalls(group)), 0);
   if (spans === 0) return <>No span matches {periodLabel}.</>;
   if (groups.length === 0 && others === null)
     return (
@@ -241,13 +241,17 @@ const minSpansForOutlier = 10;
 const outlierFactor = 1.2;
 
 /** Returns the group that is clearly the slowest, or null if there is none. */
-function findSlowOutlier(groups: GroupsAnswer['groups']): GroupsAnswer['groups'][number] | null {
-  const [first, second] = groups.filter((group) => callsOf(group) >= minSpansForOutlier).toSorted(groupOrders.median);
+function findSlowOutlier(groups: GroupsResponse['groups']): GroupsResponse['groups'][number] | null {
+  const [first, second] = groups.filter((group) => sumCalls(group) >= minSpansForOutlier).toSorted(groupOrders.median);
   if (first === undefined || second === undefined) return null;
   return (first.p50Ns ?? 0) >= outlierFactor * (second.p50Ns ?? 0) ? first : null;
 }
 
-function AccuracyNote({ response: { counted: accuracy, more, summarisedFrom } }: { readonly response: GroupsAnswer }) {
+function AccuracyNote({
+  response: { counted: accuracy, more, summarisedFrom },
+}: {
+  readonly response: GroupsResponse;
+}) {
   const share = typeof accuracy === 'object' && 'share' in accuracy ? accuracy.share : 1;
   return (
     <p class="quiet">

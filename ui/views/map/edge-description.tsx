@@ -1,6 +1,6 @@
 /** Text descriptions of the map's nodes and edges. */
-import type { MapEdge } from '../../../src/common/http-answers.ts';
-import { withinNs } from '../../../src/common/duration-quantile.ts';
+import type { MapEdge } from '../../../src/common/api-types.ts';
+import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { formatDuration } from '../../format.ts';
 import { formatRate, formatShare } from '../services/rates.ts';
 
@@ -16,7 +16,7 @@ export const getEstimatePrefix = ({ about }: MapEdge): string => (about === true
 
 export function describeEdgeStats(edge: MapEdge, seconds: number): string {
   const { calls, errors, fineDurations } = edge;
-  const p50 = withinNs(fineDurations, 0.5);
+  const p50 = computeQuantileNs(fineDurations, 0.5);
   const failures = errors === 0 ? 'none failed' : `${formatShare(errors, calls)} failed`;
   return `${getEstimatePrefix(edge)}${formatRate(calls / seconds)}/s, ${failures}${p50 === null ? '' : `, half took up to ${formatDuration(p50)}`}.`;
 }

@@ -2,7 +2,7 @@
  * Builds the query for the traces along an edge, optionally only those that failed there. Either end can be a database
  * or broker.
  */
-import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
 
 const serviceCondition = (name: string): string => `service:${formatQueryValue(name)}`;

@@ -1,7 +1,7 @@
 /**
  * Maps an edge's error rate to a shade of red. Most systems have some failures, so red starts only above a normal rate.
  */
-import type { MapEdge } from '../../../src/common/http-answers.ts';
+import type { MapEdge } from '../../../src/common/api-types.ts';
 import { findMostFailing, getErrorRateLowerBound } from '../services/outliers.ts';
 
 const normalErrorRate = 0.01;

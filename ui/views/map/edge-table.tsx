@@ -1,8 +1,8 @@
 /** The service map as a table, with one row per edge. Enter opens the edge's traces. */
-import type { MapEdge } from '../../../src/common/http-answers.ts';
+import type { MapEdge } from '../../../src/common/api-types.ts';
 import '../services/rates.css';
 import { useRef, useState } from 'preact/hooks';
-import { type DurationHistogram, withinNs } from '../../../src/common/duration-quantile.ts';
+import { type DurationHistogram, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { navigate } from '../../router.ts';
 import { formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
@@ -32,7 +32,7 @@ export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
     },
   });
   const formatQuantile = (durations: DurationHistogram, quantile: number): string => {
-    const ns = withinNs(durations, quantile);
+    const ns = computeQuantileNs(durations, quantile);
     return ns === null ? '' : formatDuration(ns);
   };
   return (

@@ -1,5 +1,5 @@
 /** Searches the map's nodes by name. */
-import type { MapNode } from '../../../src/common/http-answers.ts';
+import type { MapNode } from '../../../src/common/api-types.ts';
 
 /** Ranks exact matches first, then prefixes, word prefixes and other substrings. Within a rank, services come first. */
 export function findServices(nodes: readonly MapNode[], text: string): readonly MapNode[] {

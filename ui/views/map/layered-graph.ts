@@ -2,7 +2,7 @@
  * Builds the layered graph of the map: vertices for services and edge labels, and dummy vertices for edges that span
  * layers.
  */
-import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import type { LayoutVertex } from './arrange-layers.ts';
 import { type LayeredService, assignLayers } from './assign-layers.ts';
 

@@ -2,7 +2,7 @@
  * Lays out the service map, with callers to the left of their callees, or above them on a narrow screen. A small map
  * has a label on every edge. On a larger one, the edges of each service are bundled.
  */
-import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { arrangeLayers, type LayoutVertex } from './arrange-layers.ts';
 import { buildLayeredGraph } from './layered-graph.ts';
 

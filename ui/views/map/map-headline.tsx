@@ -1,5 +1,5 @@
 /** The headline of the map: its size, and the edge that fails most. */
-import type { MapEdge } from '../../../src/common/http-answers.ts';
+import type { MapEdge } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
 import { pluralize } from '../../format.ts';
 import { getPeriodParameters } from '../../shared/period.ts';

@@ -2,7 +2,7 @@
  * The map view: the whole service graph, or the neighborhood of one service. Edge width shows the number of calls, and
  * red shows the error rate.
  */
-import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import './map.css';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';

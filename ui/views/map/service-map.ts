@@ -1,5 +1,5 @@
 /** Fetches the call graph between services, for the map and its table. */
-import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
 import { fetchRates } from '../services/fetch-rates.ts';
 import { trimRates } from '../services/rates.ts';

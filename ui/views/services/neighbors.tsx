@@ -1,5 +1,5 @@
 /** Lists the callers and callees of a service as links. */
-import type { MapEdge } from '../../../src/common/http-answers.ts';
+import type { MapEdge } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
 import { pluralize } from '../../format.ts';
 import type { ServiceMap } from '../map/service-map.ts';

@@ -1,5 +1,5 @@
 /** Finds the services that fail most and that slowed down most, discounting small samples. */
-import { joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
+import { joinedDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { type SeriesSummary, sumValues } from './rates.ts';
 
 /** The z-score of a two-sided 95% confidence interval. */
@@ -53,8 +53,8 @@ export function findLargestSlowdown(rates: readonly SeriesSummary[]): Slowdown |
     const recent = joinedDurations(fineDurations.slice(-steps));
     const sampleSize = Math.min(sumValues(calls.slice(0, -steps)), sumValues(calls.slice(-steps)));
     return [0.5, 0.95].flatMap((quantile) => {
-      const beforeNs = withinNs(before, quantile);
-      const recentNs = withinNs(recent, quantile);
+      const beforeNs = computeQuantileNs(before, quantile);
+      const recentNs = computeQuantileNs(recent, quantile);
       const isReliable = sampleSize * (1 - quantile) >= minTailCalls;
       return beforeNs === null || recentNs === null || !isReliable || recentNs < minSlowdownFactor * beforeNs
         ? []

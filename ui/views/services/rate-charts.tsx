@@ -1,6 +1,6 @@
 /** Rate, error and duration (RED) charts with a shared cursor. Dragging over a chart opens the matching traces. */
 import type { Signal } from '@preact/signals';
-import { joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
+import { joinedDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { navigate } from '../../router.ts';
 import { drawBars, drawCells, drawDecades, drawDurations } from '../../charts/draw-series.ts';
 import { buildHeatmapGrid, type DurationRange, getRowStartNs } from '../../charts/heatmap-grid.ts';
@@ -87,7 +87,7 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
           for (const [quantile, color] of lines)
             drawDurations(
               area,
-              series.fineDurations.map((step) => step && withinNs(step, quantile)),
+              series.fineDurations.map((step) => step && computeQuantileNs(step, quantile)),
               grid,
               color,
             );
@@ -122,7 +122,7 @@ function describeErrors({ calls, errors }: Series): string {
 
 function describeDurations({ fineDurations }: Series): string {
   const merged = joinedDurations(fineDurations);
-  const [p50, p95] = [withinNs(merged, 0.5), withinNs(merged, 0.95)];
+  const [p50, p95] = [computeQuantileNs(merged, 0.5), computeQuantileNs(merged, 0.95)];
   return p50 === null || p95 === null
     ? 'no call'
     : `half up to ${formatDuration(p50)}, 95 % up to ${formatDuration(p95)}`;

@@ -1,7 +1,7 @@
 /** A table row for a service or an operation: rate, errors and latency, with sparklines. */
 import './rates.css';
 import { useMemo } from 'preact/hooks';
-import { withinNs } from '../../../src/common/duration-quantile.ts';
+import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { getServiceColor } from '../../colors.ts';
 import { pluralize, formatCount, formatDuration } from '../../format.ts';
@@ -104,7 +104,9 @@ function renderCells(rate: SeriesSummary, rates: TrimmedRates, failedHref: strin
       <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
       <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
       <td class="line">
-        <Sparkline values={rate.fineDurations.slice(0, calls.length).map((step) => step && withinNs(step, 0.95))} />
+        <Sparkline
+          values={rate.fineDurations.slice(0, calls.length).map((step) => step && computeQuantileNs(step, 0.95))}
+        />
       </td>
     </>
   );

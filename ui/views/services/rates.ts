@@ -1,6 +1,6 @@
 /** Call counts, errors and durations of services and operations, from the node's statistics API (docs/http.md). */
-import { type DurationHistogram, joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
-import type { Counted } from '../../../src/common/http-answers.ts';
+import { type DurationHistogram, joinedDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { pluralize, formatCount } from '../../format.ts';
 
 export interface Series {
@@ -23,7 +23,7 @@ export interface CallRates {
   readonly stepMs: number;
   readonly series: readonly Series[];
   /** Absent on nodes older than version 0.4.0. */
-  readonly counted?: Counted;
+  readonly counted?: CountAccuracy;
   /** The time in ms from which the counts are complete, or null if all of them are. */
   readonly summarisedFrom: number | null;
   readonly more?: boolean;
@@ -113,8 +113,8 @@ export function summarizeSeries(series: Series, periodMs: number): SeriesSummary
     total,
     failed: sumValues(series.errors),
     perSecond: (1_000 * total) / periodMs,
-    p50Ns: withinNs(merged, 0.5),
-    p95Ns: withinNs(merged, 0.95),
+    p50Ns: computeQuantileNs(merged, 0.5),
+    p95Ns: computeQuantileNs(merged, 0.95),
   };
 }
 

@@ -1,7 +1,7 @@
 /** One trace in a story: an agent's question, tool calls and answer, or a single line for any other trace. */
 import { useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
-import { pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
+import { pluralize, formatCount, formatDollars, formatDuration } from '../../format.ts';
 import { formatTokenCounts } from '../../trace/agents/run-summary.ts';
 import { TextValue } from '../../trace/values/text-value.tsx';
 import { getRootDurationNs } from '../traces/trace-duration.ts';
@@ -31,7 +31,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
   const stats = [
     formatDuration(getRootDurationNs(trace)),
     ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : formatTokenCounts(tokens)),
-    ...(cost === null ? [] : [dollarText(cost)]),
+    ...(cost === null ? [] : [formatDollars(cost)]),
   ];
   return (
     <li {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>

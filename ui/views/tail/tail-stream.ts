@@ -1,11 +1,11 @@
 /** Streams new traces that match a query, and maintains the list that the tail view shows. */
 import { signal } from '@preact/signals';
 import { ApiError, streamEvents } from '../../api.ts';
-import type { FoundTrace } from '../../../src/common/http-answers.ts';
+import type { TraceOverview } from '../../../src/common/api-types.ts';
 
 /** A message from `GET /api/v1/tail`. */
 export interface TailMessage {
-  readonly traces: readonly FoundTrace[];
+  readonly traces: readonly TraceOverview[];
   readonly skipped: number;
   /** Whether the node could not keep up. */
   readonly truncated?: boolean;
@@ -16,7 +16,7 @@ export interface TailNote {
   readonly note: string;
   readonly atMs: number;
 }
-export type TailLine = FoundTrace | TailNote;
+export type TailLine = TraceOverview | TailNote;
 
 export interface TailState {
   /** Newest first. */
@@ -32,7 +32,8 @@ export const emptyTail: TailState = { lines: [], recent: [], isTruncated: false 
 const maxLines = 300;
 const maxRecentMessages = 20;
 
-const compareNewestFirst = (a: FoundTrace, b: FoundTrace): number => Number(BigInt(b.startNs) - BigInt(a.startNs));
+const compareNewestFirst = (a: TraceOverview, b: TraceOverview): number =>
+  Number(BigInt(b.startNs) - BigInt(a.startNs));
 const isNote = (line: TailLine): line is TailNote => 'note' in line;
 
 /**
@@ -50,7 +51,7 @@ export function applyTailMessage(
     return newer ?? line;
   });
   const noteIndex = updated.findIndex(isNote);
-  const top = updated.slice(0, noteIndex === -1 ? undefined : noteIndex) as readonly FoundTrace[];
+  const top = updated.slice(0, noteIndex === -1 ? undefined : noteIndex) as readonly TraceOverview[];
   const ordered = [...byId.values()].toReversed().concat(top).toSorted(compareNewestFirst);
   return {
     lines: [...ordered, ...updated.slice(top.length)].slice(0, maxLines),

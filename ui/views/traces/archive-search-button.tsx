@@ -1,5 +1,5 @@
 /** A button that continues the search in the archive, with an estimate of how much data that would read. */
-import type { ArchiveReach } from '../../../src/common/http-answers.ts';
+import type { ArchiveScanEstimate } from '../../../src/common/api-types.ts';
 import { replaceParameters } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { formatBytes, pluralize } from '../../format.ts';
@@ -9,7 +9,7 @@ import { buildSearchParameters, type SearchCriteria } from './search.ts';
 export function ArchiveSearchButton({ criteria }: { readonly criteria: SearchCriteria }) {
   const { q, from, to } = buildSearchParameters(criteria);
   const { value: estimate } = useRequest(JSON.stringify([q, from, to]), (signal) =>
-    getJson<ArchiveReach>('/api/v1/traces/archived', { q, from, to }, signal),
+    getJson<ArchiveScanEstimate>('/api/v1/traces/archived', { q, from, to }, signal),
   );
   if (estimate === null || estimate.files === 0) return null;
   return (

@@ -6,7 +6,7 @@ import { getJson } from '../../api.ts';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { correctFieldOperator, correctAttributeKey, extractAttributeKeys } from './key-correction.ts';
-import { nearestName } from '../../../src/common/nearest-name.ts';
+import { findNearestName } from '../../../src/common/nearest-name.ts';
 
 const serviceConditionPattern = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}])/;
 
@@ -49,7 +49,8 @@ export function DidYouMean({ query }: { readonly query: string }) {
       </>
     );
   if (services === null || name === '' || services.includes(name)) return null;
-  const closest = services.find((entry) => entry.toLowerCase() === name.toLowerCase()) ?? nearestName(name, services);
+  const closest =
+    services.find((entry) => entry.toLowerCase() === name.toLowerCase()) ?? findNearestName(name, services);
   return (
     <>
       In the last hour, no service was called <bdi>{name}</bdi>.{' '}

@@ -2,7 +2,7 @@
  * Suggests corrections for a query without results. OpenTelemetry has renamed many attributes, and users, dashboards
  * and older services still use the old keys.
  */
-import { misspeltName } from '../../../src/common/nearest-name.ts';
+import { findTypoCorrection } from '../../../src/common/nearest-name.ts';
 import { reservedWords } from '../../search-box/query-syntax.ts';
 
 /** Pairs of old and new keys. */
@@ -43,7 +43,7 @@ export function correctAttributeKey(query: string, storedKeys: readonly string[]
   for (const key of extractAttributeKeys(query)) {
     if (storedKeys.includes(key)) continue;
     const aliases = renamedKeys.flatMap(([old, current]) => (key === old ? [current] : key === current ? [old] : []));
-    const suggestion = aliases.find((name) => storedKeys.includes(name)) ?? misspeltName(key, storedKeys);
+    const suggestion = aliases.find((name) => storedKeys.includes(name)) ?? findTypoCorrection(key, storedKeys);
     if (suggestion !== undefined)
       return { key, suggestion, query: query.replaceAll(keyPattern, (match) => (match === key ? suggestion : match)) };
   }

@@ -1,5 +1,5 @@
 /** Downloads the search results as CSV or JSON. */
-import type { RankedTrace } from '../../../src/common/http-answers.ts';
+import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { streamJsonLines } from '../../api.ts';
 import { toMs } from '../../format.ts';
 import { saveFile } from '../../shared/save-file.ts';

@@ -11,7 +11,7 @@ import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { getDurationRange, buildTraceHeadline, presetLabels } from './headline.ts';
 import { countsTraces, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
-import type { RankedTrace } from '../../../src/common/http-answers.ts';
+import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
 import { getCountQuery, type SearchState, type SearchCriteria } from './search.ts';
 import { buildSpanLink } from './span-list.ts';

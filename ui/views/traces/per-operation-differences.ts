@@ -2,9 +2,9 @@
  * Compares traces within each operation, to find what an overall comparison misses. A customer who is slow on one
  * operation accounts for few of all slow traces, which could be chance, but for many of that operation's slow traces.
  */
-import { withinNs } from '../../../src/common/duration-quantile.ts';
-import { callsOf, errorsOf } from '../../../src/common/group-orders.ts';
-import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
+import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import { sumCalls, sumErrors } from '../../../src/common/group-orders.ts';
+import type { GroupStatistics, GroupsResponse } from '../../../src/common/api-types.ts';
 import {
   findCauses,
   minComparedTraces,
@@ -31,7 +31,7 @@ export interface PerOperationResult {
 export interface ComparisonApi {
   /** `query` selects one operation. */
   readonly compare: (query: string) => Promise<Differences>;
-  readonly fetchOperations: () => Promise<Pick<GroupsAnswer, 'groups'>>;
+  readonly fetchOperations: () => Promise<Pick<GroupsResponse, 'groups'>>;
 }
 
 /** The group of traces that is compared with the rest. */
@@ -43,11 +43,13 @@ const maxCauses = 3;
 const slowShare = 1 / 20;
 
 /** Estimates how likely an operation is to yield a finding. Returns 0 if too few of its traces are in the group. */
-function scoreOperation(group: CountedGroup, groupId: TraceGroupId): number {
-  const groupSize = groupId === 'failed' ? errorsOf(group) : callsOf(group) * (groupId === 'slow' ? slowShare : 1);
+function scoreOperation(group: GroupStatistics, groupId: TraceGroupId): number {
+  const groupSize = groupId === 'failed' ? sumErrors(group) : sumCalls(group) * (groupId === 'slow' ? slowShare : 1);
   if (groupSize < minComparedTraces) return 0;
   // If only a few customers are slow, p99 is many times the median.
-  return groupId === 'slow' ? (withinNs(group.fineDurations, 0.99) ?? 0) / Math.max(1, group.p50Ns ?? 1) : groupSize;
+  return groupId === 'slow'
+    ? (computeQuantileNs(group.fineDurations, 0.99) ?? 0) / Math.max(1, group.p50Ns ?? 1)
+    : groupSize;
 }
 
 /** `overall` is the comparison across all operations. `onProgress` is called after each operation. */

@@ -1,8 +1,8 @@
 /** Lists the changes detected in the last few hours, for all services or for one. Each links to the affected traces. */
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import { alternativeText, changeText } from '../../../src/common/change-text.ts';
-import type { Change, ChangesAnswer } from '../../../src/common/http-answers.ts';
+import { formatChangeAlternative, formatChange } from '../../../src/common/format-change.ts';
+import type { DetectedChange, ChangesResponse } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { formatClock, toMs, type TimeZone } from '../../format.ts';
@@ -16,12 +16,12 @@ const idlePollMs = 60_000;
 const exactToleranceMs = 3 * 60_000;
 
 /** The changes most recently shown, so that the rest of the page can avoid repeating them. */
-export const reportedChanges = signal<readonly Change[]>([]);
+export const reportedChanges = signal<readonly DetectedChange[]>([]);
 
 export function RecentChanges({ service = null }: { readonly service?: string | null }) {
   const [pollIntervalMs, setPollIntervalMs] = useState(catchUpPollMs);
-  const fetchChanges = (abortSignal: AbortSignal): Promise<ChangesAnswer> =>
-    getJson<ChangesAnswer>('/api/v1/changes', {}, abortSignal);
+  const fetchChanges = (abortSignal: AbortSignal): Promise<ChangesResponse> =>
+    getJson<ChangesResponse>('/api/v1/changes', {}, abortSignal);
   const { value } = useRequest('changes', fetchChanges, { pollIntervalMs });
   useEffect(() => {
     setPollIntervalMs(value?.isReading === false ? idlePollMs : catchUpPollMs);
@@ -41,7 +41,7 @@ export function RecentChanges({ service = null }: { readonly service?: string | 
             <span>
               <a class="plain" href={formatUrl({ path: '/ui/', parameters: { q: change.q, ...change.time } })}>
                 <b>{change.service}</b>
-                {changeText(change).slice(change.service.length)}
+                {formatChange(change).slice(change.service.length)}
               </a>
               <span class="more">{describeChangeContext(change)}</span>
             </span>
@@ -60,13 +60,19 @@ export function RecentChanges({ service = null }: { readonly service?: string | 
 }
 
 /** Returns `Affects shop GET /home, GET /cart. Could also be calls from cards (53 % of 400).` */
-export function describeChangeContext({ kind, service, operation, affects = [], alternatives = [] }: Change): string {
+export function describeChangeContext({
+  kind,
+  service,
+  operation,
+  affects = [],
+  alternatives = [],
+}: DetectedChange): string {
   const affected = affects.filter((item) => item.service !== service || item.operation !== operation);
   const roots = Array.from(
     Map.groupBy(affected, (item) => item.service),
     ([root, operations]) => `${root} ${operations.map((item) => item.operation).join(', ')}`,
   );
-  const others = alternatives.map((item) => alternativeText(item, kind));
+  const others = alternatives.map((item) => formatChangeAlternative(item, kind));
   return [
     roots.length === 0 ? '' : `Affects ${roots.join(' and ')}. `,
     others.length === 0 ? '' : `Could also be ${others.join(' or ')}.`,
@@ -78,7 +84,7 @@ export function describeChangeContext({ kind, service, operation, affects = [], 
  * results could otherwise be mistaken for current ones.
  */
 export function describeScanProgress(
-  { isReading, looked }: ChangesAnswer,
+  { isReading, looked }: ChangesResponse,
   zone: TimeZone,
   nowMs = Date.now(),
 ): string | null {
@@ -89,7 +95,7 @@ export function describeScanProgress(
 }
 
 /** Returns `since 12:57`, `since about 12:57` or `13:04 to 13:16, over`. */
-function formatChangePeriod({ sinceMs: [firstMs, lastMs], untilMs, time }: Change, zone: TimeZone): string {
+function formatChangePeriod({ sinceMs: [firstMs, lastMs], untilMs, time }: DetectedChange, zone: TimeZone): string {
   // Use the same start as the linked search.
   const start = `${lastMs - firstMs > exactToleranceMs ? 'about ' : ''}${formatClock(toMs(time.from), zone)}`;
   return untilMs === null ? `since ${start}` : `${start} to ${formatClock(untilMs, zone)}, over`;

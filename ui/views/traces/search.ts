@@ -7,7 +7,7 @@ import { hasAgents } from '../../agent-detection.ts';
 import { ApiError, streamJsonLines, type QueryParameters } from '../../api.ts';
 import { recordSuccessfulSearch } from '../../search-box/saved-searches.ts';
 import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-period.ts';
-import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
+import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
 interface PageEnd {
@@ -48,7 +48,7 @@ export const parseColumns = ({ columns }: Pick<SearchCriteria, 'columns'>): stri
   columns.split(',').filter((name) => name !== '');
 
 /** The node orders traces by their newest matching span, but the list shows and sorts by their start time. */
-export function sortTraces<Trace extends FoundTrace>(traces: readonly Trace[], order: TraceOrder): readonly Trace[] {
+export function sortTraces<Trace extends TraceOverview>(traces: readonly Trace[], order: TraceOrder): readonly Trace[] {
   if (order === 'longest') return traces.toSorted((a, b) => getRootDurationNs(b) - getRootDurationNs(a));
   const sign = order === 'oldest' ? -1 : 1;
   return traces.toSorted((a, b) => sign * Number(BigInt(b.startNs) - BigInt(a.startNs)));

@@ -1,8 +1,8 @@
 /**
  * Flags the listed traces that are slow for their operation. Other traces get no annotation, so that these stand out.
  */
-import { shorterThan } from '../../../src/common/duration-quantile.ts';
-import type { FoundTrace } from '../../../src/common/http-answers.ts';
+import { countShorterThan } from '../../../src/common/duration-histogram.ts';
+import type { TraceOverview } from '../../../src/common/api-types.ts';
 import { toMs, toNs } from '../../format.ts';
 import { formatSlowness, fetchBaselines } from '../../shared/latency-baseline.ts';
 import { useRequest } from '../../shared/use-request.ts';
@@ -26,7 +26,7 @@ export function useSlowTraces(search: SearchState | null): ReadonlyMap<string, s
 }
 
 export async function findSlowTraces(
-  traces: readonly FoundTrace[],
+  traces: readonly TraceOverview[],
   signal: AbortSignal,
   loadBaselines = fetchBaselines,
 ): Promise<ReadonlyMap<string, string>> {
@@ -48,7 +48,7 @@ export async function findSlowTraces(
       // The list lacks the root's kind and address, so skip operations with several baselines.
       if (baseline === undefined || others.length > 0 || root?.durationNs === undefined) continue;
       const durationNs = Number(root.durationNs);
-      if (shorterThan(baseline.fineDurations, durationNs) >= slowQuantile * baseline.calls)
+      if (countShorterThan(baseline.fineDurations, durationNs) >= slowQuantile * baseline.calls)
         descriptions.set(traceId, formatSlowness(baseline, durationNs));
     }
   }

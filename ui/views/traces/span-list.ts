@@ -1,5 +1,5 @@
 /** Lists the matching spans of a search individually, instead of their traces. */
-import type { MatchingSpan, RankedTrace } from '../../../src/common/http-answers.ts';
+import type { MatchingSpan, RankedTrace } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
 import { isCappedList, type TraceOrder, type SearchState } from './search.ts';
 

@@ -1,5 +1,5 @@
 /** A row of the trace list: start, root operation, duration, and a timeline of the services involved. */
-import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
+import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getServiceColor } from '../../colors.ts';
 import { pluralize, formatDuration, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { settings } from '../../settings.ts';
@@ -18,7 +18,7 @@ export interface RowProps {
 }
 
 export interface TraceRowProps extends RowProps {
-  readonly trace: FoundTrace & Pick<RankedTrace, 'columns' | 'turn' | 'archived'>;
+  readonly trace: TraceOverview & Pick<RankedTrace, 'columns' | 'turn' | 'archived'>;
   /** For example, `slower than 98 % of 4,987 such calls in that hour`. Absent unless the trace is unusually slow. */
   readonly slowness?: string | undefined;
 }

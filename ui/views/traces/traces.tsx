@@ -1,6 +1,6 @@
 /** The traces view: a headline and chart for the selected period, followed by the list of matching traces. */
 import './traces.css';
-import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
+import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { replaceParameters, navigate, pushParameters, currentLocation, formatUrl } from '../../router.ts';
@@ -261,7 +261,7 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
 const previewDelayMs = 150;
 
 /** Previews the selected trace next to the list: a timeline of its services, and where the time went. */
-function TracePreview({ trace }: { readonly trace: FoundTrace }) {
+function TracePreview({ trace }: { readonly trace: TraceOverview }) {
   const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
   const { loaded, error } = useTrace(traceId, { delayMs: previewDelayMs });
   const totalNs = Math.max(1, Number(durationNs));

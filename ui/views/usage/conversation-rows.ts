@@ -1,5 +1,5 @@
 /** Groups agent traces into a list of conversations, newest first. */
-import type { FoundTurn, RankedTrace } from '../../../src/common/http-answers.ts';
+import type { TurnOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
 import { quote, formatQueryValue } from '../../search-box/query-syntax.ts';
 import { pluralize, formatCount } from '../../format.ts';
@@ -14,7 +14,7 @@ export interface ConversationRow {
   readonly agent: string | null;
   /** The opening message, or null if the SDK does not capture message content. */
   readonly firstMessage: string | null;
-  readonly failed: FoundTurn['failed'];
+  readonly failed: TurnOverview['failed'];
   /** Null if some turns have not been loaded. */
   readonly turns: number | null;
   readonly tokens: number;

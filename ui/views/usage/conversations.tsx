@@ -2,11 +2,11 @@
 import './conversations.css';
 import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
-import type { RankedTrace, UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { RankedTrace, UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { getJson, streamJsonLines, type QueryParameters } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
-import { formatCompact, formatClock, pluralize, dollarText, toMs } from '../../format.ts';
+import { formatCompact, formatClock, pluralize, formatDollars, toMs } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { getPeriod } from '../../shared/period.ts';
@@ -45,7 +45,7 @@ interface ConversationListProps {
 function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps) {
   const period = getPeriod(currentLocation.value);
   const usageRequest = useRequest('', (signal) =>
-    getJson<UsageAnswer>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, signal),
+    getJson<UsageResponse>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, signal),
   );
   const usageRows = buildUsageRows(usageRequest.value?.usage ?? []);
   const [previousPage, setPreviousPage] = useState<TracePage | null>(null);
@@ -182,7 +182,7 @@ function ConversationItem({ row, isCurrent }: ConversationItemProps) {
         </span>
         <span class="number quiet">{turns === null ? '' : pluralize(turns, 'turn')}</span>
         <span class="number quiet tokens">{tokens === 0 ? '' : `${formatCompact(tokens)} tokens`}</span>
-        <span class="number">{cost === null ? '' : `${isCostPartial ? '>' : ''}${dollarText(cost)}`}</span>
+        <span class="number">{cost === null ? '' : `${isCostPartial ? '>' : ''}${formatDollars(cost)}`}</span>
       </a>
     </li>
   );

@@ -1,14 +1,14 @@
 /** Charts of usage over time, with a shared cursor. Dragging over a chart sets the period of the page. */
 import type { Signal } from '@preact/signals';
-import type { UsageAnswer, UsedOverTime } from '../../../src/common/http-answers.ts';
+import type { UsageResponse, UsageSeries } from '../../../src/common/api-types.ts';
 import { pushParameters } from '../../router.ts';
 import { drawBars } from '../../charts/draw-series.ts';
 import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
-import { formatCompact, formatClock, formatCount, dollarText, toNs } from '../../format.ts';
+import { formatCompact, formatClock, formatCount, formatDollars, toNs } from '../../format.ts';
 import { settings } from '../../settings.ts';
 
 interface ChartSpec {
-  readonly metric: keyof UsedOverTime;
+  readonly metric: keyof UsageSeries;
   readonly title: string;
   readonly format: (value: number) => string;
 }
@@ -16,7 +16,7 @@ interface ChartSpec {
 /** Phones show only the first chart that has data. */
 const charts: readonly ChartSpec[] = [
   { metric: 'tokens', title: 'Tokens', format: formatCompact },
-  { metric: 'cost', title: 'Cost', format: dollarText },
+  { metric: 'cost', title: 'Cost', format: formatDollars },
   { metric: 'calls', title: 'Calls', format: formatCount },
   { metric: 'errors', title: 'Errors', format: formatCount },
 ];
@@ -24,7 +24,7 @@ const charts: readonly ChartSpec[] = [
 const minErrorAxisShare = 0.1;
 
 export interface UsageChartsProps {
-  readonly response: Pick<UsageAnswer, 'fromMs' | 'stepMs' | 'overTime'>;
+  readonly response: Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime'>;
   readonly cursor: Signal<ChartCursor | null>;
   /** The charts to show, in order. Defaults to all. */
   readonly metrics?: readonly ChartSpec['metric'][];

@@ -1,5 +1,5 @@
 /** Aggregates agent usage into table rows: one per model, agent, user, conversation or tool (docs/agents.md). */
-import type { Usage, Used, UsedOverTime } from '../../../src/common/http-answers.ts';
+import type { ModelUsage, UsageTotals, UsageSeries } from '../../../src/common/api-types.ts';
 import { genAiKeys } from '../../../src/otlp/agents/genai-keys.ts';
 import { formatAttributeCondition, formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
 
@@ -14,7 +14,7 @@ export const groupingLabels = {
 export type UsageGrouping = keyof typeof groupingLabels;
 
 /** Usage summed over all models. */
-export interface UsageTotal extends Used {
+export interface UsageTotal extends UsageTotals {
   readonly errors: number;
   readonly tookNs: number;
   /** In US dollars, or null if no call has a price. */
@@ -27,7 +27,7 @@ export interface UsageRow extends UsageTotal {
   /** Null for calls that lack the attribute. */
   readonly value: string | null;
   /** Null if there are too many rows for the node to return time series. */
-  readonly overTime: Pick<UsedOverTime, 'calls' | 'errors' | 'tokens'> | null;
+  readonly overTime: Pick<UsageSeries, 'calls' | 'errors' | 'tokens'> | null;
 }
 
 const zeroTotal: UsageTotal = {
@@ -41,7 +41,7 @@ const zeroTotal: UsageTotal = {
   unpriced: 0,
 };
 
-export const sumUsage = (usage: readonly Usage[]): UsageTotal =>
+export const sumUsage = (usage: readonly ModelUsage[]): UsageTotal =>
   usage.reduce(
     (sum, entry) => ({
       calls: sum.calls + entry.calls,
@@ -57,13 +57,13 @@ export const sumUsage = (usage: readonly Usage[]): UsageTotal =>
   );
 
 /** Merges the per-model entries of each value, since an agent can call several models. */
-export const buildUsageRows = (usage: readonly Usage[]): UsageRow[] =>
+export const buildUsageRows = (usage: readonly ModelUsage[]): UsageRow[] =>
   Array.from(
     Map.groupBy(usage, ({ value }) => value),
     ([value, entries]) => ({ value, ...sumUsage(entries), overTime: sumOverTime(entries) }),
   );
 
-function sumOverTime(usage: readonly Usage[]): UsageRow['overTime'] {
+function sumOverTime(usage: readonly ModelUsage[]): UsageRow['overTime'] {
   const series = usage.flatMap(({ overTime }) => (overTime === null ? [] : [overTime]));
   if (series.length < usage.length) return null;
   const sumField = (name: 'calls' | 'errors' | 'tokens'): number[] =>
@@ -71,7 +71,7 @@ function sumOverTime(usage: readonly Usage[]): UsageRow['overTime'] {
   return { calls: sumField('calls'), errors: sumField('errors'), tokens: sumField('tokens') };
 }
 
-export const getUnpricedModels = (usage: readonly Usage[]): string[] => [
+export const getUnpricedModels = (usage: readonly ModelUsage[]): string[] => [
   ...new Set(
     usage.flatMap(({ model, unpriced }) =>
       unpriced.calls > 0 && unpriced.read + unpriced.written > 0 && model !== null ? [model] : [],

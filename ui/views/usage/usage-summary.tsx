@@ -1,6 +1,6 @@
 /** The headline and footnotes of the usage views. */
-import type { UsageAnswer } from '../../../src/common/http-answers.ts';
-import { formatCompact, pluralize, formatCount, dollarText } from '../../format.ts';
+import type { UsageResponse } from '../../../src/common/api-types.ts';
+import { formatCompact, pluralize, formatCount, formatDollars } from '../../format.ts';
 import { type UsageGrouping, type UsageTotal, getUnpricedModels } from './usage-rows.ts';
 
 export function summarizeUsage(
@@ -11,7 +11,7 @@ export function summarizeUsage(
   const subject = kind === 'tool' ? 'tools' : 'models';
   if (calls === 0) return `No calls of ${subject} ${periodLabel}.`;
   const failed = errors === 0 ? '' : ` ${formatCount(errors)} failed.`;
-  const costClause = cost === null ? '' : `, for ${unpriced === 0 ? '' : 'over '}${dollarText(cost)}`;
+  const costClause = cost === null ? '' : `, for ${unpriced === 0 ? '' : 'over '}${formatDollars(cost)}`;
   const tokens =
     kind === 'tool' ? '' : ` They read ${formatCompact(read)} tokens and wrote ${formatCompact(written)}${costClause}.`;
   return `${pluralize(calls, 'call')} of ${subject} ${periodLabel}.${failed}${tokens}`;
@@ -20,7 +20,7 @@ export function summarizeUsage(
 /** Maximum number of unpriced models to list by name. */
 const maxListedModels = 5;
 
-export function UsageNotes({ kind, response }: { readonly kind: UsageGrouping; readonly response: UsageAnswer }) {
+export function UsageNotes({ kind, response }: { readonly kind: UsageGrouping; readonly response: UsageResponse }) {
   const { usage, searchedTo, more } = response;
   const models = kind === 'tool' ? [] : getUnpricedModels(usage);
   const hasCost = kind !== 'tool' && usage.some(({ cost }) => cost !== null);

@@ -2,7 +2,7 @@
 import type { ComponentChildren, Ref } from 'preact';
 import { replaceParameters } from '../../router.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
-import { formatCompact, pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
+import { formatCompact, pluralize, formatCount, formatDollars, formatDuration } from '../../format.ts';
 import { buildTracesLink } from '../../shared/period.ts';
 import { ErrorRateLink } from '../services/error-rate-link.tsx';
 import { formatShare } from '../services/rates.ts';
@@ -155,6 +155,6 @@ const Amount = ({ count }: { readonly count: number }) => (
 
 function Cost({ row: { cost, unpriced } }: { readonly row: UsageRow }) {
   if (cost === null) return unpriced === 0 ? null : <span class="quiet">no price</span>;
-  if (unpriced === 0) return <>{dollarText(cost)}</>;
-  return <span title={`${pluralize(unpriced, 'call')} without a price`}>&gt;{dollarText(cost)}</span>;
+  if (unpriced === 0) return <>{formatDollars(cost)}</>;
+  return <span title={`${pluralize(unpriced, 'call')} without a price`}>&gt;{formatDollars(cost)}</span>;
 }

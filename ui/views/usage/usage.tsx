@@ -1,7 +1,7 @@
 /** The usage view: calls, failures, tokens and cost, by model, agent, tool or user. */
 import { useSignal } from '@preact/signals';
 import { useMemo, useRef } from 'preact/hooks';
-import type { UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
@@ -24,7 +24,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   const { value, error, retry } = useRequest(JSON.stringify([q, kind, period.key]), async (signal) => ({
     q,
     kind,
-    response: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
+    response: await getJson<UsageResponse>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
   }));
   const rows = useMemo(
     () => (value === null ? [] : sortUsageRows(buildUsageRows(value.response.usage), value.kind, sort)),
@@ -73,4 +73,4 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   );
 }
 
-const getEndMs = ({ fromMs, stepMs, overTime }: UsageAnswer): number => fromMs + stepMs * overTime.calls.length;
+const getEndMs = ({ fromMs, stepMs, overTime }: UsageResponse): number => fromMs + stepMs * overTime.calls.length;

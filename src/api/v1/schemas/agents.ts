@@ -1,6 +1,6 @@
 /** The responses about AI agents: conversations, token usage and prices. */
 import { z } from 'zod';
-import type { PricesAnswer, UsageAnswer } from '../../../common/http-answers.ts';
+import type { PricesResponse, UsageResponse } from '../../../common/api-types.ts';
 import type { TurnsResponse } from '../../../otlp/agents/turn.ts';
 import {
   boolean,
@@ -130,7 +130,7 @@ const groupUsage = object({
   overTime: [usageSeries.nullable(), 'The usage in each step, or null if there are too many groups.'],
 });
 
-export const usageReport = schemaFor<UsageAnswer>()(
+export const usageReport = schemaFor<UsageResponse>()(
   object({
     usage: [z.array(groupUsage), 'One entry for each group and model, those with the most tokens first.'],
     fromMs: [number, 'The start of the first step, in milliseconds since the Unix epoch.'],
@@ -145,7 +145,7 @@ export const usageReport = schemaFor<UsageAnswer>()(
   }),
 );
 
-export const priceList = schemaFor<PricesAnswer>()(
+export const priceList = schemaFor<PricesResponse>()(
   object({
     prices: [
       z.array(

@@ -1,12 +1,12 @@
 /** The responses about deletions. */
 import { z } from 'zod';
 import type {
-  DeletablePart,
-  DeletableTraces,
+  DeletionPreviewChunk,
+  DeletionPreview,
   Deletion,
   DeletionGap,
   DeletionResult,
-} from '../../../common/http-answers.ts';
+} from '../../../common/api-types.ts';
 import { boolean, hexId, integer, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
 
 export const deletionGap = schemaFor<DeletionGap>()(
@@ -24,7 +24,7 @@ export const deletionCoverage = object({
   gaps: [z.array(deletionGap).optional(), 'Where the deletion does not reach, and why it may miss a match.'],
 });
 
-export const deletionPreview = schemaFor<DeletableTraces>()(
+export const deletionPreview = schemaFor<DeletionPreview>()(
   object({
     traces: [integer, 'The number of matching traces. Pass it as `confirm` to delete them.'],
     spans: [integer, 'The number of spans in these traces.'],
@@ -41,7 +41,7 @@ export const deletionPreview = schemaFor<DeletableTraces>()(
   }).extend(deletionCoverage.shape),
 );
 
-const previewPart = schemaFor<DeletablePart>()(
+const previewPart = schemaFor<DeletionPreviewChunk>()(
   deletionPreview.extend(
     object({
       traceIds: [z.array(hexId), 'The traces found since the previous line.'],

@@ -1,7 +1,7 @@
 /** The responses of aggregations and listings. Counts are not integers in the schemas, because a sample may scale them. */
 import { z } from 'zod';
-import type { DurationHistogram } from '../../../common/duration-quantile.ts';
-import type { ChangesAnswer, Counted, GroupsAnswer, MapEdge, MapNode } from '../../../common/http-answers.ts';
+import type { DurationHistogram } from '../../../common/duration-histogram.ts';
+import type { ChangesResponse, CountAccuracy, GroupsResponse, MapEdge, MapNode } from '../../../common/api-types.ts';
 import {
   boolean,
   integer,
@@ -23,7 +23,7 @@ export const durationDistribution = schemaFor<DurationHistogram>()(
   }),
 );
 
-export const accuracy = schemaFor<Counted>()(
+export const accuracy = schemaFor<CountAccuracy>()(
   z.union([
     z.literal('all').describe('The counts are exact.'),
     object({
@@ -108,7 +108,7 @@ const group = {
   fineDurations,
 } as const;
 
-export const spanGroups = schemaFor<GroupsAnswer>()(
+export const spanGroups = schemaFor<GroupsResponse>()(
   object({
     ...steps,
     groups: [z.array(object({ value: [string, 'The value of `by`.'], ...group })), 'The groups, largest first.'],
@@ -289,7 +289,7 @@ const change = object({
   ],
 });
 
-export const changeList = schemaFor<ChangesAnswer>()(
+export const changeList = schemaFor<ChangesResponse>()(
   object({
     changes: [z.array(change), 'The changes, ongoing ones first.'],
     looked: [

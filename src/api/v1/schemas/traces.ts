@@ -1,12 +1,12 @@
 /** The responses of searches and event streams. */
 import { z } from 'zod';
-import type { ArchiveReach, FoundTrace, RankedTrace } from '../../../common/http-answers.ts';
+import type { ArchiveScanEstimate, TraceOverview, RankedTrace } from '../../../common/api-types.ts';
 import { fileFault } from './archive.ts';
 import { boolean, hexId, integer, marker, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
 
 const columns = [z.record(string, strings).optional(), 'The values of each attribute in `columns`.'] as const;
 
-export const traceSummary = schemaFor<FoundTrace>()(
+export const traceSummary = schemaFor<TraceOverview>()(
   object({
     traceId: [hexId, 'The trace ID.'],
     startNs: [nanoseconds, 'The start of the earliest span, in nanoseconds since the Unix epoch.'],
@@ -86,7 +86,7 @@ export const searchEnd = object({
 export const searchPage = object({ traces: [z.array(searchHit), 'The matching traces.'] }).extend(searchEnd.shape);
 export const searchLine = z.union([searchHit, searchEnd]);
 
-export const archiveEstimate = schemaFor<ArchiveReach>()(
+export const archiveEstimate = schemaFor<ArchiveScanEstimate>()(
   object({
     hasArchive: [boolean, 'Whether the cluster has an archive.'],
     files: [integer, 'The number of files that the search may read.'],

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { ReadableStream } from 'node:stream/web';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { toError } from '../../../common/errors.ts';
-import { parquetWasm } from '../../../common/own-files.ts';
+import { parquetWasm } from '../../../common/program-files.ts';
 
 type Library = typeof ParquetWasm;
 

@@ -1,5 +1,5 @@
 /** What commands say of the archive. */
-import { describeFault, uniqueFaults } from '../../../common/archive-faults.ts';
+import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import { formatAge } from '../../../config/flag-values.ts';
 import { requestCluster, askMember, type ClusterStatus } from '../../client/ask-cluster.ts';
@@ -41,7 +41,7 @@ export function mergeArchiveStatus(own: ClusterStatus, reports: readonly Cluster
   const { archive = null } = reports.find(({ id }) => id === own.leader) ?? own;
   if (archive === null) return null;
   const all = [own, ...reports].flatMap((report) => report.archive ?? []);
-  const faults = uniqueFaults(all.flatMap((one) => one.faults ?? []));
+  const faults = deduplicateFaults(all.flatMap((one) => one.faults ?? []));
   return { ...archive, faults, faultyFiles: Math.max(faults.length, ...all.map((one) => one.faultyFiles ?? 0)) };
 }
 

@@ -4,7 +4,7 @@ import type { OwnershipStatus } from '../../../archive/archive.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
 import { takeOverSettings } from '../../../config/command-flags.ts';
-import { manualPage } from '../../../common/own-files.ts';
+import { manualPage } from '../../../common/program-files.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { askArchive } from './archive-status.ts';
 import { command, CommandError } from '../../command.ts';

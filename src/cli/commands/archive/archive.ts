@@ -1,6 +1,6 @@
 /** `quorate archive`: how far the archive is. Below it, `skip` and `stop` give up what cannot be archived. */
 import { archiveChangeSettings, archiveWriteSettings, connectionSettings } from '../../../config/command-flags.ts';
-import { manualPage } from '../../../common/own-files.ts';
+import { manualPage } from '../../../common/program-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
 import { archiveText, askArchive } from './archive-status.ts';

@@ -13,7 +13,7 @@ import { toDiskError } from '../../../platform/real/system-error.ts';
 import type { KeyPair } from './certificate-authority.ts';
 import { command, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
-import { manualPage } from '../../../common/own-files.ts';
+import { manualPage } from '../../../common/program-files.ts';
 
 const authorityDays = 3_650;
 const certificateDays = 365;

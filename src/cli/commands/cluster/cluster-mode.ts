@@ -5,7 +5,7 @@ import { requestCluster, type ClusterStatus } from '../../client/ask-cluster.ts'
 import { command, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { uncopiedText } from './uncopied.ts';
-import { manualPage } from '../../../common/own-files.ts';
+import { manualPage } from '../../../common/program-files.ts';
 
 const meanings: Readonly<Record<Mode, string>> = {
   cp: 'an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it',

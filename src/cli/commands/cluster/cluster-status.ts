@@ -10,7 +10,7 @@ import { ApiRequestError } from '../../client/fetch-json.ts';
 import { isWithheldFrom } from '../../client/node-access.ts';
 import { formatTable } from '../../output/table.ts';
 import { uncopiedText } from './uncopied.ts';
-import { manualPage } from '../../../common/own-files.ts';
+import { manualPage } from '../../../common/program-files.ts';
 
 const columnsExplained = `What the columns say of a node:
   APPLIED   the last log entry that can be looked up there

@@ -17,7 +17,7 @@ import { readRecoverySource, type RecoverySource } from '../../offline/recovery-
 import { command, CommandError } from '../../command.ts';
 import { describeKeptState, takeOverSteps } from './inherited-state.ts';
 import { formatTable } from '../../output/table.ts';
-import { manualPage } from '../../../common/own-files.ts';
+import { manualPage } from '../../../common/program-files.ts';
 
 /** A voter that does not answer within this time counts as stopped. docs/recover.md asks the operator to make sure. */
 const answerMs = 3_000;

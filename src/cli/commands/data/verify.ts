@@ -5,7 +5,7 @@
 import { fork } from 'node:child_process';
 import { verifySettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import { verifyWorker } from '../../../common/own-files.ts';
+import { verifyWorker } from '../../../common/program-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { checkLevelFiles, levelBytes } from '../../../platform/real/level-files.ts';

@@ -1,6 +1,6 @@
 /** `quorate deletions`: what was deleted by whom, and which disks still have it. */
 import { deletionsSettings } from '../../../config/command-flags.ts';
-import type { CleanedFiles, CleanedNode, Deletion } from '../../../common/http-answers.ts';
+import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
 import { exportDeletions } from '../data/backup-deletions.ts';
 import { command, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
@@ -88,7 +88,7 @@ const states = {
 } as const;
 
 /** A line for all nodes of which the same is true. */
-function byState(nodes: readonly CleanedNode[]): [names: string, text: string][] {
+function byState(nodes: readonly NodePurgeStatus[]): [names: string, text: string][] {
   const names = new Map<string, string[]>();
   for (const { id, state, sinceMs } of nodes) {
     const text = states[state](sinceMs === null ? '' : ` since ${shortTime(sinceMs)}`);
@@ -97,7 +97,7 @@ function byState(nodes: readonly CleanedNode[]): [names: string, text: string][]
   return [...names].map(([text, ids]) => [ids.join(', '), text]);
 }
 
-function archiveText({ files, left, sinceMs, failure }: CleanedFiles): string {
+function archiveText({ files, left, sinceMs, failure }: ArchivePurgeStatus): string {
   const why = failure === null ? '' : `. The last try failed, and is repeated: ${clean(failure)}`;
   if (left > 0) return `${counted(left, 'file')} still to be written again${why}`;
   return sinceMs === null

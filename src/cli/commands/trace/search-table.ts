@@ -2,7 +2,7 @@
  * The table of `quorate trace search`. Each row is printed when its trace is found, so the widths of the columns depend
  * on the terminal alone.
  */
-import type { FoundTrace } from '../../../common/http-answers.ts';
+import type { TraceOverview } from '../../../common/api-types.ts';
 import { formatDuration } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { dayOf, localTime, shortTime } from '../../output/local-time.ts';
@@ -49,7 +49,7 @@ export class SearchTable {
     return this.#paint('dim', cells.join('  '));
   }
 
-  row(number: number, trace: FoundTrace): string {
+  row(number: number, trace: TraceOverview): string {
     const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
     const startMs = Number(BigInt(startNs) / nsPerMs);
     const time = localTime(startMs);
@@ -83,7 +83,7 @@ export class SearchTable {
     ];
   }
 
-  #rootCell(root: FoundTrace['root']): string {
+  #rootCell(root: TraceOverview['root']): string {
     const service = root === null ? '' : clean(root.service);
     const text = fit(root === null ? '(no root span)' : `${service} ${clean(root.name)}`, this.#root);
     const pad = this.#others === 0 ? '' : ' '.repeat(Math.max(0, this.#root - columnsOf(text)));

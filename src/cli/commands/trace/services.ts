@@ -1,14 +1,14 @@
 /** `quorate services`: how often each service or operation is called, how often it fails, and how long it takes. */
 import { servicesSettings } from '../../../config/command-flags.ts';
 import { formatAge } from '../../../config/flag-values.ts';
-import { countedText, formatDuration } from '../../../common/format.ts';
+import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import {
   type DurationHistogram,
-  fromDoublingBuckets,
+  fromPowerOfTwoBuckets,
   joinedDurations,
-  withinNs,
-} from '../../../common/duration-quantile.ts';
-import type { Counted } from '../../../common/http-answers.ts';
+  computeQuantileNs,
+} from '../../../common/duration-histogram.ts';
+import type { CountAccuracy } from '../../../common/api-types.ts';
 import { command } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { shortTime } from '../../output/local-time.ts';
@@ -26,7 +26,7 @@ interface CallRates {
   /** There are more names than the node keeps. */
   readonly more?: true;
   /** Nodes before version 0.4.0 do not send these two. */
-  readonly counted?: Counted;
+  readonly counted?: CountAccuracy;
   readonly summarisedFrom?: number | null;
 }
 interface Series {
@@ -82,7 +82,7 @@ export const services = command({
     } else {
       const notes = [
         more === true ? 'Some calls are missing here, because their names are very long, or too many.\n' : '',
-        counted === 'all' ? '' : `Some exports came twice: these are ${countedText(counted)}.\n`,
+        counted === 'all' ? '' : `Some exports came twice: these are ${formatCountAccuracy(counted)}.\n`,
         (summarisedFrom ?? 0) > nowMs - lastMs ? `Since ${shortTime(summarisedFrom ?? 0)}.${olderHint}\n` : '',
       ];
       await printAll([`${renderRows(rows, name === null ? 'SERVICE' : 'OPERATION')}\n${notes.join('')}`]);
@@ -106,7 +106,7 @@ interface Summary {
 }
 
 function summaryOf({ name, kind, calls, errors, durations, fineDurations }: Series, lastMs: number): Summary {
-  const all = joinedDurations(fineDurations ?? durations.map(fromDoublingBuckets));
+  const all = joinedDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
   const total = sumOf(calls);
   return {
     name,
@@ -114,9 +114,9 @@ function summaryOf({ name, kind, calls, errors, durations, fineDurations }: Seri
     calls: total,
     errors: sumOf(errors),
     callsPerSecond: total / (lastMs / 1_000),
-    p50Ns: withinNs(all, 0.5),
-    p95Ns: withinNs(all, 0.95),
-    p99Ns: withinNs(all, 0.99),
+    p50Ns: computeQuantileNs(all, 0.5),
+    p95Ns: computeQuantileNs(all, 0.95),
+    p99Ns: computeQuantileNs(all, 0.99),
     longestNs: total === 0 ? null : all.longestNs,
     overTime: calls,
   };

@@ -5,7 +5,7 @@
 import { readGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
 import { deleteSettings, type ResolvedSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../../../common/http-answers.ts';
+import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
@@ -105,12 +105,12 @@ async function isConfirmed(traces: number): Promise<boolean> {
 }
 
 /** What matches. `traceIds` gets the ids. */
-async function find(where: string, { url, from, to }: DeleteSettings, traceIds: TraceIdList): Promise<DeletableTraces> {
+async function find(where: string, { url, from, to }: DeleteSettings, traceIds: TraceIdList): Promise<DeletionPreview> {
   const progress = new ProgressBar();
   const body = { where, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
   try {
     for await (const line of fetchLines(url, `${path}/found`, { body, silenceMs })) {
-      const part = line as DeletablePart | DeletableTraces;
+      const part = line as DeletionPreviewChunk | DeletionPreview;
       if (!('traceIds' in part)) return part;
       traceIds.add(part.traceIds);
       if (traceIds.size > limits.deletionTracesMax)
@@ -133,7 +133,7 @@ function formatNoMatch(gaps: readonly DeletionGap[]): string {
   return 'No trace matches, so there is nothing to delete.';
 }
 
-function formatFound({ traces, spans, matching, unfinished }: DeletableTraces): string {
+function formatFound({ traces, spans, matching, unfinished }: DeletionPreview): string {
   const lines: string[] = [];
   if (traces > 0) {
     const matches = `${counted(matching, 'span')} in ${tracesText(traces)} ${matching === 1 ? 'matches' : 'match'}.`;

@@ -1,8 +1,8 @@
 /** `quorate trace get`: one trace as a tree to read, or as OTLP JSON. */
 import { describeFaults } from '../../../common/archive-faults.ts';
-import { shorterThan } from '../../../common/duration-quantile.ts';
-import { slowerText, usualCallsMin } from '../../../common/format.ts';
-import type { UsualCalls } from '../../../common/http-answers.ts';
+import { countShorterThan } from '../../../common/duration-histogram.ts';
+import { formatPercentileRank, minBaselineCalls } from '../../../common/format.ts';
+import type { OperationBaseline } from '../../../common/api-types.ts';
 import { traceGetSettings } from '../../../config/command-flags.ts';
 import { streamTracesJson } from '../../../otlp/json/json-encode.ts';
 import { iterateSpans, type DecodedSpan } from '../../../otlp/read-trace.ts';
@@ -92,10 +92,10 @@ async function slownessSentence(url: string, trace: Uint8Array, consistency: str
   const path = `/api/v1/usual${queryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
   try {
     const answer = await fetchJson(url, path, { signal: AbortSignal.timeout(timeoutMs) });
-    const { operations } = answer as { readonly operations: readonly UsualCalls[] };
+    const { operations } = answer as { readonly operations: readonly OperationBaseline[] };
     const usual = operations.find((one) => one.kind === spanKinds[kind] && one.to === '');
-    if (usual === undefined || usual.calls < usualCallsMin) return null;
-    const slower = slowerText(shorterThan(usual.fineDurations, Number(endNs - startNs)), usual.calls);
+    if (usual === undefined || usual.calls < minBaselineCalls) return null;
+    const slower = formatPercentileRank(countShorterThan(usual.fineDurations, Number(endNs - startNs)), usual.calls);
     return `${clean(`${service} ${name}`)} was ${slower}.`;
   } catch {
     // Nodes before version 0.4.0 do not know.

@@ -1,8 +1,8 @@
 /** `quorate trace search --by KEY`: the matching spans by the values of a field or an attribute. */
 import type { ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
-import { countedText, formatDuration } from '../../../common/format.ts';
-import { callsOf, errorsOf, groupOrders } from '../../../common/group-orders.ts';
-import type { CountedGroup, GroupsAnswer } from '../../../common/http-answers.ts';
+import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
+import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
+import type { GroupStatistics, GroupsResponse } from '../../../common/api-types.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { shortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
@@ -34,7 +34,7 @@ export async function showGroups(by: string, parameters: SearchParameters, setti
   const { url, sort, json, limit } = settings;
   const asked = String(Math.min(groupsMax, Math.max(groupsByDefault, limit)));
   const path = `/api/v1/groups${queryString({ ...parameters, by, limit: asked })}`;
-  const answer = (await fetchJson(url, path)) as GroupsAnswer;
+  const answer = (await fetchJson(url, path)) as GroupsResponse;
   const { groups, others, without } = answer;
   const shown = groups.toSorted(groupOrders[sort]).slice(0, limit);
   if (json) {
@@ -70,14 +70,14 @@ export async function showGroups(by: string, parameters: SearchParameters, setti
   ]);
 }
 
-function summaryOf(group: CountedGroup): object {
+function summaryOf(group: GroupStatistics): object {
   const { fineDurations: _fine, calls: overTime, ...rest } = group;
-  return { ...rest, calls: callsOf(group), errors: errorsOf(group), overTime };
+  return { ...rest, calls: sumCalls(group), errors: sumErrors(group), overTime };
 }
 
-function rowOf(title: string, group: CountedGroup): string[] {
+function rowOf(title: string, group: GroupStatistics): string[] {
   const { calls, longestNs, p50Ns, p95Ns } = group;
-  const [total, failed] = [callsOf(group), errorsOf(group)];
+  const [total, failed] = [sumCalls(group), sumErrors(group)];
   const { nameColumns, isWide } = columnsFor({ nameColumnsMin, figureColumns });
   return [
     fit(title, nameColumns),
@@ -89,9 +89,9 @@ function rowOf(title: string, group: CountedGroup): string[] {
 }
 
 /** `20 of 34 values, estimated from 12 % of the spans,` */
-function reachOf({ groups, counted, more }: GroupsAnswer, shown: number): string {
+function reachOf({ groups, counted, more }: GroupsResponse, shown: number): string {
   if (groups.length === 0) return 'No matching span has this key';
   const values = `${shown === groups.length ? '' : `${shown} of `}${count(groups.length, 'value')}`;
-  const about = countedText(counted);
+  const about = formatCountAccuracy(counted);
   return `${values}${more === true ? ', some with more spans than were counted,' : ''}${about === '' ? '' : `, ${about},`}`;
 }

@@ -1,6 +1,6 @@
 /** `quorate trace search`: the traces that match a query, as a table that fills while they are found. */
 import { describeFaults } from '../../../common/archive-faults.ts';
-import type { FoundTrace } from '../../../common/http-answers.ts';
+import type { TraceOverview } from '../../../common/api-types.ts';
 import { type ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { ask } from '../../output/ask-user.ts';
@@ -83,7 +83,7 @@ async function sayReach(url: string, parameters: SearchParameters): Promise<void
 }
 
 /** The next traces, with a word on stderr while the search goes on without a result. */
-async function* take(pages: TracePages, limit: number, progress: ProgressBar): AsyncGenerator<FoundTrace> {
+async function* take(pages: TracePages, limit: number, progress: ProgressBar): AsyncGenerator<TraceOverview> {
   const onWait = (): void => {
     if (pages.searchedToMs !== null) progress.note(`searched back to ${shortTime(pages.searchedToMs)}`);
   };
@@ -116,7 +116,7 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
   const canAsk = process.stdin.isTTY && process.stdout.isTTY;
   const options = { width, colour: wantsColour(process.stdout), isShort: canAsk };
   const table = new SearchTable(options);
-  const found: FoundTrace[] = [];
+  const found: TraceOverview[] = [];
   const request = new AbortController();
   const histogram = settings.archive ? null : fetchHistogram(url, parameters, { ...options, signal: request.signal });
 

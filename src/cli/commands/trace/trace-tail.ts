@@ -6,7 +6,7 @@ import { printAll } from '../../output/print.ts';
 import { tellMistake, widthWithoutTerminal } from './query-mistake.ts';
 import { SearchTable } from './search-table.ts';
 import { jsonLine, wantsColour } from '../../output/terminal-text.ts';
-import type { FoundTrace } from '../../../common/http-answers.ts';
+import type { TraceOverview } from '../../../common/api-types.ts';
 import { count } from './trace-tree.ts';
 
 const examples = `Examples:
@@ -15,7 +15,7 @@ const examples = `Examples:
 
 /** A message of `GET /api/v1/tail`. */
 interface Tailed {
-  readonly traces: readonly FoundTrace[];
+  readonly traces: readonly TraceOverview[];
   readonly skipped: number;
   readonly truncated?: true;
 }

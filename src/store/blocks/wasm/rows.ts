@@ -97,7 +97,7 @@ export function countInRow(series: i32, startNs: u64, ns: u64, frameBit: i32): v
   codesSize += 1;
 }
 
-/** `fineBucketOf` of rollups.ts: 16 buckets of equal width in (2^(k-1), 2^k] ns, and the first one up to 1 ns. */
+/** `toFineBucket` of rollups.ts: 16 buckets of equal width in (2^(k-1), 2^k] ns, and the first one up to 1 ns. */
 @inline
 function bucketOf(ns: u64): u32 {
   if (ns <= 1) return 0;

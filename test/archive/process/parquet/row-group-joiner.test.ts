@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { initSync, Table, writeParquet, WriterPropertiesBuilder } from 'parquet-wasm/esm';
 import { expect, test } from 'vitest';
 import { RowGroupJoiner } from '../../../../src/archive/process/parquet/row-group-joiner.ts';
-import { parquetWasm } from '../../../../src/common/own-files.ts';
+import { parquetWasm } from '../../../../src/common/program-files.ts';
 
 const groupRows = 1_000;
 

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createGap } from '../../../../src/api/deletion/gaps.ts';
-import type { Deletion, DeletionResult } from '../../../../src/common/http-answers.ts';
+import type { Deletion, DeletionResult } from '../../../../src/common/api-types.ts';
 import { type Outcome, run } from '../../run-quorate.ts';
 
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '4bf92f3577b34da6a3ce929d0e0e4737'];

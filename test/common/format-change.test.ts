@@ -1,9 +1,9 @@
 /** A line of what changed has no numbers that were counted for too short a time. */
 import { expect, test } from 'vitest';
-import { changeText } from '../../src/common/change-text.ts';
-import type { Change } from '../../src/common/http-answers.ts';
+import { formatChange } from '../../src/common/format-change.ts';
+import type { DetectedChange } from '../../src/common/api-types.ts';
 
-const change = (more: Partial<Change>): Change => ({
+const change = (more: Partial<DetectedChange>): DetectedChange => ({
   ...{ kind: 'failed', service: 'cards', operation: null, to: null, attribute: null, sinceMs: [0, 0], untilMs: null },
   ...{ q: '', time: { from: '0', to: '1' }, qOf: '', spans: 107, of: 2_130, counted: 'all' },
   ...{ usual: 0.002, tookMs: 250, usualMs: 120 },
@@ -25,5 +25,5 @@ test.each([
   ],
   [{ kind: 'calls', operation: 'POST', to: 'limits', ...part }, 'cards calls limits more often than usual'],
 ] as const)('%o', (more, text) => {
-  expect(changeText(change(more))).toBe(text);
+  expect(formatChange(change(more))).toBe(text);
 });

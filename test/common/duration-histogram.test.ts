@@ -1,20 +1,20 @@
 /** Durations in buckets, against the durations themselves. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { fineBucketEnd, fineBucketOf } from '../../src/common/duration-buckets.ts';
+import { getBucketUpperBoundNs, toFineBucket } from '../../src/common/duration-buckets.ts';
 import {
   type DurationHistogram,
-  fromDoublingBuckets,
+  fromPowerOfTwoBuckets,
   joinedDurations,
-  withinNs,
-} from '../../src/common/duration-quantile.ts';
+  computeQuantileNs,
+} from '../../src/common/duration-histogram.ts';
 
 const counted = (ns: readonly number[]): DurationHistogram =>
-  joinedDurations(ns.map((one) => ({ longestNs: one, buckets: [fineBucketOf(one)], counts: [1] })));
+  joinedDurations(ns.map((one) => ({ longestNs: one, buckets: [toFineBucket(one)], counts: [1] })));
 
 test('a single call is what all of them stayed within', () => {
-  for (const ms of [300, 120, 0.004]) expect(withinNs(counted([ms * 1e6]), 0.5)).toBe(ms * 1e6);
-  expect(withinNs(counted([]), 0.5)).toBeNull();
+  for (const ms of [300, 120, 0.004]) expect(computeQuantileNs(counted([ms * 1e6]), 0.5)).toBe(ms * 1e6);
+  expect(computeQuantileNs(counted([]), 0.5)).toBeNull();
 });
 
 test('what a share of the calls stayed within is true, and at most 6.25 % too long', () => {
@@ -26,7 +26,7 @@ test('what a share of the calls stayed within is true, and at most 6.25 % too lo
       (all, percent) => {
         const ordered = all.toSorted((one, other) => one - other);
         const exact = ordered[Math.ceil((percent * all.length) / 100) - 1] as number;
-        const within = withinNs(counted(all), percent / 100) as number;
+        const within = computeQuantileNs(counted(all), percent / 100) as number;
         expect(within).toBeGreaterThanOrEqual(exact);
         expect(within).toBeLessThanOrEqual(Math.max(1, 1.0625 * exact));
         expect(within).toBeLessThanOrEqual(Math.max(...all));
@@ -38,15 +38,15 @@ test('what a share of the calls stayed within is true, and at most 6.25 % too lo
 test('a duration is in the bucket that ends with it or later, and not in the one before', () => {
   fc.assert(
     fc.property(fc.integer({ min: 2, max: 2 ** 52 }), (ns) => {
-      const bucket = fineBucketOf(ns);
-      expect(fineBucketEnd(bucket)).toBeGreaterThanOrEqual(ns);
-      expect(fineBucketEnd(bucket - 1)).toBeLessThan(ns);
+      const bucket = toFineBucket(ns);
+      expect(getBucketUpperBoundNs(bucket)).toBeGreaterThanOrEqual(ns);
+      expect(getBucketUpperBoundNs(bucket - 1)).toBeLessThan(ns);
     }),
   );
 });
 
 test('buckets that double still give limits that hold', () => {
-  const durations = fromDoublingBuckets([0, 0, 3, 1]);
-  expect([0.5, 0.75, 0.95].map((share) => withinNs(durations as DurationHistogram, share))).toEqual([4, 4, 8]);
-  expect(fromDoublingBuckets([0, 0])).toBeNull();
+  const durations = fromPowerOfTwoBuckets([0, 0, 3, 1]);
+  expect([0.5, 0.75, 0.95].map((share) => computeQuantileNs(durations as DurationHistogram, share))).toEqual([4, 4, 8]);
+  expect(fromPowerOfTwoBuckets([0, 0])).toBeNull();
 });

@@ -1,0 +1,384 @@
+/**
+ * The HTTP API's response types, shared by the CLI and the web UI (docs/http.md). Times that are strings hold
+ * nanoseconds in decimal.
+ */
+
+import type { DurationHistogram } from './duration-histogram.ts';
+
+/** A trace as it appears in a list. */
+export interface TraceOverview {
+  readonly traceId: string;
+  readonly startNs: string;
+  readonly durationNs: string;
+  readonly root: {
+    readonly service: string;
+    readonly name: string;
+    /** Omitted by nodes before version 0.4.0. */
+    readonly durationNs?: string;
+  } | null;
+  readonly spans: number;
+  readonly errors: number;
+  readonly services: readonly (readonly [name: string, startNs: string, durationNs: string])[];
+}
+
+/** A trace in a search response. */
+export interface RankedTrace extends TraceOverview {
+  /** The start time of the newest matching span. */
+  readonly rankNs: string;
+  /** True if some of the spans came from the archive. */
+  readonly archived?: boolean;
+  /** The values of the requested attributes, by key. */
+  readonly columns?: Readonly<Record<string, readonly string[]>>;
+  /** Some of the matching spans, if requested. `matches` is their total number. */
+  readonly matching?: readonly MatchingSpan[];
+  readonly matches?: number;
+  /** The AI agent activity in the trace, if requested. Absent if no agent called a model or a tool. */
+  readonly turn?: TurnOverview;
+}
+
+/** A summary of one turn in a conversation with an AI agent. */
+export interface TurnOverview {
+  /** Null if no span names the agent. */
+  readonly agent: string | null;
+  readonly conversation: string | null;
+  /** The beginning of the user's prompt, or null if the SDK does not record message content. */
+  readonly asked: string | null;
+  /** The beginning of the first prompt that was sent to the model, which may belong to an earlier turn. */
+  readonly first: string | null;
+  /** The first tool that failed, or the model if it did not respond. Null if nothing failed. */
+  readonly failed: { readonly name: string | null; readonly error: string } | null;
+  /** Input plus output tokens. */
+  readonly tokens: number;
+  /** In US dollars, or null if no price is known. */
+  readonly cost: number | null;
+  /** The number of calls that `cost` excludes because they have no price. Absent if there are none. */
+  readonly unpricedCalls?: number;
+}
+
+/** How much data a search of the archive may have to read. */
+export interface ArchiveScanEstimate {
+  readonly hasArchive: boolean;
+  readonly files: number;
+  /** An upper bound, because a search skips the data that it does not need. */
+  readonly bytes: number;
+}
+
+/** A span that matches a search. */
+export interface MatchingSpan {
+  readonly spanId: string;
+  readonly service: string;
+  readonly name: string;
+  readonly startNs: string;
+  readonly durationNs: string;
+  readonly failed: boolean;
+  readonly columns?: Readonly<Record<string, readonly string[]>>;
+}
+
+/** The number of AI model or tool calls, and the tokens that they consumed. */
+export interface UsageTotals {
+  readonly calls: number;
+  /**
+   * Input tokens, including the `cached` ones that the provider served from its cache. `written` counts output tokens.
+   */
+  readonly read: number;
+  readonly cached: number;
+  readonly written: number;
+}
+
+/** One value per time step. `cost` excludes calls that have no price. */
+export interface UsageSeries {
+  readonly calls: readonly number[];
+  readonly errors: readonly number[];
+  /** Input plus output tokens. */
+  readonly tokens: readonly number[];
+  readonly cost: readonly number[];
+}
+
+/** The usage of one model for one value of the grouping attribute. */
+export interface ModelUsage extends UsageTotals {
+  /** Null for calls that lack the attribute. */
+  readonly value: string | null;
+  readonly model: string | null;
+  readonly errors: number;
+  readonly tookNs: number;
+  /** The cost of the priced calls in US dollars, or null if none has a price. */
+  readonly cost: number | null;
+  /** The calls that have no price. */
+  readonly unpriced: UsageTotals;
+  /** Null if there are too many distinct values. */
+  readonly overTime: UsageSeries | null;
+}
+
+/** The response to `GET /api/v1/usage`. */
+export interface UsageResponse {
+  /** Sorted by token count, descending. */
+  readonly usage: readonly ModelUsage[];
+  readonly fromMs: number;
+  readonly stepMs: number;
+  /** With `deferTotals=true`, which gateways send: the traces whose agent totals were left out. */
+  readonly deferredTraces?: readonly string[];
+  /** The totals across all values. */
+  readonly overTime: UsageSeries;
+  /** The time in nanoseconds from which the numbers are complete, or null if all are. */
+  readonly searchedTo: string | null;
+  /** True if some values were omitted. */
+  readonly more?: true;
+}
+
+/** A model's price per token, in US dollars. */
+export interface Price {
+  readonly read: number;
+  /**
+   * The price of input tokens that the provider served from its cache. `read` is for other input, and `written` for
+   * output.
+   */
+  readonly cached: number;
+  readonly written: number;
+}
+
+/** The response to `GET /api/v1/prices`. Models without a price are omitted. */
+export interface PricesResponse {
+  readonly prices: readonly (Price & { readonly model: string })[];
+}
+
+/** The baseline durations of one operation in `GET /api/v1/usual`. */
+export interface OperationBaseline {
+  readonly service: string;
+  readonly name: string;
+  readonly kind: string;
+  /** The destination of the calls, or the source of the messages. Empty if there is none or no attribute names it. */
+  readonly to: string;
+  readonly calls: number;
+  readonly fineDurations: DurationHistogram;
+}
+
+/** A service or one of its dependencies in `GET /api/v1/map`. */
+export interface MapNode {
+  readonly name: string;
+  /** `outside` is an address that either sends no spans or is shared by several services. */
+  readonly kind: 'service' | 'database' | 'messaging' | 'outside';
+  /** For example `postgresql` or `kafka`. Only set for databases and brokers that are identified by their address. */
+  readonly system?: string;
+  /** The number of calls that this service received from uninstrumented callers. */
+  readonly otherCalls?: number;
+}
+
+export interface MapEdge {
+  readonly from: string;
+  readonly to: string;
+  /**
+   * A query that matches exactly the counted spans. Absent if the caller records no address, so that its calls were
+   * derived from parent spans in traces.
+   */
+  readonly query?: string;
+  /** True if the numbers are estimates. */
+  readonly about?: true;
+  readonly calls: number;
+  readonly errors: number;
+  /** `[k]` counts durations in (2^(k-1), 2^k] ns, and `[0]` those up to 1 ns. */
+  readonly durations: readonly number[];
+  /** The same durations at a finer resolution, with their maximum. */
+  readonly fineDurations: DurationHistogram;
+}
+
+/** The accuracy of a count: exact, between two bounds, or estimated from a sampled share of the spans. */
+export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number } | { readonly share: number };
+
+/** A group of spans in `GET /api/v1/groups`. */
+export interface GroupStatistics {
+  /** A query that matches exactly this group, or null if it would be too long. */
+  readonly query: string | null;
+  /** One value per time step. */
+  readonly calls: readonly number[];
+  readonly errors: readonly number[];
+  readonly longestNs: number;
+  readonly p50Ns: number | null;
+  readonly p95Ns: number | null;
+  readonly fineDurations: DurationHistogram;
+}
+
+/** The response to `GET /api/v1/groups`. */
+export interface GroupsResponse {
+  readonly fromMs: number;
+  readonly stepMs: number;
+  /** Sorted by size, descending. */
+  readonly groups: readonly (GroupStatistics & { readonly value: string })[];
+  /** `others` combines all remaining values, and `without` holds the spans that lack the attribute. Null if empty. */
+  readonly others: GroupStatistics | null;
+  readonly without: GroupStatistics | null;
+  readonly counted: CountAccuracy;
+  /** The time from which the numbers are complete, or null if all are. */
+  readonly summarisedFrom: number | null;
+  /** True if a group may contain more spans than reported. */
+  readonly more?: true;
+}
+
+/**
+ * An alternative explanation that most calls in a change share: an attribute or a calling service. Exactly one of the
+ * two is set.
+ */
+export interface ChangeAlternative {
+  readonly attribute: { readonly key: string; readonly value: string } | null;
+  readonly caller: string | null;
+  /**
+   * Of the `of` calls with this property that the node examined during the change, the number that failed or were slow.
+   */
+  readonly spans: number;
+  readonly of: number;
+  readonly tookMs: number;
+}
+
+/**
+ * An item in `GET /api/v1/changes`: calls that fail more often, take longer or occur more often than their baseline.
+ */
+export interface DetectedChange {
+  readonly kind: 'failed' | 'slow' | 'calls';
+  readonly service: string;
+  /** Null if the change affects all operations that the service handles. */
+  readonly operation: string | null;
+  /** The destination of outgoing calls, or null for incoming calls. */
+  readonly to: string | null;
+  /** The attribute to which the change is confined, or null if it affects all calls. */
+  readonly attribute: { readonly key: string; readonly value: string } | null;
+  /** The interval in which the change began, in milliseconds since the Unix epoch. */
+  readonly sinceMs: readonly [number, number];
+  /** Null if the change is ongoing. */
+  readonly untilMs: number | null;
+  /**
+   * A query that matches `spans` spans within `time`: the failed ones, the slow ones, or all calls, depending on
+   * `kind`.
+   */
+  readonly q: string;
+  readonly time: { readonly from: string; readonly to: string };
+  readonly spans: number;
+  /** A query that matches `of` spans within `time`: all calls or, if `kind` is `calls`, the requests that made them. */
+  readonly qOf: string;
+  readonly of: number;
+  /** The accuracy of `spans` and `of`. See `GET /api/v1/traces/histogram`. */
+  readonly counted: CountAccuracy;
+  /** The baseline: the share of other calls that fail or are slow, or the normal number of calls per request. */
+  readonly usual: number;
+  /** The geometric mean duration of the calls. `usualMs` is its baseline. */
+  readonly tookMs: number;
+  readonly usualMs: number;
+  /** Other properties that single out the same calls. Absent from changes that an older version published. */
+  readonly alternatives?: readonly ChangeAlternative[];
+  /** The entry points of the affected traces, taken from a sample, most frequent first. */
+  readonly affects?: readonly { readonly service: string; readonly operation: string }[];
+}
+
+export interface ChangesResponse {
+  /** Ongoing changes come first. */
+  readonly changes: readonly DetectedChange[];
+  /** The analyzed time range in milliseconds since the Unix epoch, or null if nothing has been analyzed yet. */
+  readonly looked: { readonly fromMs: number; readonly toMs: number } | null;
+  /** True while the node is still scanning the last few hours. Retry in a few seconds. */
+  readonly isReading: boolean;
+  /** The fraction of spans that was sampled. */
+  readonly share: number;
+}
+
+/** docs/deletion.md explains each reason. Clients must accept reasons that they do not know. */
+export type DeletionGapReason =
+  | 'hashed-attribute'
+  | 'hash-key'
+  | 'removed-attribute'
+  | 'masked-value'
+  | 'pattern-limit'
+  | 'uncopied-spans'
+  | 'stale-read'
+  | 'node-behind'
+  | 'node-down'
+  | 'archive-unreadable'
+  | 'archive-stopped'
+  | 'archive-not-adopted'
+  | 'time-range'
+  | 'expired'
+  | 'backups'
+  | 'old-version'
+  | 'cell';
+
+/** A location that a deletion does not reach, or a reason why it may miss a match. */
+export interface DeletionGap {
+  readonly reason: DeletionGapReason;
+  /** Whether a match may remain readable in the cluster or its archive. */
+  readonly mayRemainReadable: boolean;
+  /** The nodes, archive files or attributes concerned. */
+  readonly names: readonly string[];
+  /** The cause and the remedy, in complete sentences. It never contains a value from the condition. */
+  readonly message: string;
+  /** Set only by a gateway with several cells. */
+  readonly cell?: string;
+}
+
+/** Releases before 0.7.0 omit both fields. */
+export interface DeletionCoverage {
+  /** True if no gap has `mayRemainReadable`. */
+  readonly complete: boolean;
+  readonly gaps: readonly DeletionGap[];
+}
+
+/** The response to `POST /api/v1/deletions`. */
+export interface DeletionResult extends Deletion, Partial<DeletionCoverage> {}
+
+/** The result of a dry run of a deletion. */
+export interface DeletionPreview extends Partial<DeletionCoverage> {
+  readonly traces: number;
+  /** The total number of spans in those traces. */
+  readonly spans: number;
+  /** The number of spans that match the condition. */
+  readonly matching: number;
+  /** Nodes in AP mode that have unreplicated spans, which were not searched. */
+  readonly uncopied: readonly string[];
+  /** Set by a gateway if some cells have not recorded an earlier deletion. The next deletion completes it. */
+  readonly unfinished?: {
+    readonly traces: number;
+    readonly cells: readonly string[];
+    /** The number that the interrupted request confirmed: its traces plus the current matches. */
+    readonly confirm: number;
+  };
+}
+
+/**
+ * One NDJSON line of `POST /api/v1/deletions/found`, with more trace IDs and the running totals. The last line has no
+ * trace IDs, and equals the plain JSON response.
+ */
+export interface DeletionPreviewChunk extends DeletionPreview {
+  readonly traceIds: readonly string[];
+  /** Every trace with a matching span newer than this time has been found. Null once the search is complete. */
+  readonly searchedTo: string | null;
+}
+
+/** A deletion and its progress. */
+export interface Deletion {
+  readonly deletion: number;
+  /** Set only by a gateway with several cells, each of which numbers its deletions independently. */
+  readonly cell?: string;
+  readonly traces: number;
+  readonly spans: number;
+  readonly ticket: string | null;
+  /** The requester, or null if authentication was not required. */
+  readonly by: string | null;
+  /** The time since which reads no longer return the traces. */
+  readonly atMs: number;
+  readonly nodes: readonly NodePurgeStatus[];
+  /** Null if the traces were never archived. */
+  readonly archive: ArchivePurgeStatus | null;
+}
+
+export interface ArchivePurgeStatus {
+  readonly files: number;
+  /** The number of files that have yet to be rewritten. */
+  readonly left: number;
+  readonly sinceMs: number | null;
+  /** The error of the last attempt, or null if this node has not seen it fail. */
+  readonly failure: string | null;
+}
+
+/** Whether a node has purged the deleted traces from its disk. */
+export interface NodePurgeStatus {
+  readonly id: string;
+  /** `away` means that the node is disconnected and still has the traces. */
+  readonly state: 'clean' | 'cleaning' | 'away';
+  readonly sinceMs: number | null;
+}

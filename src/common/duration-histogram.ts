@@ -1,0 +1,114 @@
+/** A sparse histogram of durations, using the buckets of duration-buckets.ts, plus the exact maximum. */
+import { getBucketUpperBoundNs, toFineBucket } from './duration-buckets.ts';
+
+export interface DurationHistogram {
+  /** The maximum duration, rounded up to a microsecond. 0 if the histogram is empty. */
+  readonly longestNs: number;
+  /** The indexes of the non-empty buckets in ascending order. `counts` holds their counts. */
+  readonly buckets: ArrayLike<number>;
+  readonly counts: ArrayLike<number>;
+}
+
+/** Accumulates the sum of several histograms. */
+export class HistogramAccumulator implements DurationHistogram {
+  longestNs = 0;
+  readonly buckets: number[] = [];
+  readonly counts: number[] = [];
+
+  /**
+   * Merges the two sorted bucket lists in one pass. The pass starts with a binary search, because the input is often a
+   * single duration.
+   */
+  add({ longestNs, buckets, counts }: DurationHistogram): void {
+    this.longestNs = Math.max(this.longestNs, longestNs);
+    let position = this.#lowerBound(buckets[0] ?? 0);
+    for (let index = 0; index < buckets.length; index += 1) {
+      const bucket = buckets[index] as number;
+      while (position < this.buckets.length && (this.buckets[position] as number) < bucket) position += 1;
+      if (this.buckets[position] === bucket)
+        this.counts[position] = (this.counts[position] as number) + (counts[index] as number);
+      else {
+        this.buckets.splice(position, 0, bucket);
+        this.counts.splice(position, 0, counts[index] as number);
+      }
+    }
+  }
+
+  /** Returns the position of the first bucket that is greater than or equal to `bucket`. */
+  #lowerBound(bucket: number): number {
+    let [low, high] = [0, this.buckets.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.buckets[middle] as number) < bucket) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+export const toSingleValueHistogram = (ns: number): DurationHistogram => {
+  return { longestNs: ns, buckets: [toFineBucket(ns)], counts: [1] };
+};
+
+/** Multiplies every count by `scale`. */
+export const scaleHistogram = ({ longestNs, buckets, counts }: DurationHistogram, scale: number): DurationHistogram => {
+  return { longestNs, buckets, counts: Array.from(counts, (count) => Math.round(count * scale)) };
+};
+
+/** Merges histograms, ignoring nulls. */
+export function joinedDurations(histograms: readonly (DurationHistogram | null)[]): DurationHistogram {
+  const sum = new HistogramAccumulator();
+  for (const histogram of histograms) if (histogram !== null) sum.add(histogram);
+  return sum;
+}
+
+/** Prevents a floating-point error from raising the rank by one. */
+const epsilon = 1e-9;
+
+/**
+ * Returns an upper bound on the given quantile, or null if the histogram is empty. The result is at most 6.25% too
+ * high, and never exceeds the maximum duration.
+ */
+export function computeQuantileNs({ longestNs, buckets, counts }: DurationHistogram, quantile: number): number | null {
+  let total = 0;
+  for (let index = 0; index < counts.length; index += 1) total += counts[index] as number;
+  let rank = Math.max(1, Math.ceil(quantile * total - epsilon));
+  for (let index = 0; index < buckets.length; index += 1) {
+    rank -= counts[index] as number;
+    if (rank <= 0) return Math.min(longestNs, getBucketUpperBoundNs(buckets[index] as number));
+  }
+  return null;
+}
+
+/** Counts the durations that are certainly shorter than `ns`, namely those in lower buckets. */
+export function countShorterThan({ buckets, counts }: DurationHistogram, ns: number): number {
+  const ownBucket = toFineBucket(ns);
+  let shorter = 0;
+  for (let index = 0; index < buckets.length && (buckets[index] as number) < ownBucket; index += 1)
+    shorter += counts[index] as number;
+  return shorter;
+}
+
+/** Returns the highest bucket boundary that at least `calls` durations exceed, or 0 if there are fewer durations. */
+export function findTailThresholdNs({ buckets, counts }: DurationHistogram, calls: number): number {
+  let longer = 0;
+  for (let index = buckets.length - 1; index >= 0; index -= 1) {
+    longer += counts[index] as number;
+    const bucket = buckets[index] as number;
+    if (longer >= calls) return bucket === 0 ? 0 : getBucketUpperBoundNs(bucket - 1);
+  }
+  return 0;
+}
+
+/** Converts the power-of-two buckets that nodes before version 0.4.0 send. `counts[k]` covers (2^(k-1), 2^k] ns. */
+export function fromPowerOfTwoBuckets(counts: readonly number[]): DurationHistogram | null {
+  const nonEmpty = [...counts.keys()].filter((bucket) => (counts[bucket] as number) > 0);
+  const last = nonEmpty.at(-1);
+  if (last === undefined) return null;
+  // Use the highest fine bucket of each range, so that quantiles remain upper bounds.
+  return {
+    longestNs: 2 ** last,
+    buckets: nonEmpty.map((bucket) => 16 * bucket + 15),
+    counts: nonEmpty.map((bucket) => counts[bucket] as number),
+  };
+}
