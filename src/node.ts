@@ -9,7 +9,7 @@ import { type Address, formatAddress } from './platform/pipe.ts';
 import { RealPipeNetwork } from './platform/real/pipe.ts';
 import type { Platform } from './platform/platform.ts';
 import { openRealPlatform } from './platform/real/platform.ts';
-import { StartRecord } from './platform/real/start-record.ts';
+import { CrashLoopDetector } from './platform/real/crash-loop-detector.ts';
 import { asNodeId, type Term } from './raft/types.ts';
 import { TraceStore } from './service/trace-store.ts';
 import { TcpTransport } from './replication/transport/tcp.ts';
@@ -39,7 +39,7 @@ export interface RunningNode {
  */
 export async function startNode(config: NodeConfig, logger: Logger, signal?: AbortSignal): Promise<RunningNode> {
   const platform = await openRealPlatform({ dataDir: config.data });
-  const record = await StartRecord.begin(config.data, platform.clock.nowMs());
+  const record = await CrashLoopDetector.recordStart(config.data, platform.clock.nowMs());
   try {
     if (record.isCrashLoop) await checkTables(record, { config, platform, logger });
     const node = await startOn(platform, { config, logger, signal });
@@ -47,12 +47,12 @@ export async function startNode(config: NodeConfig, logger: Logger, signal?: Abo
       ...node,
       stop: async () => {
         await node.stop();
-        await record.end();
+        await record.recordCleanExit();
       },
     };
   } catch (error) {
     // The start failed with an error message, so it does not count as a crash.
-    await record.end();
+    await record.recordCleanExit();
     throw error;
   }
 }
@@ -62,15 +62,15 @@ export async function startNode(config: NodeConfig, logger: Logger, signal?: Abo
  * is deleted and rebuilt. With a damaged log the node does not start.
  */
 async function checkTables(
-  record: StartRecord,
+  record: CrashLoopDetector,
   { config, platform, logger }: { config: NodeConfig; platform: Platform; logger: Logger },
 ): Promise<void> {
   logger.warn(
-    { ends: record.earlier },
+    { ends: record.recentCrashes },
     'this node crashed several times in the last ten minutes, so it checks all its files before it opens them',
   );
   for (const index of ['index', localStores.index] as const) {
-    const [inIndex] = await record.damagedTables(index);
+    const [inIndex] = await record.findCorruptTables(index);
     if (inIndex === undefined) continue;
     logger.warn(
       {},
@@ -78,13 +78,13 @@ async function checkTables(
     );
     await platform.disk.destroyKeyValue(index);
   }
-  const [inLog] = await record.damagedTables('log');
+  const [inLog] = await record.findCorruptTables('log');
   if (inLog !== undefined)
     throw new Error(
       `the log in ${config.data} is damaged (${inLog.what} in file ${inLog.file}), and this node crashes when it reads it. ` +
         'If the other nodes run, start this node with an empty --data: they send it all spans. `quorate verify --data DIR` shows the damage.',
     );
-  const [inOwnLog] = await record.damagedTables(localStores.log);
+  const [inOwnLog] = await record.findCorruptTables(localStores.log);
   if (inOwnLog !== undefined)
     throw new Error(
       `the log of spans that only this node may have is damaged (${inOwnLog.what} in file ${inOwnLog.file}), and this node crashes when it reads it. ` +

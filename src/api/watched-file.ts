@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { describeFileError, createInvalidFileError } from '../config/settings.ts';
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
-import { textOf } from '../platform/file-text.ts';
+import { decodeTextFile } from '../platform/text-file.ts';
 import type { Meters } from './metrics/meters.ts';
 
 const pollIntervalMs = 1_000;
@@ -52,7 +52,7 @@ export class WatchedFile {
   /** Reads and loads the file. Rejects with a one-line error if it is invalid. */
   static async open(path: string, options: WatchedFileOptions): Promise<WatchedFile> {
     try {
-      return new WatchedFile(path, textOf(await readFile(path)), options);
+      return new WatchedFile(path, decodeTextFile(await readFile(path)), options);
     } catch (error) {
       throw createInvalidFileError(options.flag, path, error);
     }
@@ -68,7 +68,7 @@ export class WatchedFile {
   async look(): Promise<void> {
     const { flag, hasChanged, logger, load } = this.#options;
     try {
-      const content = textOf(await readFile(this.#path));
+      const content = decodeTextFile(await readFile(this.#path));
       const needsReload = content !== this.#content || (await hasChanged?.()) === true;
       if (needsReload) load(content);
       if (needsReload || this.#lastError !== '')

@@ -3,7 +3,7 @@ import { toError, QuorateError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
-import { Pause, within } from '../platform/pause.ts';
+import { Sleeper, withTimeout } from '../platform/timers.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
@@ -39,7 +39,7 @@ export class Archive {
   readonly #archivist: Archiver | null;
   readonly #place: string | null;
   readonly #settings: ArchiveSettings | null;
-  readonly #rest: Pause;
+  readonly #rest: Sleeper;
   #stopped = false;
   #listed: { readonly entries: readonly JournalEntry[]; readonly files: readonly ArchivedFile[] } = {
     entries: [],
@@ -51,7 +51,7 @@ export class Archive {
     this.#node = node;
     this.#place = options?.place ?? null;
     this.#settings = options?.settings ?? null;
-    this.#rest = new Pause(node.parts.platform.clock);
+    this.#rest = new Sleeper(node.parts.platform.clock);
     this.proofs = new Prover(node, () => this.whole(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
@@ -155,9 +155,9 @@ export class Archive {
   /** Gives up the next file or the archive, or changes what is held. Any node takes this. Rejects with the leader's refusal. */
   change(change: ArchiveChange): Promise<void> {
     // The journal is read from the disk, which may hang.
-    return within(this.#node.parts.platform.clock, this.#change(change), {
-      durationMs: limits.readDeadlineMs,
-      late: () => new QuorateError('unavailable', isLate),
+    return withTimeout(this.#node.parts.platform.clock, this.#change(change), {
+      timeoutMs: limits.readDeadlineMs,
+      createError: () => new QuorateError('unavailable', isLate),
     });
   }
 
@@ -185,7 +185,7 @@ export class Archive {
 
   /** Nothing fills the disk silently: the log of the leader has each alarm once, when it begins. */
   async #warn(): Promise<void> {
-    for (let before: string | null = null; !this.#stopped; await this.#rest.for(limits.archiveLookMs)) {
+    for (let before: string | null = null; !this.#stopped; await this.#rest.sleep(limits.archiveLookMs)) {
       const alarm = this.status?.alarm ?? null;
       if (alarm !== null && before === null) this.#node.parts.logger.warn({}, alarm);
       before = alarm;
@@ -194,7 +194,7 @@ export class Archive {
 
   async close(): Promise<void> {
     this.#stopped = true;
-    this.#rest.end();
+    this.#rest.wake();
     this.integrity.close();
     await this.#archivist?.close();
   }

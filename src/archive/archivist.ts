@@ -21,7 +21,7 @@ import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
-import { Pause } from '../platform/pause.ts';
+import { Sleeper } from '../platform/timers.ts';
 import {
   type ArchiveState,
   asIndex,
@@ -93,7 +93,7 @@ export type ArchiveStep =
 export class Archiver {
   readonly #node: RaftNode;
   readonly #options: ArchiveOptions;
-  readonly #rest: Pause;
+  readonly #rest: Sleeper;
   #stopped = false;
   #working: Promise<void> | null = null;
   /** While this node leads. */
@@ -129,7 +129,7 @@ export class Archiver {
   constructor(node: RaftNode, options: ArchiveOptions) {
     this.#node = node;
     this.#options = options;
-    this.#rest = new Pause(node.parts.platform.clock);
+    this.#rest = new Sleeper(node.parts.platform.clock);
     this.#followers = new WritingFollowers({
       node,
       worker: options.worker,
@@ -163,7 +163,7 @@ export class Archiver {
   /** An operator has changed something, so it does not wait for its next try. */
   wake(): void {
     this.#backoff.reset();
-    this.#rest.end();
+    this.#rest.wake();
   }
 
   get work(): ArchiveWork {
@@ -210,7 +210,7 @@ export class Archiver {
         (error: unknown) => this.#failed(toError(error)),
       );
       // A node that stops does not wait.
-      if (!this.#stopped) await this.#rest.for(restMs);
+      if (!this.#stopped) await this.#rest.sleep(restMs);
     }
   }
 
@@ -571,7 +571,7 @@ export class Archiver {
 
   async close(): Promise<void> {
     this.#stopped = true;
-    this.#rest.end();
+    this.#rest.wake();
     await this.#options.worker.close();
     await this.#working;
   }

@@ -6,7 +6,7 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import { waitUntil } from '../platform/pause.ts';
+import { waitUntil } from '../platform/timers.ts';
 import { formatLevelOfDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
@@ -61,8 +61,8 @@ export class FileAcceptance {
     logger.warn(fields, 'accepting an archive file that differs from the log');
     const isOver = (): boolean => this.pending !== own || this.#isClosed || !this.#isLeader;
     await waitUntil(platform.clock, isOver, {
-      untilMs: platform.clock.monotonicMs() + acceptTimeoutMs,
-      everyMs: pollMs,
+      deadlineMs: platform.clock.monotonicMs() + acceptTimeoutMs,
+      pollIntervalMs: pollMs,
     });
     if (this.#pending === own) this.#pending = null;
     const ending = this.#endingOf(file);

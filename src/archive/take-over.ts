@@ -11,7 +11,7 @@ import { toError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
-import { waitUntil } from '../platform/pause.ts';
+import { waitUntil } from '../platform/timers.ts';
 import { type ArchiveState, asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { toTraceSet } from '../store/tombstone-set.ts';
@@ -211,7 +211,7 @@ export class TakeOver {
       const { last } = replica.status;
       const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollMs;
       const isSettled = (): boolean => replica.status.applied >= last && clock.monotonicMs() >= notBeforeMs;
-      if (!(await waitUntil(clock, isSettled, { untilMs: deadlineMs, everyMs: pollMs })))
+      if (!(await waitUntil(clock, isSettled, { deadlineMs, pollIntervalMs: pollMs })))
         throw new Error('a step of the take-over was not committed in time');
     }
     this.#assertLeading();

@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { type ClientLimits, defaultFreeSpaceMin, type FreeSpaceMin, type RetentionLimits } from '../common/limits.ts';
 import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
-import { hostsOverlap, isLiteral, isLoopback, isWildcard, listeningFor } from '../platform/hosts.ts';
+import { hostsOverlap, isIpLiteral, isLoopback, isWildcard, toListenAddress } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';
 import { type Mode, modes } from '../raft/types.ts';
 import { type ArchiveConfig, parseKeepRules, parseArchiveLocation } from './archive-flags.ts';
@@ -447,7 +447,8 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
   }
   const http = values.http ?? assertParsed(parseAddress(nodeSettings.http.default));
   const { peer: peerFlag } = values;
-  const peer = peerFlag !== undefined && isLiteral(peerFlag.host) ? peerFlag : listeningFor(peerFlag ?? selfAddress);
+  const peer =
+    peerFlag !== undefined && isIpLiteral(peerFlag.host) ? peerFlag : toListenAddress(peerFlag ?? selfAddress);
   const grpc = values.grpc ?? assertParsed(parseAddress(nodeSettings.grpc.default));
   const toolAddresses = tools.flatMap((tool) => {
     const port = values[`${tool}-port`];

@@ -9,7 +9,7 @@ import { busyHeader } from '../api/http/error-responses.ts';
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import type { CellConfig } from '../config/cells-file.ts';
 import { limits } from '../common/limits.ts';
-import { Pause } from '../platform/pause.ts';
+import { Sleeper } from '../platform/timers.ts';
 import { Cell, type CellOptions, type CellRequest } from './cell.ts';
 import type { MemberAnswer } from './member.ts';
 
@@ -72,7 +72,7 @@ export class Cells {
     const others = this.all.filter((cell) => cell !== first && cell.state === 'write');
     if (others.length === 0) return first.request(asked);
     const one = attempt(first, asked);
-    const early = await Promise.race([one, new Pause(this.#options.clock).for(limits.cellPatienceMs)]);
+    const early = await Promise.race([one, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
     if (early !== undefined && isGood(early)) return resultOf(early);
     asked.signal?.throwIfAborted();
     // The first one may store it, too. Then its spans count in both.

@@ -16,7 +16,7 @@ import { limits } from '../common/limits.ts';
 import { walkExportSync } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
-import { ReturningSenders } from '../platform/returning-senders.ts';
+import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
 
 export interface ExportJoinerOptions {
   readonly clock: Clock;
@@ -32,7 +32,7 @@ interface Waiting {
 /** For clients with the same rights: a node checks those of a request, and counts what the client sends. */
 export class ExportJoiner {
   readonly #options: ExportJoinerOptions;
-  readonly #clients: ReturningSenders;
+  readonly #clients: BatchDelayEstimator;
   #waiting: Waiting[] = [];
   #bytes = 0;
   /** When those that wait are sent at the latest. */
@@ -45,7 +45,7 @@ export class ExportJoiner {
 
   constructor(options: ExportJoinerOptions) {
     this.#options = options;
-    this.#clients = new ReturningSenders(options.clock);
+    this.#clients = new BatchDelayEstimator(options.clock);
   }
 
   /** Resolves and rejects as `send` does for this export. */
@@ -57,7 +57,7 @@ export class ExportJoiner {
       if (this.#waiting.length === 0) this.#dueMs = clock.monotonicMs() + limits.joinMsMax;
       this.#waiting.push({ request, answer });
       this.#bytes += request.length;
-      this.#clients.arrived();
+      this.#clients.recordArrival();
       this.#sendSoon();
     });
   }
@@ -84,7 +84,7 @@ export class ExportJoiner {
     if (!isForAll) this.#apartUntilMs = clock.monotonicMs() + limits.apartMs;
     for (const { request, answer } of exports) answer(isForAll ? answering : send(request));
     this.#inFlight -= 1;
-    this.#clients.answered(exports.length);
+    this.#clients.recordAcknowledged(exports.length);
     this.#sendSoon();
   }
 }

@@ -13,8 +13,8 @@ import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
 import { type WalkedExport, walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
-import { type Executor, finish } from '../platform/executor.ts';
-import { Pause } from '../platform/pause.ts';
+import { type Executor, runToCompletion } from '../platform/executor.ts';
+import { Sleeper } from '../platform/timers.ts';
 import { fingerprintAt } from '../store/blocks/fingerprint.ts';
 import type { Cell } from './cell.ts';
 import { createCellSelector } from './rendezvous-hash.ts';
@@ -104,15 +104,15 @@ export class TraceRouter {
 
     const first = this.#send(delivery, owner, rows, false);
     if (others.length === 0) return first;
-    const patience = new Pause(this.#options.clock);
+    const patience = new Sleeper(this.#options.clock);
     try {
-      const acknowledgement = await Promise.race([first, patience.for(limits.cellPatienceMs)]);
+      const acknowledgement = await Promise.race([first, patience.sleep(limits.cellPatienceMs)]);
       if (acknowledgement !== undefined) return acknowledgement;
     } catch (error) {
       // A client that exceeds its allowance gets no second one in another cell.
       if (!isRetryable(error) || error.client !== null) throw error;
     } finally {
-      patience.end();
+      patience.wake();
     }
     // The first request is not cancelled: if a slow owner stores the spans after all, the trace stays whole.
     const second = failOver(findAvailable().length > 0 ? findAvailable() : others, true);
@@ -140,7 +140,7 @@ export class TraceRouter {
   }
 
   async #run<Result>(request: Uint8Array, job: Iterator<void, Result, void>): Promise<Result> {
-    return request.length < limits.smallBytes ? finish(job) : this.#options.executor.run(job);
+    return request.length < limits.smallBytes ? runToCompletion(job) : this.#options.executor.run(job);
   }
 }
 

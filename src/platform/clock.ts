@@ -1,17 +1,17 @@
 /**
- * The interface to time. Nothing in raft/, store/ or api/ reads the system clock or sets a timer by itself, so the
- * simulator can run the same code on virtual time (rule I1).
+ * Abstracts time. Nothing in raft/, store/ or api/ reads the system clock or sets a timer directly, so the simulator
+ * can run the same code in virtual time (rule I1).
  */
 export interface Clock {
   /** Wall-clock time in ms since the Unix epoch. May jump in either direction. */
   nowMs(): number;
-  /** Monotonic time in ms from an arbitrary origin. Never goes back; use it for every duration. */
+  /** Monotonic time in ms from an arbitrary origin. Use it for all durations. */
   monotonicMs(): number;
-  /** Calls `fire` once, not before `delayMs` of monotonic time have passed. The returned function cancels it. */
-  after(delayMs: number, fire: () => void): () => void;
+  /** Calls `callback` once, after at least `delayMs` of monotonic time. Returns a function that cancels the timer. */
+  after(delayMs: number, callback: () => void): () => void;
 }
 
-/** What a wall clock showed, at a monotonic time of this node. */
+/** A wall-clock reading, paired with this node's monotonic time at that moment. */
 export interface ClockReading {
   readonly wallMs: number;
   readonly monotonicMs: number;

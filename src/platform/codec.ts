@@ -1,10 +1,10 @@
-/** The interface to compression: zstd frames inside a block (rules C5, I1). */
+/** Abstracts the compression of a block's zstd frames (rules C5, I1). */
 export interface Codec {
-  /** One independent frame, made on the calling thread. For inputs up to about 150 KB. */
+  /** Compresses one independent frame on the calling thread. Intended for inputs up to about 150 KB. */
   compress(raw: Uint8Array): Uint8Array;
   /**
-   * The raw bytes of a frame: a view of `room`, if that is given and has more than `rawBytes`. Throws when the frame is
-   * damaged or does not hold exactly `rawBytes`.
+   * Decompresses a frame. The result is a view of `scratch` if that is longer than `rawBytes`. Throws if the frame is
+   * corrupt or does not contain exactly `rawBytes` bytes.
    */
-  decompress(frame: Uint8Array, rawBytes: number, room?: Uint8Array): Uint8Array;
+  decompress(frame: Uint8Array, rawBytes: number, scratch?: Uint8Array): Uint8Array;
 }

@@ -1,11 +1,9 @@
-/**
- * CRC-32C (Castagnoli), the checksum in LevelDB's files: Node.js has only zlib's CRC-32. Takes eight bytes at a time.
- */
+/** CRC-32C (Castagnoli), the checksum of LevelDB's files, using slicing-by-8. Node.js provides only zlib's CRC-32. */
 
 const polynomial = 0x82f63b78;
 const width = 8;
 
-/** `tables[k][byte]`: what `byte` does to the checksum when k more bytes follow it. */
+/** `tables[k][byte]` is the contribution of `byte` to the checksum when k more bytes follow it. */
 const tables = Array.from({ length: width }, () => new Int32Array(256));
 for (let byte = 0; byte < 256; byte += 1) {
   let crc = byte;
@@ -14,8 +12,8 @@ for (let byte = 0; byte < 256; byte += 1) {
 }
 for (let k = 1; k < width; k += 1) {
   for (let byte = 0; byte < 256; byte += 1) {
-    const before = (tables[k - 1] as Int32Array)[byte] as number;
-    (tables[k] as Int32Array)[byte] = (before >>> 8) ^ ((tables[0] as Int32Array)[before & 255] as number);
+    const previous = (tables[k - 1] as Int32Array)[byte] as number;
+    (tables[k] as Int32Array)[byte] = (previous >>> 8) ^ ((tables[0] as Int32Array)[previous & 255] as number);
   }
 }
 const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as [
@@ -28,7 +26,7 @@ const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as [
   Int32Array,
   Int32Array,
 ];
-const at = (table: Int32Array, byte: number): number => table[byte & 255] as number;
+const lookup = (table: Int32Array, byte: number): number => table[byte & 255] as number;
 
 export function crc32c(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -38,20 +36,20 @@ export function crc32c(bytes: Uint8Array): number {
     const low = view.getInt32(offset, true) ^ crc;
     const high = view.getInt32(offset + 4, true);
     crc =
-      at(t7, low) ^
-      at(t6, low >>> 8) ^
-      at(t5, low >>> 16) ^
-      at(t4, low >>> 24) ^
-      at(t3, high) ^
-      at(t2, high >>> 8) ^
-      at(t1, high >>> 16) ^
-      at(t0, high >>> 24);
+      lookup(t7, low) ^
+      lookup(t6, low >>> 8) ^
+      lookup(t5, low >>> 16) ^
+      lookup(t4, low >>> 24) ^
+      lookup(t3, high) ^
+      lookup(t2, high >>> 8) ^
+      lookup(t1, high >>> 16) ^
+      lookup(t0, high >>> 24);
   }
-  for (; offset < bytes.length; offset += 1) crc = (crc >>> 8) ^ at(t0, crc ^ (bytes[offset] as number));
+  for (; offset < bytes.length; offset += 1) crc = (crc >>> 8) ^ lookup(t0, crc ^ (bytes[offset] as number));
   return (crc ^ -1) >>> 0;
 }
 
-/** The checksum as LevelDB stores it: masked, because a checksum of bytes that hold plain checksums would be weak. */
+/** Returns the checksum as LevelDB stores it. LevelDB masks it, because a CRC of data with embedded CRCs is weak. */
 export function maskedCrc32c(bytes: Uint8Array): number {
   const crc = crc32c(bytes);
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;

@@ -1,4 +1,4 @@
-/** Checksums and hashes: pure functions, the same in production and in the simulator. */
+/** Checksums and hashes. These are pure functions, so production and the simulator share them. */
 import { createHash, createHmac, hash } from 'node:crypto';
 import { crc32 as zlibCrc32 } from 'node:zlib';
 
@@ -7,7 +7,7 @@ export function crc32(bytes: Uint8Array, seed = 0): number {
   return zlibCrc32(bytes, seed);
 }
 
-/** Bytes of a `sha256` digest as used here: the first 16 of SHA-256. */
+/** The length of a truncated digest from `sha256`. */
 export const digestBytes = 16;
 
 /** The first 128 bits of SHA-256. */
@@ -20,14 +20,14 @@ export function sha256Hex(bytes: Uint8Array): string {
   return hash('sha256', bytes, 'hex').slice(0, 2 * digestBytes);
 }
 
-/** SHA-256 of the parts together, whole: for proofs against those who look for collisions. */
+/** The untruncated SHA-256 of the concatenated parts, for proofs that must resist collision attacks. */
 export function fullSha256(...parts: readonly Uint8Array[]): Buffer {
   const digest = createHash('sha256');
   for (const part of parts) digest.update(part);
   return digest.digest();
 }
 
-/** HMAC-SHA-256, whole. */
+/** The untruncated HMAC-SHA-256. */
 export function hmacSha256(key: Uint8Array, bytes: Uint8Array): Uint8Array {
   return createHmac('sha256', key).update(bytes).digest();
 }

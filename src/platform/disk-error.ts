@@ -1,21 +1,21 @@
 /**
- * What went wrong with the data directory, in one sentence that tells the operator what to do.
- * Every implementation of Disk, KeyValue and SlotFile rejects with this and nothing else.
+ * A failure in the data directory, with a message that tells the operator what to do. Implementations of `Disk`,
+ * `KeyValueStore` and `SlotFile` reject only with this error.
  */
 export type DiskErrorCode =
-  /** Another process, or another handle of this one, has it open. */
+  /** Another process, or another handle in this process, holds the lock. */
   | 'locked'
-  /** No right to write there. */
+  /** Write permission is denied. */
   | 'permission'
-  /** A path that should be a directory is not one, or the other way round. */
+  /** A file exists where a directory is expected, or vice versa. */
   | 'not-a-directory'
   /** No space left (ENOSPC, EDQUOT). */
   | 'full'
-  /** The operating system refused a resource, for example a file descriptor. */
+  /** The operating system ran out of a resource, such as file descriptors. */
   | 'resources'
-  /** LevelDB reports that the store is damaged. */
+  /** LevelDB reports corruption. */
   | 'damaged'
-  /** The device failed, or anything not named above. Also every call after a failed write (rule A5). */
+  /** A device failure or any other error, including every call after a failed write (rule A5). */
   | 'io';
 
 export class DiskError extends Error {

@@ -1,27 +1,27 @@
 /**
- * The interface to the disk space of the data directory, and to the ballast. The ballast is a file that is deleted when
- * the disk is full, so that the node can still open its data, vote, trim its log and leave the cluster (rule A5).
+ * Abstracts the data directory's disk space and its ballast file. The ballast is deleted when the disk is full, so that
+ * the node can still open its data, vote, trim its log and leave the cluster (rule A5).
  */
 export interface DiskSpace {
-  /** The space at this moment. Rejects with a `DiskError`. */
-  look(): Promise<SpaceSeen>;
+  /** Returns the current usage. Rejects with a `DiskError`. */
+  getUsage(): Promise<DiskUsage>;
   /**
-   * Makes the ballast `bytes` longer. The new bytes really take space on the disk: they are no hole and cannot be
-   * compressed. Rejects with a `DiskError`; then there is no ballast.
+   * Extends the ballast by `bytes` of incompressible, non-sparse data. On failure, removes the ballast and rejects with
+   * a `DiskError`.
    */
   addBallast(bytes: number): Promise<void>;
-  /** Deletes the ballast. Resolves when its space is free. */
+  /** Deletes the ballast. Resolves once its space is free. */
   releaseBallast(): Promise<void>;
 }
 
-export interface SpaceSeen {
-  /** What this process may still write. The space of the ballast does not count. */
+export interface DiskUsage {
+  /** The space available to this process, excluding the ballast. */
   readonly freeBytes: number;
-  /** The size of the whole file system; 0 when it does not tell. */
+  /** The size of the file system, or 0 if it does not report one. */
   readonly totalBytes: number;
   readonly ballastBytes: number;
 }
 
-/** From much free space to little; src/replication/maintenance/space-marks.ts says what the levels mean. */
+/** Ordered from most to least free space. The levels are defined in src/replication/maintenance/space-marks.ts. */
 export const spaceLevels = ['ample', 'low', 'reserve'] as const;
 export type SpaceLevel = (typeof spaceLevels)[number];

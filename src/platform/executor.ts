@@ -1,19 +1,19 @@
 /**
- * The interface to long computations, which run in slices between turns of the event loop. So none delays a heartbeat
- * (rules F2, F4).
+ * Runs long computations in time slices between turns of the event loop, so that they do not delay heartbeats (rules
+ * F2, F4).
  */
 export interface Executor {
-  /** Resolves in a later turn of the event loop, after pending I/O had its chance. */
+  /** Resolves in a later turn of the event loop, after pending I/O has been processed. */
   nextTurn(): Promise<void>;
   /**
-   * Drives `job` to its end and resolves with what it returns. The job yields wherever it can pause;
-   * after `sliceMs` of work at the latest (2 ms by default) the loop gets a turn.
+   * Runs `job` to completion and resolves with its result. The job yields wherever it may be suspended, and the event
+   * loop gets a turn after `sliceMs` of work (2 ms by default).
    */
   run<Result>(job: Iterator<void, Result, void>, options?: { readonly sliceMs?: number }): Promise<Result>;
 }
 
-/** Runs a job without pauses. */
-export function finish<Result>(job: Iterator<unknown, Result, void>): Result {
+/** Runs a job synchronously, ignoring its yields. */
+export function runToCompletion<Result>(job: Iterator<unknown, Result, void>): Result {
   for (;;) {
     const step = job.next();
     if (step.done === true) return step.value;

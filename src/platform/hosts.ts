@@ -1,37 +1,32 @@
-/** What the host of an address means: from where a node can be reached there, and where the node listens. */
+/** Classifies host addresses, and derives a node's listen address from its advertised address. */
 import type { Address } from './pipe.ts';
 
-/** All interfaces: IPv4 and IPv6, or IPv4 alone on a machine without IPv6. */
-export const everywhere = '::';
+/** Both IPv4 and IPv6, or only IPv4 on a machine without IPv6. */
+export const allInterfaces = '::';
 
-/**
- * Part of every error about a name that cannot be resolved. Such an error says nothing about the node with that name.
- */
-export const cannotResolve = 'this machine cannot resolve the name';
+/** Included in every name resolution error, to distinguish it from a failure of the named node. */
+export const unresolvedNameMessage = 'this machine cannot resolve the name';
 
-/** Whether `host` is an IP address, and not a name that has to be looked up. */
-export const isLiteral = (host: string): boolean => host.includes(':') || /^\d+(\.\d+){3}$/.test(host);
+/** Whether `host` is an IP address rather than a name. */
+export const isIpLiteral = (host: string): boolean => host.includes(':') || /^\d+(\.\d+){3}$/.test(host);
 
-/** Whether `host` means all interfaces: a node can listen there, but cannot be reached there. */
+/** Whether `host` means all interfaces. A node can listen on a wildcard address, but cannot advertise it. */
 export const isWildcard = (host: string): boolean => host === '0.0.0.0' || /^[0:]*:[0:]*$/.test(host);
 
-/** Whether only processes on the same machine can reach `host`. */
+/** Whether `host` is reachable only from the same machine. */
 export const isLoopback = (host: string): boolean =>
-  host === 'localhost' || host === '::1' || (isLiteral(host) && host.startsWith('127.'));
+  host === 'localhost' || host === '::1' || (isIpLiteral(host) && host.startsWith('127.'));
 
-/** Whether two processes cannot listen at the same port, one at the host `one` and the other at `other`. */
-export const hostsOverlap = (one: string, other: string): boolean =>
-  one === other ||
-  isWildcard(one) ||
-  isWildcard(other) ||
-  ([one, other].includes('localhost') && isLoopback(one) && isLoopback(other));
+/** Whether listeners on the two hosts would conflict if they used the same port. */
+export const hostsOverlap = (a: string, b: string): boolean =>
+  a === b || isWildcard(a) || isWildcard(b) || ([a, b].includes('localhost') && isLoopback(a) && isLoopback(b));
 
 /**
- * Where a node listens when other nodes reach it at `address`: at all interfaces, unless only its own machine is to
- * reach it. `address` itself may be no place to listen. A machine's own name may mean 127.0.1.1 there (/etc/hosts of
- * Debian), or nothing yet (a pod that is not ready), and an address may be that of a router.
+ * Returns the listen address for an advertised address: all interfaces, unless it is a loopback address. The advertised
+ * address itself may not be bindable. A machine's own name may resolve to 127.0.1.1 (Debian's /etc/hosts) or not
+ * resolve yet (a pod that is not ready), and an IP address may belong to a router.
  */
-export const listeningFor = ({ host, port }: Address): Address => ({
-  host: isLoopback(host) ? host : everywhere,
+export const toListenAddress = ({ host, port }: Address): Address => ({
+  host: isLoopback(host) ? host : allInterfaces,
   port,
 });

@@ -1,39 +1,39 @@
 /**
- * The interface to an ordered map from bytes to bytes on disk: LevelDB, for the log and the index (rule I1).
+ * An ordered, persistent map from bytes to bytes. LevelDB implements it for the log and the index (rule I1).
  *
- * An implementation may show these faults, because LevelDB shows them (rule I2):
- * - After a power loss, any of the unsynced batches may be gone, each completely or not at all.
- * - Damage can remove a synced batch or change a value, without an error on open, get or scan.
- * - Damage to a table can bring back an older value or a deleted key, garble or misplace a value, and make get and
- *   scans disagree.
- * - A scan that ends at its limit leaves out what it could not read.
+ * An implementation may exhibit the following faults, because LevelDB does (rule I2):
+ * - After a power loss, any unsynced batch may be lost, though each batch is atomic.
+ * - Corruption can remove a synced batch or change a value without any error from open, get or scan.
+ * - A corrupt table can resurrect an older value or a deleted key, garble or misplace a value, and make gets and scans
+ *   disagree.
+ * - A scan that stops at its limit silently omits what it could not read.
  *
- * LevelDB checks the records of its write-ahead log, but not its tables. An assertion that fails at a damaged table ends
- * the process, so no caller can catch that. Callers sync what they promise and verify what they read.
- * test/platform/damage/possible.ts lists the faults by file.
+ * LevelDB verifies the records in its write-ahead log, but not its tables. A corrupt table can trigger an assertion
+ * that aborts the process, which callers cannot catch. Callers must sync what they acknowledge and verify what they
+ * read. test/platform/damage/possible.ts lists the faults by file type.
  */
 export interface KeyValueStore {
-  /** The value under `key`, or undefined. */
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
-  /** The values under `keys`, in their order. */
+  /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
   /**
-   * Applies all operations atomically. With `sync` it resolves only once they are on the disk. A rejection means the
-   * handle is unusable: stop the process, never retry (rule A5).
+   * Applies all operations atomically. With `sync`, resolves only once they are durable. After a rejection the handle
+   * is unusable: stop the process and never retry (rule A5).
    */
   batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void>;
-  /** Pairs in [gte, lt), ascending unless `reverse`, at most `limit` of them. */
+  /** Returns up to `limit` pairs in [gte, lt), in ascending order unless `reverse` is set. */
   range(options: KeyValueRange): Promise<[key: Uint8Array, value: Uint8Array][]>;
-  /** The keys of the same range; reads no values. */
+  /** Like `range`, but reads only the keys. */
   keys(options: KeyValueRange): Promise<Uint8Array[]>;
   /**
-   * Frees the space of deleted pairs in the range (rule E2). Then no file has a value that was deleted or replaced there before the call.
-   * Changes no content. It is slow, and slows writes at the
-   * same time, so compact in small steps. After a failure the handle is unusable, as after a failed batch, though
-   * LevelDB may report the failure only to the next batch.
+   * Reclaims the space of deleted pairs in the range without changing the contents (rule E2). Afterward, no file
+   * contains a value from the range that was deleted or overwritten before the call.
+   *
+   * Compaction is slow and delays concurrent writes, so use small ranges. After a failure the handle is unusable, as
+   * after a failed batch, although LevelDB may report the failure only on the next batch.
    */
   compact(range: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void>;
-  /** Releases the handle and its lock. Nothing may be called afterwards. */
+  /** Releases the handle and its lock. No other method may be called afterward. */
   close(): Promise<void>;
 }
 

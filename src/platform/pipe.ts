@@ -1,10 +1,11 @@
 /**
- * The interface to byte streams between nodes: TCP in production (rule I1). Bytes arrive in order, or the pipe closes.
+ * Abstracts byte streams between nodes, which use TCP in production (rule I1). Bytes arrive in order, or the pipe
+ * closes.
  */
 export interface PipeNetwork {
-  /** Accepts pipes at `address`. Rejects when it cannot listen there (code `EADDRINUSE`, `EACCES`...). */
+  /** Accepts pipes at `address`. Rejects if it cannot bind, with a code such as `EADDRINUSE` or `EACCES`. */
   listen(address: Address, onPipe: (pipe: Pipe) => void): Promise<PipeListener>;
-  /** Opens a pipe. Rejects when there is no answer within `timeoutMs`. */
+  /** Opens a pipe. Rejects if the connection is not established within `timeoutMs`. */
   connect(address: Address, options: { readonly timeoutMs: number }): Promise<Pipe>;
 }
 
@@ -13,7 +14,9 @@ export interface Address {
   readonly port: number;
 }
 
-/** `HOST:PORT`, the host an IPv4 address, a name or an IPv6 address in brackets; null for anything else. */
+/**
+ * Parses `HOST:PORT`, where the host is a name, an IPv4 address or a bracketed IPv6 address. Returns null if invalid.
+ */
 export function addressIn(text: string): Address | null {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+)):(\d{1,5})$/.exec(text);
   const host = match?.[1] ?? match?.[2];
@@ -21,35 +24,37 @@ export function addressIn(text: string): Address | null {
   return host === undefined || port > 65_535 ? null : { host, port };
 }
 
-/** The inverse of `addressIn`. */
+/** The inverse of `parseAddress`. */
 export const formatAddress = ({ host, port }: Address): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
 export interface PipeListener {
-  /** Where it listens; the port is the real one when 0 was asked for. */
+  /** The bound address, with the actual port if port 0 was requested. */
   readonly address: Address;
   close(): Promise<void>;
 }
 
-/** What the other side of a pipe has proved by TLS. */
-export type Proof =
-  /** It must not be talked to. `why` is a sentence without a full stop. */
-  | { readonly kind: 'refused'; readonly why: string }
-  /** Nothing, and it need not for now (`--peer-tls-mode prefer`). `why` there is no TLS. */
-  | { readonly kind: 'plain'; readonly why: string }
-  /** It is one of these. `isAnyNode`: the certificate proves only that it is a node (`--peer-san`). */
+/** The result of authenticating the remote end of a pipe with TLS. */
+export type TlsIdentity =
+  /** The peer must be rejected. `reason` is a message without a final period. */
+  | { readonly kind: 'refused'; readonly reason: string }
+  /** The peer is unauthenticated, which `--peer-tls-mode prefer` allows. `reason` explains why TLS is not in use. */
+  | { readonly kind: 'plain'; readonly reason: string }
+  /**
+   * The peer holds a certificate for `names`. With `isAnyNode`, the certificate is valid for any node (`--peer-san`).
+   */
   | { readonly kind: 'certificate'; readonly names: readonly string[]; readonly isAnyNode: boolean };
 
 export interface Pipe {
-  /** Absent when the network has no TLS. */
-  readonly proof?: Proof | undefined;
-  /** Set once, before any byte can arrive (in the turn that handed the pipe over). */
+  /** Absent if the network does not use TLS. */
+  readonly identity?: TlsIdentity | undefined;
+  /** Must be set once, in the event loop turn in which the pipe is handed over, before any data can arrive. */
   onData: (bytes: Uint8Array) => void;
-  /** Called once, for any reason; no data follows. */
+  /** Called once when the pipe closes for any reason. No data follows. */
   onClose: () => void;
-  /** Queues bytes for sending. The pieces must not be changed afterwards. Ignored when the pipe is closed. */
-  write(pieces: readonly Uint8Array[]): void;
-  /** Bytes queued and not yet handed to the operating system. */
+  /** Queues bytes for sending. The caller must not modify the chunks afterward. Ignored if the pipe is closed. */
+  write(chunks: readonly Uint8Array[]): void;
+  /** The number of queued bytes that have not been passed to the operating system yet. */
   readonly queuedBytes: number;
-  /** Closes at once; queued bytes may be lost. */
+  /** Closes the pipe immediately. Queued bytes may be lost. */
   close(): void;
 }

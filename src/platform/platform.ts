@@ -7,8 +7,8 @@ import type { Random } from './random.ts';
 import type { SlotFile } from './slot-file.ts';
 
 /**
- * Everything that a node's replica and store need from the machine. `real/` is for production; the simulator has its
- * own.
+ * Everything that a node's replica and store need from the machine. `real/` implements it for production, and the
+ * simulator has its own implementation.
  */
 export interface Platform {
   readonly clock: Clock;
@@ -21,10 +21,10 @@ export interface Platform {
 /** The node's data directory: named key-value stores and slot files. */
 export interface Disk {
   readonly space: DiskSpace;
-  /** Opens the store `name`, and creates it when it is absent. One handle at a time. */
+  /** Opens or creates a store. Only one handle may be open at a time. */
   openKeyValue(name: string): Promise<KeyValueStore>;
-  /** Removes the store `name` and all it holds. It must not be open. */
+  /** Deletes a store and its contents. The store must not be open. */
   destroyKeyValue(name: string): Promise<void>;
-  /** Opens the slot file `name`. When it is absent, creates it with zeros, and syncs it and its directory. */
-  openSlotFile(name: string, shape: { readonly slotBytes: number; readonly slotCount: number }): Promise<SlotFile>;
+  /** Opens a slot file. If it does not exist, creates it filled with zeros, and syncs it and its directory. */
+  openSlotFile(name: string, layout: { readonly slotBytes: number; readonly slotCount: number }): Promise<SlotFile>;
 }

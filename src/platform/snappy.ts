@@ -1,71 +1,69 @@
-/**
- * Decompresses snappy blocks, from LevelDB's tables and from clients. Format: google/snappy, format_description.txt.
- */
+/** Decompresses Snappy blocks from LevelDB tables and from clients. Format: google/snappy, format_description.txt. */
 import { KiB } from '../common/units.ts';
 
-/** The raw bytes between two pauses: about half a millisecond of work. */
-const pauseBytes = 128 * KiB;
+/** The number of output bytes between yields, which is about half a millisecond of work. */
+const yieldIntervalBytes = 128 * KiB;
 
 /**
- * The number of raw bytes that a block promises, and where its data begins. Throws a RangeError when it has no length.
+ * Returns the block's declared uncompressed length and the offset of its data. Throws a RangeError if it has no length.
  */
-export function snappyHead(block: Uint8Array): { readonly rawBytes: number; readonly at: number } {
+export function parseSnappyHeader(block: Uint8Array): { readonly rawBytes: number; readonly dataOffset: number } {
   let rawBytes = 0;
-  for (let at = 0; at < 5; at += 1) {
-    const byte = block[at];
+  for (let dataOffset = 0; dataOffset < 5; dataOffset += 1) {
+    const byte = block[dataOffset];
     if (byte === undefined) break;
-    rawBytes += (byte & 127) * 128 ** at;
-    if (byte < 128) return { rawBytes, at: at + 1 };
+    rawBytes += (byte & 127) * 128 ** dataOffset;
+    if (byte < 128) return { rawBytes, dataOffset: dataOffset + 1 };
   }
   throw new RangeError('a snappy block without a length');
 }
 
-/** The raw bytes. Throws a RangeError when they are not what the head of the block says. */
+/** Throws a RangeError if the block is malformed or does not match its declared length. */
 export function snappyDecompress(block: Uint8Array): Uint8Array {
-  const raw = new Uint8Array(snappyHead(block).rawBytes);
-  const job = snappyDecompressing(block, raw);
+  const raw = new Uint8Array(parseSnappyHeader(block).rawBytes);
+  const job = snappyDecompressInto(block, raw);
   while (job.next().done !== true);
   return raw;
 }
 
-function littleEndian(bytes: Uint8Array, at: number, length: number): number {
+function readLittleEndian(bytes: Uint8Array, position: number, length: number): number {
   let value = 0;
-  for (let k = length - 1; k >= 0; k -= 1) value = value * 256 + (bytes[at + k] ?? 0);
+  for (let k = length - 1; k >= 0; k -= 1) value = value * 256 + (bytes[position + k] ?? 0);
   return value;
 }
 
-/** Fills `raw`, which must have the length that the head of the block says. Pauses now and then. */
-export function* snappyDecompressing(block: Uint8Array, raw: Uint8Array): Generator<void, void, void> {
+/** Decompresses into `raw`, which must have the block's declared length. Yields periodically. */
+export function* snappyDecompressInto(block: Uint8Array, raw: Uint8Array): Generator<void, void, void> {
   const rawBytes = raw.length;
-  let { at } = snappyHead(block);
+  let { dataOffset: position } = parseSnappyHeader(block);
   let filled = 0;
-  let pauseAt = pauseBytes;
-  while (at < block.length) {
-    if (filled >= pauseAt) {
-      pauseAt = filled + pauseBytes;
+  let nextYieldAt = yieldIntervalBytes;
+  while (position < block.length) {
+    if (filled >= nextYieldAt) {
+      nextYieldAt = filled + yieldIntervalBytes;
       yield;
     }
-    const tag = block[at] as number;
-    at += 1;
+    const tag = block[position] as number;
+    position += 1;
     const upper = tag >>> 2;
     if ((tag & 3) === 0) {
       const lengthBytes = Math.max(0, upper - 59);
-      const length = 1 + (lengthBytes === 0 ? upper : littleEndian(block, at, lengthBytes));
-      at += lengthBytes;
-      if (at + length > block.length) throw new RangeError('a snappy block is cut');
-      raw.set(block.subarray(at, at + length), filled);
-      at += length;
+      const length = 1 + (lengthBytes === 0 ? upper : readLittleEndian(block, position, lengthBytes));
+      position += lengthBytes;
+      if (position + length > block.length) throw new RangeError('a snappy block is cut');
+      raw.set(block.subarray(position, position + length), filled);
+      position += length;
       filled += length;
       continue;
     }
     const isShort = (tag & 3) === 1;
     const offsetBytes = isShort ? 1 : (tag & 3) === 2 ? 2 : 4;
     const length = isShort ? 4 + (upper & 7) : 1 + upper;
-    const offset = littleEndian(block, at, offsetBytes) + (isShort ? (upper >>> 3) * 256 : 0);
-    at += offsetBytes;
+    const offset = readLittleEndian(block, position, offsetBytes) + (isShort ? (upper >>> 3) * 256 : 0);
+    position += offsetBytes;
     if (offset === 0 || offset > filled || filled + length > rawBytes)
       throw new RangeError('a snappy copy from nowhere');
-    // Byte by byte: a copy may overlap its own source.
+    // Copy byte by byte, because the source and destination may overlap.
     for (let k = 0; k < length; k += 1) raw[filled + k] = raw[filled + k - offset] as number;
     filled += length;
   }

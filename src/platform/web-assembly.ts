@@ -1,14 +1,17 @@
-/** Loads the WebAssembly that `make install` compiles. It has no clock, no chance and no disk, so the simulator runs it as it is. */
+/**
+ * Loads the WebAssembly that `make install` compiles. The module has no access to time, randomness or the disk, so the
+ * simulator runs it unchanged.
+ */
 import { readFileSync } from 'node:fs';
 
-/** As much of it as is used here: the types of Node.js leave it out. */
+/** The Node.js typings omit WebAssembly, so this declares the parts that are used. */
 declare const WebAssembly: {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Instance: new (module: object) => { readonly exports: unknown };
 };
 
-/** Reads and compiles a file. Returns a function that makes an instance with a memory of its own, and returns its exports. */
-export function webAssembly(file: URL): () => unknown {
+/** Compiles a module. Returns a factory that creates an instance with its own memory and returns its exports. */
+export function loadWebAssembly(file: URL): () => unknown {
   let module: object;
   try {
     module = new WebAssembly.Module(readFileSync(file));

@@ -5,7 +5,7 @@ import type { Leader } from './membership/leadership.ts';
 import type { ClusterPast } from './membership/cluster-history.ts';
 import { acksOf, memberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
 import type { StopAdvice } from './membership/stop-permits.ts';
-import type { DurationCounts } from '../platform/duration-counts.ts';
+import type { LatencyHistogram } from '../platform/latency-histogram.ts';
 import {
   asIndex,
   type IndexedConfiguration,
@@ -104,7 +104,7 @@ export class ClusterAdmin {
   }
 
   /** How long synced log writes, their waits and commits took since the node started; null until the cluster is founded. */
-  get durations(): Readonly<Record<'syncs' | 'queues' | 'commits', DurationCounts>> | null {
+  get durations(): Readonly<Record<'syncs' | 'queues' | 'commits', LatencyHistogram>> | null {
     const { replica } = this.#node.group ?? {};
     if (replica === undefined) return null;
     const { writeTimes, proposals } = replica;

@@ -17,7 +17,7 @@ import { ModeSwitch } from './membership/mode-switch.ts';
 import { whyNoLeader } from './membership/no-leader.ts';
 import type { Peers } from './membership/peers.ts';
 import { StopPermits } from './membership/stop-permits.ts';
-import { waitUntil } from '../platform/pause.ts';
+import { waitUntil } from '../platform/timers.ts';
 import type { Platform } from '../platform/platform.ts';
 import { hasMember, isVoter } from '../raft/configuration.ts';
 import type { FormatRange } from '../raft/format-level.ts';
@@ -264,7 +264,7 @@ export class LogGroup {
   /** Resolves with true once this node has applied all that its disk knew to be committed at its start. */
   whenReplayed(deadlineMs: number): Promise<boolean> {
     const { clock } = this.#node.platform;
-    return waitUntil(clock, () => this.#isReplayed, { untilMs: deadlineMs, everyMs: pollIntervalMs });
+    return waitUntil(clock, () => this.#isReplayed, { deadlineMs, pollIntervalMs });
   }
 
   get #isReplayed(): boolean {

@@ -20,7 +20,7 @@ import { readTrace } from '../otlp/read-trace.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
-import { within } from '../platform/pause.ts';
+import { withTimeout } from '../platform/timers.ts';
 import type { Semaphore } from '../platform/semaphore.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
@@ -248,5 +248,8 @@ const numberOf = ({ first }: { readonly first: LogIndex }, group: number): LogIn
 
 /** An archive that hangs is like one that is away. */
 function inTime<Result>(found: Promise<Result>, clock: Clock): Promise<Result> {
-  return within(clock, found, { durationMs: limits.archiveReadMs, late: () => new Error('it did not answer in time') });
+  return withTimeout(clock, found, {
+    timeoutMs: limits.archiveReadMs,
+    createError: () => new Error('it did not answer in time'),
+  });
 }

@@ -15,7 +15,7 @@ import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { ProposalOutcome } from '../replication/replica/proposals.ts';
-import { ReturningSenders } from '../platform/returning-senders.ts';
+import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { summaryFormatAt } from '../store/blocks/block-summary.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
@@ -97,14 +97,14 @@ export class Ingest {
   #inBlock = new Set<Waiting>();
   #inFlight = 0;
   /** The clients with exports in the block that got its outcome last. */
-  readonly #clients: ReturningSenders;
+  readonly #clients: BatchDelayEstimator;
   #cancelWait: (() => void) | null = null;
   #counter = 0;
   #running = false;
 
   constructor(options: IngestOptions) {
     this.#options = options;
-    this.#clients = new ReturningSenders(options.clock);
+    this.#clients = new BatchDelayEstimator(options.clock);
     this.#builder = this.#newBuilder();
   }
 
@@ -208,7 +208,7 @@ export class Ingest {
         },
       };
       this.#queue.push(waiting);
-      this.#clients.arrived();
+      this.#clients.recordArrival();
       void this.#run();
     });
   }
@@ -284,7 +284,7 @@ export class Ingest {
     void this.#propose(builder).then((outcome) => {
       this.#inFlight -= 1;
       for (const waiting of exports) this.#noteOutcome(waiting, outcome);
-      this.#clients.answered(exports.size);
+      this.#clients.recordAcknowledged(exports.size);
       void this.#run();
     });
   }

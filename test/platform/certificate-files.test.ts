@@ -68,7 +68,7 @@ test('new files that have expired do not replace good ones', async () => {
   const files = await open();
   const { expiresMs } = files;
   writeCertificates(directory, await authority.node('n1', { validity: expired }), authority.certificate);
-  await files.look();
+  await files.reload();
   expect(lines).toEqual([expect.stringMatching(/are wrong, so the old ones stay in force: tls\.crt has expired/)]);
   expect(files.expiresMs).toBe(expiresMs);
 });
@@ -77,9 +77,9 @@ test('files that are replaced one after the other are no mistake', async () => {
   const files = await open();
   const { certificate, key } = await authority.node('n1');
   writeFileSync(join(directory, 'tls.key'), key);
-  await files.look(false);
+  await files.reload(false);
   writeFileSync(join(directory, 'tls.crt'), certificate);
-  await files.look(false);
+  await files.reload(false);
   expect(lines).toEqual([expect.stringContaining('have changed: new connections use the new ones')]);
   expect(files.failures).toBe(0);
 });
@@ -89,7 +89,7 @@ test('the log warns once, 14 days before the certificate expires', async () => {
   const validity = { from: new Date(nowMs - dayMs), to: new Date(nowMs + 15 * dayMs) };
   writeCertificates(directory, await authority.node('n1', { validity }), authority.certificate);
   const files = await open();
-  files.begin();
+  files.startWatching();
   expect(lines).toEqual([]);
   for (nowMs += 2 * dayMs; timers.length < 3;) {
     const due = timers.at(-1);

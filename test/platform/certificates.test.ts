@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { namesIn, namesShown } from '../../src/platform/certificates.ts';
+import { listSubjectAltNames, formatCertificateNames } from '../../src/platform/certificates.ts';
 
 test.each([
   [undefined, []],
@@ -10,11 +10,11 @@ test.each([
   [String.raw`URI:"http://x/, DNS:n1", DNS:n2`, ['http://x/, DNS:n1', 'n2']],
   [String.raw`DNS:"a\", DNS:n1, DNS:\"b"`, ['a", DNS:n1, DNS:"b']],
 ])('the names in %j are %j', (subjectAltName, names) => {
-  expect(namesIn({ subjectAltName })).toEqual(names);
+  expect(listSubjectAltNames({ subjectAltName })).toEqual(names);
 });
 
 test('a message shows a few names, and no characters that a terminal obeys', () => {
-  expect(namesShown([])).toBe('nobody');
-  expect(namesShown(['n1', '\u001B[2J', '3', '4', '5', '6'])).toBe('n1, ?[2J, 3, 4, 5, ...');
-  expect(namesShown(['x'.repeat(1_000)])).toHaveLength(200);
+  expect(formatCertificateNames([])).toBe('nobody');
+  expect(formatCertificateNames(['n1', '\u001B[2J', '3', '4', '5', '6'])).toBe('n1, ?[2J, 3, 4, 5, ...');
+  expect(formatCertificateNames(['x'.repeat(1_000)])).toHaveLength(200);
 });

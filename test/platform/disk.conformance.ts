@@ -231,16 +231,16 @@ export function diskSpaceConformance(name: string, open: () => Promise<DiskSubje
       const subject = await open();
       await subject.drive(async () => {
         const { space } = subject.disk();
-        const { freeBytes, totalBytes, ballastBytes } = await space.look();
+        const { freeBytes, totalBytes, ballastBytes } = await space.getUsage();
         expect(ballastBytes).toBe(0);
         expect(freeBytes).toBeGreaterThan(0);
         expect(totalBytes).toBeGreaterThanOrEqual(freeBytes);
         await space.addBallast(2 * MiB);
         await space.addBallast(MiB + 1);
-        expect((await subject.disk().space.look()).ballastBytes).toBe(3 * MiB + 1);
+        expect((await subject.disk().space.getUsage()).ballastBytes).toBe(3 * MiB + 1);
         await space.releaseBallast();
         await space.releaseBallast();
-        expect((await space.look()).ballastBytes).toBe(0);
+        expect((await space.getUsage()).ballastBytes).toBe(0);
       });
     });
   });

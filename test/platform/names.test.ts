@@ -3,7 +3,7 @@ import type { LookupAddress } from 'node:dns';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { toError } from '../../src/common/errors.ts';
 import type { PipeListener } from '../../src/platform/pipe.ts';
-import { Names } from '../../src/platform/real/names.ts';
+import { DnsCache } from '../../src/platform/real/dns-cache.ts';
 import { RealPipeNetwork } from '../../src/platform/real/pipe.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
@@ -18,12 +18,12 @@ afterAll(async () => listener.close());
 /** A network whose name server gives these answers, one after the other, and then the last one again. */
 function networkWith(...answers: readonly (() => Promise<LookupAddress[]>)[]) {
   const asked: string[] = [];
-  const names = new Names((name) => {
+  const dnsCache = new DnsCache((name) => {
     const answer = answers[Math.min(asked.length, answers.length - 1)] ?? (() => silence);
     asked.push(name);
     return answer();
   });
-  const network = new RealPipeNetwork({ names });
+  const network = new RealPipeNetwork({ dnsCache });
   const connect = async (host: string, timeoutMs = hangTimeoutMs): Promise<string> => {
     const connecting = network.connect({ host, port: listener.address.port }, { timeoutMs });
     try {

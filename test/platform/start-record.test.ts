@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { StartRecord } from '../../src/platform/real/start-record.ts';
+import { CrashLoopDetector } from '../../src/platform/real/crash-loop-detector.ts';
 
 let directory = '';
 beforeEach(() => {
@@ -14,19 +14,19 @@ afterEach(() => rmSync(directory, { recursive: true }));
 it('three ends in a row are a crash loop, one stop between them makes it none', async () => {
   const isLoop: boolean[] = [];
   for (let start = 0; start < 4; start += 1)
-    isLoop.push((await StartRecord.begin(directory, 1_000 * start)).isCrashLoop);
+    isLoop.push((await CrashLoopDetector.recordStart(directory, 1_000 * start)).isCrashLoop);
   expect(isLoop).toEqual([false, false, false, true]);
-  await (await StartRecord.begin(directory, 5_000)).end();
-  expect((await StartRecord.begin(directory, 6_000)).earlier).toBe(0);
+  await (await CrashLoopDetector.recordStart(directory, 5_000)).recordCleanExit();
+  expect((await CrashLoopDetector.recordStart(directory, 6_000)).recentCrashes).toBe(0);
 });
 
 it('ends of long ago, or of a clock that went back, do not count', async () => {
-  for (let start = 0; start < 3; start += 1) await StartRecord.begin(directory, 1_000 * start);
-  expect((await StartRecord.begin(directory, 3_600_000)).earlier).toBe(0);
-  expect((await StartRecord.begin(directory, 1_000)).earlier).toBe(0);
+  for (let start = 0; start < 3; start += 1) await CrashLoopDetector.recordStart(directory, 1_000 * start);
+  expect((await CrashLoopDetector.recordStart(directory, 3_600_000)).recentCrashes).toBe(0);
+  expect((await CrashLoopDetector.recordStart(directory, 1_000)).recentCrashes).toBe(0);
 });
 
 it('a record that makes no sense is none', async () => {
   writeFileSync(join(directory, 'starts'), '{"a"');
-  expect((await StartRecord.begin(directory, 0)).earlier).toBe(0);
+  expect((await CrashLoopDetector.recordStart(directory, 0)).recentCrashes).toBe(0);
 });

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { QuorateError } from '../../common/errors.ts';
-import { faultOf, namesIn, namesShown } from '../../platform/certificates.ts';
+import { describeCertificateError, listSubjectAltNames, formatCertificateNames } from '../../platform/certificates.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Authorizer } from './authorizer.ts';
 
@@ -23,8 +23,8 @@ function getCertificateIdentity(socket: Socket | undefined): CertificateIdentity
   const cached = identityCache.get(socket);
   if (cached !== undefined) return cached;
   const certificate = socket.getPeerX509Certificate();
-  const names = certificate === undefined ? [] : namesIn(certificate);
-  const message = `the certificate for ${namesShown(names)} is refused: ${faultOf(String(socket.authorizationError))}`;
+  const names = certificate === undefined ? [] : listSubjectAltNames(certificate);
+  const message = `the certificate for ${formatCertificateNames(names)} is refused: ${describeCertificateError(String(socket.authorizationError))}`;
   const identity =
     certificate === undefined
       ? noCertificate

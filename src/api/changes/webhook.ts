@@ -5,7 +5,7 @@
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { createOutboundFetch } from '../../platform/real/outbound-fetch.ts';
 
@@ -30,13 +30,13 @@ export class Webhook {
   readonly #options: WebhookOptions;
   readonly #fetch = createOutboundFetch();
   readonly #closing = new AbortController();
-  readonly #pause: Pause;
+  readonly #pause: Sleeper;
   readonly #waiting: string[] = [];
   #work: Promise<void> | null = null;
 
   constructor(options: WebhookOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.clock);
+    this.#pause = new Sleeper(options.clock);
   }
 
   /** `body`: JSON. Calls are made one after the other. */
@@ -52,7 +52,7 @@ export class Webhook {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#pause.end();
+    this.#pause.wake();
     await this.#work;
   }
 
@@ -61,7 +61,7 @@ export class Webhook {
       let fault = await this.#try(body);
       for (const pauseMs of pausesMs) {
         if (fault === null || this.#closing.signal.aborted) break;
-        await this.#pause.for(pauseMs);
+        await this.#pause.sleep(pauseMs);
         fault = await this.#try(body);
       }
       if (this.#closing.signal.aborted) return;

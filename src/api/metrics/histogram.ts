@@ -1,10 +1,10 @@
 /** Metrics that are read at each scrape, and durations by labels, which become histograms. */
 import type { Metric, Registry } from 'prom-client';
-import { bucketEndsSeconds, bucketOf, DurationCounts } from '../../platform/duration-counts.ts';
+import { latencyBucketsSeconds, findLatencyBucket, LatencyHistogram } from '../../platform/latency-histogram.ts';
 
 interface Series {
   readonly labels: Readonly<Record<string, string>>;
-  readonly durations: DurationCounts;
+  readonly durations: LatencyHistogram;
   /** The newest exemplar of each bucket. */
   readonly exemplars: Map<number, Exemplar>;
 }
@@ -47,7 +47,7 @@ export class DurationsByLabels {
 
   /** Names the trace of a request that was counted with the same values. */
   exemplify(exemplar: Exemplar, ...values: readonly string[]): void {
-    this.at(values).exemplars.set(bucketOf(1_000 * exemplar.value), exemplar);
+    this.at(values).exemplars.set(findLatencyBucket(1_000 * exemplar.value), exemplar);
   }
 
   /** The series of these values, also if nothing was added to it. */
@@ -63,7 +63,7 @@ export class DurationsByLabels {
 
   #open(values: readonly string[]): Series {
     const labels = Object.fromEntries(this.labelNames.map((name, index) => [name, values[index] ?? '']));
-    const series = { labels, durations: new DurationCounts(), exemplars: new Map<number, Exemplar>() };
+    const series = { labels, durations: new LatencyHistogram(), exemplars: new Map<number, Exemplar>() };
     this.all.push(series);
     return series;
   }
@@ -100,7 +100,7 @@ export function registerHistogram(
       count += more;
       return {
         metricName: `${name}_bucket`,
-        labels: { ...labels, le: bucketEndsSeconds[bucket] ?? '+Inf' },
+        labels: { ...labels, le: latencyBucketsSeconds[bucket] ?? '+Inf' },
         value: count,
         exemplar: exemplars.get(bucket),
       };

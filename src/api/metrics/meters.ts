@@ -3,7 +3,7 @@ import { Counter, Gauge, type OpenMetricsContentType, Registry } from 'prom-clie
 import type { ErrorCode, QuorateError } from '../../common/errors.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import { spanRejectionReasons, type SpanRejectionReason } from '../../otlp/span-limits.ts';
-import type { DurationCounts } from '../../platform/duration-counts.ts';
+import type { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import { DurationsByLabels, registerHistogram, registerMetric } from './histogram.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
 
@@ -140,7 +140,7 @@ export class Meters {
   }
 
   /** Registers a histogram of durations that are counted elsewhere; null: none are yet. */
-  histogram(name: string, help: string, read: () => DurationCounts | null): void {
+  histogram(name: string, help: string, read: () => LatencyHistogram | null): void {
     registerHistogram(this.registry, {
       name,
       help,

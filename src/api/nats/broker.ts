@@ -5,8 +5,8 @@ import { type Authenticator, AuthorizationError, connect, type NatsConnection } 
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { textOf } from '../../platform/file-text.ts';
-import { Pause } from '../../platform/pause.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import { authenticatorOf } from './credentials.ts';
 
 export interface BrokerOptions {
@@ -26,7 +26,7 @@ const retryMs = 1_000;
 
 export class Broker {
   readonly #options: BrokerOptions;
-  readonly #pause: Pause;
+  readonly #pause: Sleeper;
   #connection: NatsConnection | null = null;
   #failure: string | null = null;
   #running: Promise<void> = Promise.resolve();
@@ -34,7 +34,7 @@ export class Broker {
 
   constructor(options: BrokerOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.clock);
+    this.#pause = new Sleeper(options.clock);
   }
 
   /** Calls `round` again whenever it ends or fails. `what` is what does not work then, for the log. */
@@ -49,7 +49,7 @@ export class Broker {
       } catch (error) {
         this.#failed(what, toError(error).message);
       }
-      if (!this.isClosed) await this.#pause.for(retryMs);
+      if (!this.isClosed) await this.#pause.sleep(retryMs);
     }
   }
 
@@ -90,12 +90,12 @@ export class Broker {
 
   /** Resolves after `ms`, or when the broker is closed. */
   rest(ms: number): Promise<void> {
-    return this.#pause.for(ms);
+    return this.#pause.sleep(ms);
   }
 
   async close(): Promise<void> {
     this.isClosed = true;
-    this.#pause.end();
+    this.#pause.wake();
     // It ends what waits for an answer. A connection that was only being made then is closed afterwards.
     await this.#connection?.close();
     await this.#running;
@@ -105,7 +105,7 @@ export class Broker {
 
 async function readCredentials(file: string): Promise<Authenticator> {
   try {
-    return authenticatorOf(textOf(await readFile(file)));
+    return authenticatorOf(decodeTextFile(await readFile(file)));
   } catch (error) {
     throw new Error(`the file of --nats-credentials cannot be used (${file}): ${toError(error).message}`, {
       cause: error,

@@ -7,7 +7,7 @@
  */
 import { type ConsumerConfig, type ConsumerInfo, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { Events } from '../../service/events.ts';
 
 export const consumerOf = (epoch: string): string => `quorate-${epoch}`;
@@ -80,7 +80,7 @@ async function isIdle(manager: JetStreamManager, stream: string, name: string, c
   const beganMs = clock.monotonicMs();
   const { delivered } = await manager.consumers.info(stream, name);
   for (let passedMs = 0; passedMs < idleMs; passedMs = clock.monotonicMs() - beganMs) {
-    await new Pause(clock).for(pollIntervalMs);
+    await new Sleeper(clock).sleep(pollIntervalMs);
     const now = await manager.consumers.info(stream, name);
     const isAsked = now.num_waiting > 0 && clock.monotonicMs() - beganMs > requestMs;
     if (isAsked || now.delivered.consumer_seq !== delivered.consumer_seq) return false;

@@ -4,7 +4,7 @@
  * format is detected from the first bytes.
  */
 import { maskedCrc32c } from '../../platform/crc32c.ts';
-import { snappyDecompressing, snappyHead } from '../../platform/snappy.ts';
+import { snappyDecompressInto, parseSnappyHeader } from '../../platform/snappy.ts';
 
 const streamHeader = Buffer.from('\u00ff\u0006\u0000\u0000sNaPpY', 'latin1');
 const frameHeaderBytes = 4;
@@ -38,14 +38,14 @@ export function openSnappy(body: Buffer): SnappyBody {
   const isFramed = body.length === 0 || body.subarray(0, streamHeader.length).equals(streamHeader);
   const frames = isFramed
     ? [...parseFrames(body)]
-    : [{ rawBytes: snappyHead(body).rawBytes, bytes: body, isCompressed: true, checksum: null }];
+    : [{ rawBytes: parseSnappyHeader(body).rawBytes, bytes: body, isCompressed: true, checksum: null }];
   return {
     rawBytes: frames.reduce((sum, { rawBytes }) => sum + rawBytes, 0),
     decompress: function* (raw) {
       let filled = 0;
       for (const { rawBytes, bytes, isCompressed, checksum } of frames) {
         const part = raw.subarray(filled, filled + rawBytes);
-        if (isCompressed) yield* snappyDecompressing(bytes, part);
+        if (isCompressed) yield* snappyDecompressInto(bytes, part);
         else part.set(bytes);
         if (checksum !== null && maskedCrc32c(part) !== checksum) throw new RangeError('a checksum does not match');
         filled += rawBytes;
@@ -71,7 +71,7 @@ function* parseFrames(body: Buffer): Generator<Frame, void, void> {
     const bytes = body.subarray(start + checksumBytes, offset);
     const checksum = body.readUInt32LE(start);
     const isCompressed = kind === compressedKind;
-    const rawBytes = isCompressed ? snappyHead(bytes).rawBytes : bytes.length;
+    const rawBytes = isCompressed ? parseSnappyHeader(bytes).rawBytes : bytes.length;
     if (rawBytes > maxFrameRawBytes) throw new RangeError(`a frame holds more than ${maxFrameRawBytes} bytes`);
     yield { rawBytes, bytes, isCompressed, checksum };
   }

@@ -5,7 +5,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { waitUntil } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/timers.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { Events } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
@@ -164,7 +164,7 @@ async function* following(
     }
     if (upTo === place) await newsAfter(place, { events, isOver }, clock, toldMs + limits.eventSilenceMs);
     place = upTo;
-    if (!isBehind) await waitUntil(clock, isOver, { untilMs: beganMs + everyMs, everyMs: pollIntervalMs });
+    if (!isBehind) await waitUntil(clock, isOver, { deadlineMs: beganMs + everyMs, pollIntervalMs });
   }
 }
 
@@ -175,5 +175,5 @@ export async function newsAfter(
   clock: ApiOptions['clock'],
   deadlineMs: number,
 ): Promise<void> {
-  await waitUntil(clock, () => isOver() || events.now > place, { untilMs: deadlineMs, everyMs: pollIntervalMs });
+  await waitUntil(clock, () => isOver() || events.now > place, { deadlineMs, pollIntervalMs });
 }

@@ -6,7 +6,7 @@
 import type { FastifyInstance } from 'fastify';
 import { formatSkippedHeader } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
-import { DurationCounts } from '../../platform/duration-counts.ts';
+import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
@@ -20,7 +20,7 @@ export async function traceRoutes(
   server: FastifyInstance,
   { clock, json, meters, store }: Pick<ApiOptions, 'clock' | 'json' | 'meters'> & QueryDeps,
 ): Promise<void> {
-  const durations = new DurationCounts();
+  const durations = new LatencyHistogram();
   meters.histogram(
     'quorate_lookup_duration_seconds',
     'Seconds that it took to find and read a trace, without the time to send it.',

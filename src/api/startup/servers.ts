@@ -8,8 +8,8 @@ import { allowAllAuthorizer } from '../auth/authorizer.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
 import type { Address } from '../../platform/pipe.ts';
-import { spread } from '../../platform/random.ts';
-import { openFilesMax } from '../../platform/real/open-files.ts';
+import { addJitter } from '../../platform/random.ts';
+import { getOpenFileLimit } from '../../platform/real/open-files.ts';
 import type { HttpServer } from '../server.ts';
 import type { Random } from '../../platform/random.ts';
 
@@ -31,8 +31,8 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
     signInRoutes: auth.signInRoutes,
     limits: config.limits,
     corsOrigins: config.corsOrigins,
-    maxConnections: Math.floor((openFilesMax() * fixedLimits.connectionsPercentMax) / 100),
-    connectionAgeMs: () => spread(config.connectionAgeMs, random),
+    maxConnections: Math.floor((getOpenFileLimit() * fixedLimits.connectionsPercentMax) / 100),
+    connectionAgeMs: () => addJitter(config.connectionAgeMs, random),
     ports: { http: config.http.port, grpc: config.grpc.port },
   };
 }

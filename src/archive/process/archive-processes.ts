@@ -6,7 +6,7 @@ import { ReadingProcess, searchesFolder } from './reading-process.ts';
 import { archiveProcess } from './writing-process.ts';
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
-import { ignoreAbsent } from '../../platform/real/system-error.ts';
+import { ignoreNotFound } from '../../platform/real/system-error.ts';
 
 export interface ArchiveProcessConfig {
   readonly place: string;
@@ -42,7 +42,7 @@ export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logge
   for (const path of [join(dataDir, writerDirectory), join(dataDir, readerDirectory, searchesFolder)])
     try {
       // The folder stays, because a new writer may be starting.
-      for (const name of (await readdir(path).catch(ignoreAbsent)) ?? [])
+      for (const name of (await readdir(path).catch(ignoreNotFound)) ?? [])
         await rm(join(path, name), { recursive: true, force: true });
     } catch (error) {
       logger.warn({ error: toError(error).message }, `${path} could not be emptied, and may have spans: empty it`);

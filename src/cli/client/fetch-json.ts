@@ -1,7 +1,7 @@
 /** Asks a node over HTTP. Every failure becomes an error of one sentence. */
 import { limits } from '../../common/limits.ts';
 import { toError } from '../../common/errors.ts';
-import { faultOf } from '../../platform/certificates.ts';
+import { describeCertificateError } from '../../platform/certificates.ts';
 import { authorization } from './node-access.ts';
 import { CommandError, isForOperator } from '../command.ts';
 import { clean } from '../output/terminal-text.ts';
@@ -135,7 +135,7 @@ export function noAnswer(url: string, error: unknown, silenceMs = timeoutMs): Co
     );
   if (/CERT|UNABLE_TO|INVALID_PURPOSE/.test(code))
     return new CommandError(
-      `The certificate of the node at ${url} is refused: ${faultOf(code)}. Give the right authority by --ca-file FILE.`,
+      `The certificate of the node at ${url} is refused: ${describeCertificateError(code)}. Give the right authority by --ca-file FILE.`,
     );
   if (/^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
     return new CommandError(`The node at ${url} does not use TLS. Use http:// in --url URL.`);

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { getCACertificates } from 'node:tls';
 import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
-import { textOf } from '../../platform/file-text.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
 import { flagsOf } from '../command.ts';
 import { sessionAt } from './sessions.ts';
 
@@ -18,7 +18,7 @@ export function noteNodeAccess(argv: Readonly<Record<string, unknown>>): void {
     readNodeCredentials({
       flags: flagsOf(argv),
       environment: process.env,
-      readFile: (path) => textOf(readFileSync(path)),
+      readFile: (path) => decodeTextFile(readFileSync(path)),
     });
 }
 

@@ -7,7 +7,7 @@ import { MiB } from '../../common/units.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
 import { readExportResponse, readRpcStatus } from '../../otlp/responses.ts';
 import { Backoff } from '../../platform/backoff.ts';
-import { finish } from '../../platform/executor.ts';
+import { runToCompletion } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
 import { noAnswer, notANode } from '../client/fetch-json.ts';
 import { authorization } from '../client/node-access.ts';
@@ -97,14 +97,16 @@ export class SpanSender {
     if (exports.length === 0) return;
     // Messages behind one another are one message.
     const joined = exports.length === 1 ? (exports[0] as Uint8Array) : Buffer.concat(exports);
-    for (const request of finish(splitTraces(joined, requestBytesMax))) {
+    for (const request of runToCompletion(splitTraces(joined, requestBytesMax))) {
       const refusal = await this.#post(request);
       if (refusal === null) continue;
       const spans = this.#spansIn(request);
       // One odd span must not cost the others.
-      const halves = finish(splitTraces(request, request.length / 2));
+      const halves = runToCompletion(splitTraces(request, request.length / 2));
       if (spans <= 1) count(this.rejected, refusal, spans);
-      else for (const part of halves.length > 1 ? halves : finish(splitTraces(request, 1))) await this.#deliver([part]);
+      else
+        for (const part of halves.length > 1 ? halves : runToCompletion(splitTraces(request, 1)))
+          await this.#deliver([part]);
     }
   }
 

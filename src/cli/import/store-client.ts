@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ZodType } from 'zod';
 import { ConfigError } from '../../config/settings.ts';
-import { textOf } from '../../platform/file-text.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
 import { CommandError } from '../command.ts';
 
 const timeoutMs = 60_000;
@@ -114,7 +114,7 @@ export function headersIn(file: string | null): Readonly<Record<string, string>>
   if (file === null) return {};
   let text: string;
   try {
-    text = textOf(readFileSync(file));
+    text = decodeTextFile(readFileSync(file));
   } catch (error) {
     throw new ConfigError(
       `--from-headers: the file ${file} cannot be read (${(error as Error).message}). Correct the path.`,

@@ -8,7 +8,7 @@ import { walkExportSync, type WalkedExport } from '../../otlp/walk.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
-import { finish } from '../../platform/executor.ts';
+import { runToCompletion } from '../../platform/executor.ts';
 import { isMarkedTruncated, type JaegerSpan, type JaegerTrace, otlpOfJaeger } from './jaeger-traces.ts';
 import type { Piece } from './read-pieces.ts';
 
@@ -197,7 +197,7 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
       : span,
   );
   try {
-    const found = finish(translatingSpans(Buffer.from(JSON.stringify(timed)), false, 0));
+    const found = runToCompletion(translatingSpans(Buffer.from(JSON.stringify(timed)), false, 0));
     if (found.rejected.firstMessage !== null)
       count(rejected, found.rejected.firstMessage.replace(/^span \d+: /, ''), found.rejected.count);
     return found.spanCount === 0 ? [] : [found.request];
@@ -218,7 +218,7 @@ function fromProtobuf(bytes: Buffer, found: Sorted): Uint8Array {
   const inner = bytes.subarray(reader.offset, reader.offset + length);
   if (hasSpans(inner)) return inner;
   try {
-    const { request, rejected } = finish(translatingSpans(bytes, true, 0));
+    const { request, rejected } = runToCompletion(translatingSpans(bytes, true, 0));
     if (rejected.firstMessage !== null)
       count(found.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
     return request;

@@ -22,7 +22,7 @@ import type {
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { credentialsOf } from '../credentials.ts';
@@ -171,7 +171,7 @@ async function eraseInCell(
     } catch (error) {
       const isPermanent = error instanceof QuorateError && !errorCodes[error.code].retryable;
       if (isPermanent || clock.monotonicMs() >= deadlineMs) throw error;
-      await new Pause(clock).for(limits.memberLookMsMin);
+      await new Sleeper(clock).sleep(limits.memberLookMsMin);
     }
   }
 }

@@ -20,7 +20,7 @@ import { createRouter } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
 import { readServerSentEvents } from '../../common/server-sent-events.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import { TraceMatcher } from '../../query/filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
@@ -129,7 +129,7 @@ export async function joinedEventRoutes(server: FastifyInstance, options: Omit<J
           if (!wanted.signal.aborted) passing(error);
         }
         if (wanted.signal.aborted) return;
-        await new Pause(options.clock).for(retryMs);
+        await new Sleeper(options.clock).sleep(retryMs);
       }
     }
   }

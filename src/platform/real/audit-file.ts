@@ -1,7 +1,7 @@
 /**
- * The file of `--audit`: JSON lines. Each write opens the file by its name and appends. So logrotate can move the file away
- * at any time, and no signal is needed. While the file cannot be written, lines wait in memory; when there are too many, the
- * file later says how many are missing. No request waits for it.
+ * Writes the `--audit` file as JSON lines. Each write reopens the file by name, so logrotate can move it at any time
+ * without sending a signal. While the file is unwritable, records are buffered in memory. If the buffer overflows, a
+ * later record reports how many were dropped. Requests never wait for the file.
  */
 import { open, stat } from 'node:fs/promises';
 import { toError } from '../../common/errors.ts';
@@ -16,27 +16,27 @@ export interface AuditFileOptions {
   readonly logger: Logger;
 }
 
-/** Lines are gathered for this long, or up to this size, so that many requests cost few writes. */
-const gatherMs = 100;
-const gatherBytesMax = 64 * KiB;
+/** Records are batched for this long or up to this size, to reduce the number of writes. */
+const batchDelayMs = 100;
+const maxBatchBytes = 64 * KiB;
 const retryMs = 1_000;
-const closeMs = 1_000;
+const closeTimeoutMs = 1_000;
 
 export class AuditFile implements Pick<Logger, 'info'> {
   readonly #path: string;
   readonly #options: AuditFileOptions;
-  #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
-  /** Lines that are missing at the end of those that wait. */
-  #missing = 0;
-  /** Why the last write failed; '' if it did not. */
-  #fault = '';
-  /** Writes what waits, until nothing does; null when nothing waits. */
-  #writing: Promise<void> | null = null;
-  /** Ends the pause before a write. */
-  #hurry: () => void = () => undefined;
+  #buffer: Uint8Array[] = [];
+  #bufferedBytes = 0;
+  /** The number of records dropped after the last buffered one. */
+  #dropped = 0;
+  /** The error of the last write, or '' if it succeeded. */
+  #lastError = '';
+  /** The running flush loop, or null if the buffer is empty. */
+  #flushing: Promise<void> | null = null;
+  /** Interrupts the delay before the next write. */
+  #wake: () => void = () => undefined;
   #isClosing = false;
-  /** Lines that were never written. */
+  /** The total number of dropped records. */
   lost = 0;
 
   private constructor(path: string, options: AuditFileOptions) {
@@ -44,56 +44,58 @@ export class AuditFile implements Pick<Logger, 'info'> {
     this.#options = options;
   }
 
-  /** Rejects with one sentence if the file cannot be written. */
+  /** Rejects with a message for the operator if the file is not writable. */
   static async open(path: string, options: AuditFileOptions): Promise<AuditFile> {
     const file = new AuditFile(path, options);
     await file.#append(new Uint8Array(0)).catch((error: unknown) => {
-      throw new Error(`--audit: ${path} cannot be written (${codeOf(error)}). Correct that, or choose another file.`);
+      throw new Error(
+        `--audit: ${path} cannot be written (${getErrorCode(error)}). Correct that, or choose another file.`,
+      );
     });
     // A crash can cut the last line short. Without a line break, the next record would be unreadable too.
-    if (await endsInsideLine(path).catch(() => false)) file.#enqueue(Buffer.from('\n'));
+    if (await hasPartialLastLine(path).catch(() => false)) file.#enqueue(Buffer.from('\n'));
     return file;
   }
 
   get isFailing(): boolean {
-    return this.#fault !== '';
+    return this.#lastError !== '';
   }
 
-  /** Adds a line. It has no sentence: its fields say everything. */
+  /** Appends a record. Audit records consist only of fields, without a message. */
   info(fields: object): void {
-    if (this.#waitingBytes >= limits.auditWaitingBytesMax) {
-      this.#missing += 1;
+    if (this.#bufferedBytes >= limits.auditWaitingBytesMax) {
+      this.#dropped += 1;
       this.lost += 1;
       return;
     }
     this.#add(fields);
-    this.#writing ??= this.#writeAll();
-    if (this.#waitingBytes > gatherBytesMax && !this.isFailing) this.#hurry();
+    this.#flushing ??= this.#flush();
+    if (this.#bufferedBytes > maxBatchBytes && !this.isFailing) this.#wake();
   }
 
-  /** Writes what waits, if that is possible soon. */
+  /** Flushes the buffer, waiting at most `closeTimeoutMs`. */
   async close(): Promise<void> {
     this.#isClosing = true;
-    this.#hurry();
-    const { promise: isLate, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#options.clock.after(closeMs, resolve);
-    await Promise.race([isLate, this.#writing]);
+    this.#wake();
+    const { promise: timeout, resolve } = Promise.withResolvers<void>();
+    const cancel = this.#options.clock.after(closeTimeoutMs, resolve);
+    await Promise.race([timeout, this.#flushing]);
     cancel();
   }
 
-  async #writeAll(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      if (!this.#isClosing) await this.#pause(this.isFailing ? retryMs : gatherMs);
+  async #flush(): Promise<void> {
+    while (this.#buffer.length > 0) {
+      if (!this.#isClosing) await this.#sleep(this.isFailing ? retryMs : batchDelayMs);
       await this.#write();
       if (this.#isClosing && this.isFailing) break;
     }
-    this.#writing = null;
+    this.#flushing = null;
   }
 
-  #pause(ms: number): Promise<void> {
+  #sleep(ms: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancel = this.#options.clock.after(ms, resolve);
-    this.#hurry = resolve;
+    this.#wake = resolve;
     return promise.finally(cancel);
   }
 
@@ -103,44 +105,44 @@ export class AuditFile implements Pick<Logger, 'info'> {
   }
 
   #enqueue(line: Buffer): void {
-    this.#waiting.push(line);
-    this.#waitingBytes += line.length;
+    this.#buffer.push(line);
+    this.#bufferedBytes += line.length;
   }
 
   async #write(): Promise<void> {
     const { logger } = this.#options;
-    const bytes = Buffer.concat(this.#waiting);
-    let left: Uint8Array = bytes;
-    this.#waiting = [];
+    const bytes = Buffer.concat(this.#buffer);
+    let unwritten: Uint8Array = bytes;
+    this.#buffer = [];
     try {
-      await this.#append(bytes, (written) => (left = left.subarray(written)));
-      if (this.#fault !== '') logger.info({ file: this.#path }, 'the audit is written again');
-      this.#fault = '';
+      await this.#append(bytes, (written) => (unwritten = unwritten.subarray(written)));
+      if (this.#lastError !== '') logger.info({ file: this.#path }, 'the audit is written again');
+      this.#lastError = '';
     } catch (error) {
-      const fault = codeOf(error);
-      if (fault !== this.#fault)
+      const code = getErrorCode(error);
+      if (code !== this.#lastError)
         logger.error(
-          { file: this.#path, error: fault },
+          { file: this.#path, error: code },
           'the audit cannot be written: free disk space, or correct the file of --audit. Requests go on, and lines will be missing once too many wait',
         );
-      this.#fault = fault;
+      this.#lastError = code;
     }
-    this.#waitingBytes -= bytes.length - left.length;
-    if (left.length > 0) this.#waiting.unshift(left);
-    else if (this.#missing > 0) {
-      this.#add({ audit: 'missing', lines: this.#missing });
-      this.#missing = 0;
+    this.#bufferedBytes -= bytes.length - unwritten.length;
+    if (unwritten.length > 0) this.#buffer.unshift(unwritten);
+    else if (this.#dropped > 0) {
+      this.#add({ audit: 'missing', lines: this.#dropped });
+      this.#dropped = 0;
     }
   }
 
-  /** A full disk may take a part of the bytes: `wrote` hears of it. */
-  async #append(bytes: Uint8Array, wrote: (written: number) => void = () => undefined): Promise<void> {
+  /** Reports progress through `onWritten`, because a full disk may accept only some of the bytes. */
+  async #append(bytes: Uint8Array, onWritten: (written: number) => void = () => undefined): Promise<void> {
     const file = await open(this.#path, 'a', 0o600);
     try {
-      for (let at = 0; at < bytes.length;) {
-        const { bytesWritten } = await file.write(bytes, at);
-        at += bytesWritten;
-        wrote(bytesWritten);
+      for (let offset = 0; offset < bytes.length;) {
+        const { bytesWritten } = await file.write(bytes, offset);
+        offset += bytesWritten;
+        onWritten(bytesWritten);
       }
     } finally {
       await file.close();
@@ -149,7 +151,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
 }
 
 /** Returns false for pipes and devices, which must not be read. */
-async function endsInsideLine(path: string): Promise<boolean> {
+async function hasPartialLastLine(path: string): Promise<boolean> {
   const stats = await stat(path);
   if (!stats.isFile() || stats.size === 0) return false;
   const file = await open(path, 'r');
@@ -161,7 +163,7 @@ async function endsInsideLine(path: string): Promise<boolean> {
   }
 }
 
-const codeOf = (thrown: unknown): string => {
+const getErrorCode = (thrown: unknown): string => {
   const error = toError(thrown) as NodeJS.ErrnoException;
   return error.code ?? error.message;
 };

@@ -1,7 +1,7 @@
 /**
- * A directory with the certificate of this node (`tls.crt`), its key (`tls.key`), and the authorities that it trusts
- * (`ca.crt`). The files are read again every ten seconds. New ones are tried together before they replace the old ones.
- * If they are wrong, the old ones stay in force. Open connections go on in either case.
+ * Loads a directory with this node's certificate (`tls.crt`), its key (`tls.key`) and its trusted CAs (`ca.crt`), and
+ * reloads it every ten seconds. New files are validated together before they take effect. If they are invalid, the old
+ * ones stay in use. Open connections are unaffected in either case.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -10,30 +10,30 @@ import { createSecureContext, createServer, type SecureContext, type Server, typ
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { dayMs } from '../../common/units.ts';
-import { namesIn, namesShown, purposes } from '../certificates.ts';
+import { listSubjectAltNames, formatCertificateNames, keyUsageOids } from '../certificates.ts';
 import type { Clock } from '../clock.ts';
-import { textOf } from '../file-text.ts';
+import { decodeTextFile } from '../text-file.ts';
 
-const everyMs = 10_000;
-/** The node warns this long before its certificate expires. */
-const warnBeforeMs = 14 * dayMs;
+const reloadIntervalMs = 10_000;
+/** How long before its certificate expires the node logs a warning. */
+const expiryWarningMs = 14 * dayMs;
 
 export interface CertificateFilesOptions {
-  /** The flag that names the directory, for messages. */
+  /** The flag that specifies the directory, for messages. */
   readonly flag: string;
   readonly directory: string;
   /**
-   * What `ca.crt` is for. `peers`: it must have signed the certificate of this node, too. `clients`: it must be there,
-   * because Node.js would otherwise trust all public authorities. `nobody`: it is not read.
+   * How `ca.crt` is used. With `peers`, it must also have signed this node's certificate. With `clients`, it must
+   * exist, because Node.js would otherwise trust all public CAs. With `nobody`, it is not read.
    */
   readonly trusts: 'peers' | 'clients' | 'nobody';
-  /** With `peers`: the id of this node, which the certificate must name; null: it need not (`--peer-san`). */
+  /** With `peers`, the node ID that the certificate must name, or null if it need not name one (`--peer-san`). */
   readonly node: string | null;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-interface Files {
+interface PemFiles {
   readonly cert: string;
   readonly key: string;
   readonly ca?: string;
@@ -42,23 +42,23 @@ interface Files {
 export class CertificateFiles {
   readonly #options: CertificateFilesOptions;
   readonly #servers = new Set<Server>();
-  #files: Files;
+  #files: PemFiles;
   #context: SecureContext;
   #failures = 0;
-  /** What was wrong with the files at the last look, and what the log says about it; '' if nothing was. */
-  #fault = '';
-  #reported = '';
-  #isWarned = false;
+  /** The error of the last reload and the last error that was logged. Empty if there was none. */
+  #lastError = '';
+  #lastLoggedError = '';
+  #hasWarned = false;
   #isClosed = false;
-  #cancel: () => void = () => undefined;
+  #cancelTimer: () => void = () => undefined;
 
-  private constructor(options: CertificateFilesOptions, files: Files) {
+  private constructor(options: CertificateFilesOptions, files: PemFiles) {
     this.#options = options;
     this.#files = files;
-    this.#context = contextOf(files, options);
+    this.#context = createContext(files, options);
   }
 
-  /** Reads the files for the first time. Rejects with one sentence if they are wrong. */
+  /** Loads the files. Rejects with a message for the operator if they are invalid. */
   static async open(options: CertificateFilesOptions): Promise<CertificateFiles> {
     try {
       return new CertificateFiles(options, await readFiles(options));
@@ -70,7 +70,7 @@ export class CertificateFiles {
     }
   }
 
-  /** What this node shows and trusts on a connection that it opens. */
+  /** The TLS context for outbound connections. */
   get context(): SecureContext {
     return this.#context;
   }
@@ -80,21 +80,21 @@ export class CertificateFiles {
     return new X509Certificate(this.#files.cert).validToDate.getTime();
   }
 
-  /** How many times new files were wrong. */
+  /** The number of failed reloads. */
   get failures(): number {
     return this.#failures;
   }
 
   /**
-   * A server that does not listen. It speaks TLS on the connections that its event `connection` gives it. It lets every
-   * client through: a refused handshake would tell neither side the reason. So whoever uses it must look at the
-   * `authorized` of each socket.
+   * Creates a TLS server that does not listen, but handles the sockets emitted to its `connection` event. It accepts
+   * every client, because a failed handshake would not report the reason to either side. The caller must check
+   * `authorized` on each socket.
    */
   createServer(options: Pick<TlsOptions, 'ALPNProtocols' | 'handshakeTimeout'>): Server {
     const { trusts } = this.#options;
     const server = createServer({
       ...options,
-      ...tlsOptionsOf(this.#files, this.#options),
+      ...toTlsOptions(this.#files, this.#options),
       requestCert: trusts !== 'nobody',
       rejectUnauthorized: false,
     });
@@ -102,24 +102,24 @@ export class CertificateFiles {
     return server;
   }
 
-  /** Looks at the files now. `isAsked`: an operator asked for it, and wants to see in the log what came of it. */
-  async look(isAsked = true): Promise<void> {
+  /** Reloads the files. `isManual` means that an operator requested the reload, so the outcome is always logged. */
+  async reload(isManual = true): Promise<void> {
     const { flag, directory, logger } = this.#options;
     try {
       const files = await readFiles(this.#options);
-      const isNew = JSON.stringify(files) !== JSON.stringify(this.#files);
-      if (isNew) this.#use(files);
-      this.#fault = this.#reported = '';
-      if (isNew)
+      const hasChanged = JSON.stringify(files) !== JSON.stringify(this.#files);
+      if (hasChanged) this.#install(files);
+      this.#lastError = this.#lastLoggedError = '';
+      if (hasChanged)
         logger.info({ directory }, `the certificates of ${flag} have changed: new connections use the new ones`);
-      else if (isAsked) logger.info({ directory }, `the certificates of ${flag} have not changed`);
+      else if (isManual) logger.info({ directory }, `the certificates of ${flag} have not changed`);
     } catch (error) {
       const { message } = toError(error);
-      // Files are replaced one after the other. So they only count as wrong if they still are at the next look.
-      const isLasting = isAsked || message === this.#fault;
-      this.#fault = message;
-      if (!isLasting || message === this.#reported) return;
-      this.#reported = message;
+      // The files are not replaced atomically, so report an error only if it persists until the next reload.
+      const isPersistent = isManual || message === this.#lastError;
+      this.#lastError = message;
+      if (!isPersistent || message === this.#lastLoggedError) return;
+      this.#lastLoggedError = message;
       this.#failures += 1;
       logger.error(
         { directory },
@@ -128,93 +128,101 @@ export class CertificateFiles {
     }
   }
 
-  #use(files: Files): void {
+  #install(files: PemFiles): void {
     const { clock } = this.#options;
-    const context = contextOf(files, this.#options);
+    const context = createContext(files, this.#options);
     const isExpired = new X509Certificate(files.cert).validToDate.getTime() < clock.nowMs();
     if (isExpired && this.expiresMs > clock.nowMs()) throw new Error('tls.crt has expired');
-    for (const server of this.#servers) server.setSecureContext(tlsOptionsOf(files, this.#options));
+    for (const server of this.#servers) server.setSecureContext(toTlsOptions(files, this.#options));
     this.#files = files;
     this.#context = context;
-    this.#isWarned = false;
+    this.#hasWarned = false;
   }
 
-  /** Looks at the files every ten seconds from now on, until `close`. */
-  begin(): void {
+  /** Reloads the files every ten seconds until `close` is called. */
+  startWatching(): void {
     if (this.#isClosed) return;
     this.#warnOfExpiry();
-    this.#cancel = this.#options.clock.after(everyMs, () => void this.look(false).then(() => this.begin()));
+    this.#cancelTimer = this.#options.clock.after(
+      reloadIntervalMs,
+      () => void this.reload(false).then(() => this.startWatching()),
+    );
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#cancel();
+    this.#cancelTimer();
   }
 
   #warnOfExpiry(): void {
     const { flag, clock, logger, directory } = this.#options;
     const { expiresMs } = this;
-    if (this.#isWarned || expiresMs - clock.nowMs() > warnBeforeMs) return;
-    this.#isWarned = true;
+    if (this.#hasWarned || expiresMs - clock.nowMs() > expiryWarningMs) return;
+    this.#hasWarned = true;
     const when = `${expiresMs < clock.nowMs() ? 'expired' : 'expires'} at ${new Date(expiresMs).toISOString()}`;
     logger.warn({ directory }, `the certificate of ${flag} ${when}: replace the files, and the node uses the new ones`);
   }
 }
 
-/** Reads the files and checks that they fit together. Throws an error that says which of them is wrong. */
-async function readFiles({ directory, trusts, node }: CertificateFilesOptions): Promise<Files> {
-  const text = (name: string): Promise<string> =>
-    readFile(join(directory, name)).then(textOf, (error: unknown) => {
+/** Reads the files and checks that they are consistent. Throws an error that names the invalid file. */
+async function readFiles({ directory, trusts, node }: CertificateFilesOptions): Promise<PemFiles> {
+  const readPem = (name: string): Promise<string> =>
+    readFile(join(directory, name)).then(decodeTextFile, (error: unknown) => {
       const { code } = error as NodeJS.ErrnoException;
       throw new Error(`${join(directory, name)} ${code === 'ENOENT' ? 'is missing' : `cannot be read (${code})`}`);
     });
-  const [cert, key] = await Promise.all([text('tls.crt'), text('tls.key')]);
-  const chain = certificatesIn(cert, 'tls.crt');
-  const privateKey = orThrow('tls.key is not a private key without a password, as PEM', () => createPrivateKey(key));
+  const [cert, key] = await Promise.all([readPem('tls.crt'), readPem('tls.key')]);
+  const chain = parseCertificates(cert, 'tls.crt');
+  const privateKey = withErrorMessage('tls.key is not a private key without a password, as PEM', () =>
+    createPrivateKey(key),
+  );
   if (chain[0]?.checkPrivateKey(privateKey) !== true) throw new Error('tls.key is not the key of tls.crt');
   if (trusts === 'nobody') return { cert, key };
-  const ca = await text('ca.crt');
-  const authorities = certificatesIn(ca, 'ca.crt');
-  const fault = trusts === 'peers' ? faultForPeers(chain, authorities, node) : null;
-  if (fault !== null) throw new Error(`${fault}, so the other nodes would refuse this one`);
+  const ca = await readPem('ca.crt');
+  const authorities = parseCertificates(ca, 'ca.crt');
+  const problem = trusts === 'peers' ? validateForPeers(chain, authorities, node) : null;
+  if (problem !== null) throw new Error(`${problem}, so the other nodes would refuse this one`);
   return { cert, key, ca };
 }
 
-/** Why other nodes would refuse this certificate, as far as this node can tell. */
-function faultForPeers(
+/** Returns the reason why peers would reject this certificate, or null if this node can detect none. */
+function validateForPeers(
   chain: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
   node: string | null,
 ): string | null {
-  const [own, top] = [chain[0], chain.at(-1)];
-  if (own === undefined || top === undefined) return 'tls.crt is empty';
-  if (!authorities.some((one) => top.checkIssued(one) && top.verify(one.publicKey)))
+  const [leaf, top] = [chain[0], chain.at(-1)];
+  if (leaf === undefined || top === undefined) return 'tls.crt is empty';
+  if (!authorities.some((authority) => top.checkIssued(authority) && top.verify(authority.publicKey)))
     return 'ca.crt does not hold the authority that signed tls.crt';
-  const names = namesIn(own);
-  if (node !== null && !names.includes(node)) return `tls.crt does not name ${node}, but ${namesShown(names)}`;
-  // Without an extended key usage, a certificate is for every purpose.
-  return own.keyUsage !== undefined && !Object.values(purposes).every((purpose) => own.keyUsage.includes(purpose))
+  const names = listSubjectAltNames(leaf);
+  if (node !== null && !names.includes(node))
+    return `tls.crt does not name ${node}, but ${formatCertificateNames(names)}`;
+  // A certificate without an extended key usage is valid for every purpose.
+  return leaf.keyUsage !== undefined && !Object.values(keyUsageOids).every((purpose) => leaf.keyUsage.includes(purpose))
     ? 'tls.crt is not for servers and clients (its extended key usage)'
     : null;
 }
 
-function certificatesIn(text: string, name: string): X509Certificate[] {
-  const found = text.match(/-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs) ?? [''];
-  return found.map((pem) => orThrow(`${name} is not a certificate as PEM`, () => new X509Certificate(pem)));
+function parseCertificates(text: string, name: string): X509Certificate[] {
+  const pemBlocks = text.match(/-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs) ?? [''];
+  return pemBlocks.map((pem) =>
+    withErrorMessage(`${name} is not a certificate as PEM`, () => new X509Certificate(pem)),
+  );
 }
 
-function orThrow<Value>(message: string, make: () => Value): Value {
+function withErrorMessage<Value>(message: string, create: () => Value): Value {
   try {
-    return make();
+    return create();
   } catch (error) {
     throw new Error(message, { cause: error });
   }
 }
 
-const tlsOptionsOf = (files: Files, { trusts }: CertificateFilesOptions): TlsOptions => ({
+const toTlsOptions = (files: PemFiles, { trusts }: CertificateFilesOptions): TlsOptions => ({
   ...files,
   minVersion: trusts === 'peers' ? 'TLSv1.3' : 'TLSv1.2',
 });
 
-const contextOf = (files: Files, options: CertificateFilesOptions): SecureContext =>
-  createSecureContext(tlsOptionsOf(files, options));
+const createContext = (files: PemFiles, options: CertificateFilesOptions): SecureContext =>
+  createSecureContext(toTlsOptions(files, options));

@@ -1,24 +1,24 @@
-/** The system's clocks and timers. */
+/** Implements `Clock` with the system's clocks and timers. */
 import type { Clock } from '../clock.ts';
 
-/** setTimeout takes a 32-bit delay; a longer one would fire at once. */
-const timeoutMsMax = 2 ** 31 - 1;
+/** `setTimeout` accepts a 32-bit delay. A longer one would fire immediately. */
+const maxTimeoutMs = 2 ** 31 - 1;
 
 export const realClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
-  after(delayMs, fire) {
+  after(delayMs, callback) {
     const dueMs = performance.now() + delayMs;
     let timer: NodeJS.Timeout;
-    // The event loop counts whole ms from a cached time. Without one ms more, nearly every timer would fire early, and
-    // wake the process twice. A turn may take longer than that: then wait for the rest.
+    // The event loop counts whole milliseconds from a cached time. Without the extra millisecond, nearly every timer
+    // would fire early and wake the process twice. If it still fires early, after a long turn, wait for the remainder.
     const wake = (): void => {
-      const leftMs = dueMs - performance.now();
-      if (leftMs > 0) arm(leftMs);
-      else fire();
+      const remainingMs = dueMs - performance.now();
+      if (remainingMs > 0) arm(remainingMs);
+      else callback();
     };
-    const arm = (leftMs: number): void => {
-      timer = setTimeout(wake, Math.min(Math.ceil(leftMs) + 1, timeoutMsMax));
+    const arm = (remainingMs: number): void => {
+      timer = setTimeout(wake, Math.min(Math.ceil(remainingMs) + 1, maxTimeoutMs));
     };
     arm(Math.max(0, delayMs));
     return () => clearTimeout(timer);

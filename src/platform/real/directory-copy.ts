@@ -1,14 +1,14 @@
 /**
- * Copies a data directory for reading, without most of its bytes. Tables never change once they are written, so they
- * are linked. The files that LevelDB writes or replaces are copied. Meanwhile the original is locked by its own lock
- * file, so no node runs on it. Nothing is written to the original.
+ * Makes a cheap copy of a data directory for reading. LevelDB tables are immutable, so they are hard-linked, and only
+ * the mutable files are copied. The original is locked during the copy, so that no node can run on it, and is never
+ * modified.
  */
 import { constants, copyFile, link, mkdir, mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
-import { goneSuffix } from './disk.ts';
+import { trashSuffix } from './disk.ts';
 import { openLevel } from './key-value.ts';
-import { toDiskError, ignoreAbsent } from './system-error.ts';
+import { toDiskError, ignoreNotFound } from './system-error.ts';
 
 export interface DirectoryCopy {
   readonly path: string;
@@ -18,13 +18,13 @@ export interface DirectoryCopy {
 const stores = ['log', 'index', 'log-own', 'index-own'] as const;
 const probeOptions = { compression: false, writeBufferBytes: 64 * 1024 };
 
-/** Rejects with a `DiskError` when a node uses the directory, or when there is no data directory. */
+/** Rejects with a `DiskError` if a node is using the directory, or if it is not a data directory. */
 export async function copyDirectory(dataDir: string): Promise<DirectoryCopy> {
   await assertDataDirectory(dataDir);
-  const path = await placeFor(dataDir);
+  const path = await createCopyDirectory(dataDir);
   const copy = { path, remove: () => rm(path, { recursive: true, force: true }) };
   try {
-    await copyLocked(dataDir, path);
+    await copyUnderLock(dataDir, path);
     return copy;
   } catch (error) {
     await copy.remove();
@@ -33,70 +33,70 @@ export async function copyDirectory(dataDir: string): Promise<DirectoryCopy> {
 }
 
 /**
- * Copies the directory, and removes the copy once `work` has ended, or at Ctrl-C: its hard links would keep the disk space
- * of tables that a node deletes. Rejects like `copyDirectory`.
+ * Runs `work` on a copy, and removes the copy afterward or on SIGINT or SIGTERM. Its hard links would otherwise pin the
+ * space of tables that a node later deletes. Rejects like `copyDirectory`.
  */
 export async function withDirectoryCopy<Result>(
   dataDir: string,
   work: (path: string) => Promise<Result>,
 ): Promise<Result> {
   const copy = await copyDirectory(dataDir);
-  const interrupted = (): void => void copy.remove().then(() => process.exit(130));
-  process.on('SIGINT', interrupted);
-  process.on('SIGTERM', interrupted);
+  const onSignal = (): void => void copy.remove().then(() => process.exit(130));
+  process.on('SIGINT', onSignal);
+  process.on('SIGTERM', onSignal);
   try {
     return await work(copy.path);
   } finally {
-    process.off('SIGINT', interrupted);
-    process.off('SIGTERM', interrupted);
+    process.off('SIGINT', onSignal);
+    process.off('SIGTERM', onSignal);
     await copy.remove();
   }
 }
 
 /** Rejects with a `DiskError` unless `dataDir` is a data directory. */
 export async function assertDataDirectory(dataDir: string): Promise<void> {
-  const found = await stat(dataDir).catch(() => null);
-  if (found === null)
+  const stats = await stat(dataDir).catch(() => null);
+  if (stats === null)
     throw new DiskError('io', `${dataDir} does not exist: give the data directory of a node to --data`);
-  const names = found.isDirectory() ? await readdir(dataDir) : [];
+  const names = stats.isDirectory() ? await readdir(dataDir) : [];
   if (!names.includes('log') && !names.includes('hard-state'))
     throw new DiskError('not-a-directory', `${dataDir} is not a data directory: it has neither a log nor a hard state`);
 }
 
 /**
- * The copy goes beside the data directory. When that is another file system, links do not reach it, and the copy goes
- * inside; the next start of the node deletes what is left there.
+ * Creates the copy's directory next to the data directory. If that is on another file system, where hard links cannot
+ * reach, creates it inside the data directory, where the node's next start deletes any leftovers.
  */
-async function placeFor(dataDir: string): Promise<string> {
-  const [inside, beside] = await Promise.all([stat(dataDir), stat(dirname(dataDir))]);
-  if (inside.dev === beside.dev) {
+async function createCopyDirectory(dataDir: string): Promise<string> {
+  const [dataStats, parentStats] = await Promise.all([stat(dataDir), stat(dirname(dataDir))]);
+  if (dataStats.dev === parentStats.dev) {
     const path = await mkdtemp(join(dirname(dataDir), `${basename(dataDir)}.verify-`)).catch(() => null);
     if (path !== null) return path;
   }
-  const path = join(dataDir, `verify-${process.pid}${goneSuffix}`);
+  const path = join(dataDir, `verify-${process.pid}${trashSuffix}`);
   await mkdir(path);
   return path;
 }
 
-async function copyLocked(dataDir: string, path: string): Promise<void> {
+async function copyUnderLock(dataDir: string, path: string): Promise<void> {
   const probe = join(path, 'lock');
   await mkdir(probe);
-  const isLocked = await link(join(dataDir, 'log', 'LOCK'), join(probe, 'LOCK')).then(
+  const isLinked = await link(join(dataDir, 'log', 'LOCK'), join(probe, 'LOCK')).then(
     () => true,
     () => false,
   );
-  // LevelDB locks the file itself, by whatever name it was opened: so this locks the original.
-  const lock = isLocked ? await openLevel(probe, { ...probeOptions, dataDir }) : null;
+  // LevelDB locks the inode, so locking the hard link also locks the original.
+  const lock = isLinked ? await openLevel(probe, { ...probeOptions, dataDir }) : null;
   try {
     for (const store of stores) await copyStore(join(dataDir, store), join(path, store));
-    await copyFile(join(dataDir, 'hard-state'), join(path, 'hard-state')).catch(ignoreAbsent);
+    await copyFile(join(dataDir, 'hard-state'), join(path, 'hard-state')).catch(ignoreNotFound);
   } finally {
     await lock?.close();
   }
 }
 
 async function copyStore(from: string, to: string): Promise<void> {
-  const files = await readdir(from).catch(ignoreAbsent);
+  const files = await readdir(from).catch(ignoreNotFound);
   if (files === undefined) return;
   await mkdir(to);
   for (const file of files) {

@@ -1,53 +1,54 @@
-/** `statfs`, and the file `ballast` beside the stores. */
+/** Implements `DiskSpace` with `statfs` and a `ballast` file next to the stores. */
 import { randomFillSync } from 'node:crypto';
 import { open, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MiB } from '../../common/units.ts';
-import type { DiskSpace, SpaceSeen } from '../disk-space.ts';
+import type { DiskSpace, DiskUsage } from '../disk-space.ts';
 import { syncDirectory } from './slot-file.ts';
-import { orDiskError } from './system-error.ts';
+import { withDiskErrors } from './system-error.ts';
 
-const pieceBytes = MiB;
+const chunkBytes = MiB;
 
 export class RealDiskSpace implements DiskSpace {
   readonly #dataDir: string;
-  readonly #ballast: string;
+  readonly #ballastPath: string;
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
-    this.#ballast = join(dataDir, 'ballast');
+    this.#ballastPath = join(dataDir, 'ballast');
   }
 
-  look(): Promise<SpaceSeen> {
-    return orDiskError(this.#dataDir, async () => {
+  getUsage(): Promise<DiskUsage> {
+    return withDiskErrors(this.#dataDir, async () => {
       const { bavail, blocks, bsize } = await statfs(this.#dataDir);
-      const ballast = await stat(this.#ballast).catch(() => null);
+      const ballast = await stat(this.#ballastPath).catch(() => null);
       return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, ballastBytes: ballast?.size ?? 0 };
     });
   }
 
   addBallast(bytes: number): Promise<void> {
-    return orDiskError(this.#dataDir, async () => {
+    return withDiskErrors(this.#dataDir, async () => {
       try {
-        const handle = await open(this.#ballast, 'a');
+        const handle = await open(this.#ballastPath, 'a');
         try {
-          // Random bytes: a file system that compresses would store zeros in almost no space.
-          const piece = randomFillSync(new Uint8Array(Math.min(bytes, pieceBytes)));
-          for (let left = bytes; left > 0; left -= piece.length) await handle.writeFile(piece.subarray(0, left));
+          // Use random bytes, because a compressing file system would store zeros in almost no space.
+          const chunk = randomFillSync(new Uint8Array(Math.min(bytes, chunkBytes)));
+          for (let remaining = bytes; remaining > 0; remaining -= chunk.length)
+            await handle.writeFile(chunk.subarray(0, remaining));
           await handle.sync();
         } finally {
           await handle.close();
         }
       } catch (error) {
-        await rm(this.#ballast, { force: true });
+        await rm(this.#ballastPath, { force: true });
         throw error;
       }
     });
   }
 
   releaseBallast(): Promise<void> {
-    return orDiskError(this.#dataDir, async () => {
-      await rm(this.#ballast, { force: true });
+    return withDiskErrors(this.#dataDir, async () => {
+      await rm(this.#ballastPath, { force: true });
       await syncDirectory(this.#dataDir);
     });
   }

@@ -1,14 +1,14 @@
 /**
- * Long jobs on the main thread, in slices. All jobs together get one slice per turn of the event loop,
- * in rotation, so ten lookups delay a heartbeat no more than one does (rules F2, F4).
+ * Implements `Executor` on the main thread. All jobs share one time slice per turn of the event loop, round-robin, so
+ * ten lookups delay a heartbeat no more than one does (rules F2, F4).
  */
 import type { Executor } from '../executor.ts';
 
-const sliceMsDefault = 2;
+const defaultSliceMs = 2;
 
 interface Task {
   readonly sliceMs: number;
-  /** Works until it is finished (true) or the time is up (false). */
+  /** Runs the job until the deadline. Returns true if it has finished. */
   work(deadlineMs: number): boolean;
 }
 
@@ -37,7 +37,7 @@ class RealExecutor implements Executor {
           return true;
         }
       };
-      this.#tasks.push({ sliceMs: options?.sliceMs ?? sliceMsDefault, work });
+      this.#tasks.push({ sliceMs: options?.sliceMs ?? defaultSliceMs, work });
       this.#schedule();
     });
   }
@@ -45,13 +45,13 @@ class RealExecutor implements Executor {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => this.#turn());
+    setImmediate(() => this.#runSlice());
   }
 
-  #turn(): void {
+  #runSlice(): void {
     this.#scheduled = false;
     const startMs = performance.now();
-    // A job that ends early leaves the rest of the slice to the next job. A job that used it up goes to the end.
+    // A job that finishes early leaves the rest of the slice to the next one. An unfinished job is requeued.
     for (let task = this.#tasks.shift(); task !== undefined; task = this.#tasks.shift()) {
       if (!task.work(startMs + task.sliceMs)) this.#tasks.push(task);
       if (performance.now() - startMs >= task.sliceMs) break;

@@ -1,64 +1,64 @@
 /**
- * How far V8's heap grows before it is collected. V8 counts buffers outside of its heap as if they were in it, and the heap is small.
- * So ingest needs much room, or V8 would mark the whole heap several times a second. But what is read from the disk is soon garbage,
- * and statistics read hundreds of megabytes. So they get little room, and the young generation is collected often: it holds most of
- * that garbage, and V8 does not see how large its buffers are. All statistics of 60 million spans then take a node to 215 MiB, and
- * else to 370.
+ * Tunes how far V8's heap grows between collections. V8 counts external buffers toward its small heap, so ingest needs
+ * generous headroom, or V8 would mark the whole heap several times per second. Data read from disk, however, quickly
+ * becomes garbage, and statistics queries read hundreds of megabytes. Read-heavy phases therefore get little headroom
+ * and frequent minor collections: the young generation holds most of that garbage, and V8 does not account for the size
+ * of its buffers. With this tuning, running all statistics over 60 million spans peaks at 215 MiB instead of 370 MiB.
  */
 import { setFlagsFromString } from 'node:v8';
 import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../key-value.ts';
 
-const setPercent = (percent: number): void => setFlagsFromString(`--heap-growing-percent=${percent}`);
+const setHeapGrowth = (percent: number): void => setFlagsFromString(`--heap-growing-percent=${percent}`);
 
-/** There with the flag `--expose-gc`. */
+/** Defined only with `--expose-gc`. */
 const { gc } = globalThis;
 
-interface NodeHeap {
-  /** Runs while the node reads much. */
-  readonly reading: NodeJS.Timeout;
-  isReading: boolean;
-  hasRoom: boolean;
-  /** Bytes since the last change. */
-  read: number;
-  written: number;
+interface HeapState {
+  /** Ends the read-heavy phase when it fires. */
+  readonly readPhaseTimer: NodeJS.Timeout;
+  isReadHeavy: boolean;
+  hasHeadroom: boolean;
+  /** Bytes read and written since the counters were last reset. */
+  bytesRead: number;
+  bytesWritten: number;
 }
 
-/** null: this process is no node of a cluster. */
-let heap: NodeHeap | null = null;
+/** Null unless this process is a cluster node. */
+let heap: HeapState | null = null;
 
-/** For processes that only take in spans. */
-export function makeRoomForIngest(): void {
-  setPercent(limits.heapGrowingPercent);
+/** Tunes the heap for a process that only ingests spans. */
+export function tuneHeapForIngest(): void {
+  setHeapGrowth(limits.heapGrowingPercent);
 }
 
-/** For nodes, which also read from their disk. */
-export function makeRoomWhileIngesting(): void {
-  setPercent(limits.heapGrowingPercentReading);
-  const reading = setTimeout(() => {
-    if (heap !== null) [heap.isReading, heap.written] = [false, 0];
+/** Tunes the heap for a node, which alternates between ingesting and reading from disk. */
+export function enableAdaptiveHeapTuning(): void {
+  setHeapGrowth(limits.heapGrowingPercentReading);
+  const readPhaseTimer = setTimeout(() => {
+    if (heap !== null) [heap.isReadHeavy, heap.bytesWritten] = [false, 0];
   }, limits.heapReadingMs).unref();
-  heap = { reading, isReading: false, hasRoom: false, read: 0, written: 0 };
+  heap = { readPhaseTimer, isReadHeavy: false, hasHeadroom: false, bytesRead: 0, bytesWritten: 0 };
 }
 
-/** These are about to be written to the disk. */
-export function noteWritten(operations: readonly KeyValueOperation[]): void {
-  if (heap === null || heap.hasRoom || heap.isReading) return;
-  for (const operation of operations) if (operation.type === 'put') heap.written += operation.value.length;
-  if (heap.written < limits.heapBytesNoted) return;
-  heap.hasRoom = true;
-  setPercent(limits.heapGrowingPercent);
+/** Accounts for operations that are about to be written to disk. */
+export function recordDiskWrite(operations: readonly KeyValueOperation[]): void {
+  if (heap === null || heap.hasHeadroom || heap.isReadHeavy) return;
+  for (const operation of operations) if (operation.type === 'put') heap.bytesWritten += operation.value.length;
+  if (heap.bytesWritten < limits.heapBytesNoted) return;
+  heap.hasHeadroom = true;
+  setHeapGrowth(limits.heapGrowingPercent);
 }
 
-/** Bytes that were read from the disk. */
-export function noteRead(bytes: number): void {
+/** Accounts for bytes that were read from disk. */
+export function recordDiskRead(bytes: number): void {
   if (heap === null) return;
-  heap.read += bytes;
-  if (heap.read < limits.heapBytesNoted) return;
-  heap.read = 0;
-  if (heap.hasRoom) setPercent(limits.heapGrowingPercentReading);
-  heap.hasRoom = false;
-  heap.isReading = true;
-  heap.reading.refresh();
+  heap.bytesRead += bytes;
+  if (heap.bytesRead < limits.heapBytesNoted) return;
+  heap.bytesRead = 0;
+  if (heap.hasHeadroom) setHeapGrowth(limits.heapGrowingPercentReading);
+  heap.hasHeadroom = false;
+  heap.isReadHeavy = true;
+  heap.readPhaseTimer.refresh();
   gc?.({ type: 'minor' });
 }

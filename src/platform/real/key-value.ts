@@ -1,6 +1,6 @@
 /**
- * `KeyValue` on LevelDB, without any encoding. LevelDB neither syncs by default nor checks what it reads: callers do
- * both.
+ * Implements `KeyValueStore` on LevelDB with raw keys and values. LevelDB neither syncs by default nor verifies what it
+ * reads, so callers must do both.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,27 +8,27 @@ import { Level } from 'level';
 import { KiB } from '../../common/units.ts';
 import { DiskError } from '../disk-error.ts';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../key-value.ts';
-import { noteRead, noteWritten } from './heap-growth.ts';
-import { toDiskError, orDiskError } from './system-error.ts';
+import { recordDiskRead, recordDiskWrite } from './heap-growth.ts';
+import { toDiskError, withDiskErrors } from './system-error.ts';
 
 export interface LevelOptions {
-  /** snappy inside tables. Off where values are compressed already. */
+  /** Enables Snappy in tables. Disable it if the values are already compressed. */
   readonly compression: boolean;
-  /** Bytes of the memtable: memory per store about 2-5 times this, file count = data / this. */
+  /** The memtable size. A store uses about 2 to 5 times this much memory, and has one file per memtable of data. */
   readonly writeBufferBytes: number;
   /** The data directory, for error messages. */
   readonly dataDir: string;
 }
 
-/** Bytes an iterator fetches per trip to the thread pool. */
+/** The number of bytes that an iterator fetches per trip to the thread pool. */
 const iteratorBytes = 256 * KiB;
 
-/** The types of `level` leave out this method, because its store in browsers does not have it. */
-type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> };
+/** The `level` typings omit this method, because the browser implementation lacks it. */
+type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, maxSuffix: Uint8Array): Promise<void> };
 
 export async function openLevel(path: string, options: LevelOptions): Promise<KeyValueStore> {
-  // Check before `Level` is created: it opens itself in the next turn.
-  await refuseHeadless(path, options.dataDir);
+  // Check before constructing `Level`, which opens the store automatically in the next turn.
+  await assertValidCurrentFile(path, options.dataDir);
   const store = new Level<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
     valueEncoding: 'view',
@@ -44,12 +44,12 @@ export async function openLevel(path: string, options: LevelOptions): Promise<Ke
 }
 
 /**
- * Refuses a store without a valid file CURRENT. LevelDB would begin an empty store and delete all tables, though they
- * are sound. A CURRENT that names a missing MANIFEST is refused, too. Both are easily repaired by hand.
+ * Rejects a store whose CURRENT file is missing, invalid or names a missing MANIFEST. Without CURRENT, LevelDB would
+ * create an empty store and delete all the intact tables. These problems are easy to repair manually.
  */
-async function refuseHeadless(path: string, dataDir: string): Promise<void> {
+async function assertValidCurrentFile(path: string, dataDir: string): Promise<void> {
   const files = await readdir(path).catch((): string[] => []);
-  // A crash during the creation of a store leaves only a MANIFEST.
+  // A crash while a store is being created leaves only a MANIFEST.
   if (!files.some((file) => /\.(ldb|sst|log)$/.test(file))) return;
   const current = await readFile(join(path, 'CURRENT'), 'latin1').catch(() => '');
   if (files.includes(current.trimEnd()) && current.endsWith('\n')) return;
@@ -64,7 +64,7 @@ async function refuseHeadless(path: string, dataDir: string): Promise<void> {
 class LevelKeyValue implements KeyValueStore {
   readonly #store: Store;
   readonly #dataDir: string;
-  readonly #reads = new RunningReads();
+  readonly #reads = new InFlightReads();
   #failure: DiskError | null = null;
 
   constructor(store: Store, dataDir: string) {
@@ -73,21 +73,21 @@ class LevelKeyValue implements KeyValueStore {
   }
 
   get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#read(async () => plain(await this.#store.get(key)));
+    return this.#read(async () => toUint8Array(await this.#store.get(key)));
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#read(async () => (await this.#store.getMany([...keys])).map((value) => plain(value)));
+    return this.#read(async () => (await this.#store.getMany([...keys])).map((value) => toUint8Array(value)));
   }
 
   #read<T>(read: () => Promise<T>): Promise<T> {
-    return this.#reads.run(() => orDiskError(this.#dataDir, read));
+    return this.#reads.run(() => withDiskErrors(this.#dataDir, read));
   }
 
   async batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void> {
-    // No write after a failed one: it could be acknowledged though an earlier write is missing (rule A5).
+    // Never write after a failed write: the new write could be acknowledged although an earlier one is lost (rule A5).
     if (this.#failure !== null) throw this.#failure;
-    noteWritten(operations);
+    recordDiskWrite(operations);
     try {
       await this.#store.batch([...operations], { sync: options.sync });
     } catch (error) {
@@ -98,63 +98,66 @@ class LevelKeyValue implements KeyValueStore {
 
   range(options: KeyValueRange): Promise<[key: Uint8Array, value: Uint8Array][]> {
     return this.#read(async () => {
-      const pairs = await this.#store.iterator(iteratorOptions(options)).all();
-      return pairs.map(([key, value]): [Uint8Array, Uint8Array] => [plain(key), plain(value)]);
+      const pairs = await this.#store.iterator(toIteratorOptions(options)).all();
+      return pairs.map(([key, value]): [Uint8Array, Uint8Array] => [toUint8Array(key), toUint8Array(value)]);
     });
   }
 
   keys(options: KeyValueRange): Promise<Uint8Array[]> {
-    return this.#read(async () => (await this.#store.keys(iteratorOptions(options)).all()).map((key) => plain(key)));
+    return this.#read(async () =>
+      (await this.#store.keys(toIteratorOptions(options)).all()).map((key) => toUint8Array(key)),
+    );
   }
 
   /**
-   * LevelDB alone would keep some of the former values:
+   * A plain `compactRange` would leave some old values on disk, for two reasons:
    *
-   * - It writes all that it has in memory into one table, also a value and what replaced it, and merges a table only with another one that
-   *   overlaps it. So two deletions of keys that never exist, around the range, make such a table.
-   * - It keeps what a read that has begun earlier may see, and deletes the former tables only if no read uses them just then.
+   * - LevelDB flushes the whole memtable into one table, including overwritten values, and compacts a table only with
+   *   another that overlaps it. Deleting two nonexistent keys around the range creates such an overlapping table.
+   * - LevelDB retains the values that earlier reads may still see, and deletes obsolete tables only if no read is using
+   *   them at that moment.
    */
   async compact({ gte, lt }: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void> {
-    await this.#writeMemory();
-    const around = [below(gte), behind(lt)];
+    await this.#flushMemtable();
+    const boundaryKeys = [keyBefore(gte), keyAfter(lt)];
     await this.batch(
-      around.map((key) => ({ type: 'del', key })),
+      boundaryKeys.map((key) => ({ type: 'del', key })),
       { sync: false },
     );
-    await this.#reads.end();
-    await orDiskError(this.#dataDir, () => this.#store.compactRange(gte, lt));
-    await this.#reads.end();
-    // Deletes the files that nothing needs any more, too.
-    await this.#writeMemory();
+    await this.#reads.drain();
+    await withDiskErrors(this.#dataDir, () => this.#store.compactRange(gte, lt));
+    await this.#reads.drain();
+    // This also deletes obsolete files.
+    await this.#flushMemtable();
   }
 
-  #writeMemory(): Promise<void> {
-    return orDiskError(this.#dataDir, () => this.#store.compactRange(behindAll, behindAll));
+  #flushMemtable(): Promise<void> {
+    return withDiskErrors(this.#dataDir, () => this.#store.compactRange(keyAfterAll, keyAfterAll));
   }
 
   close(): Promise<void> {
-    return orDiskError(this.#dataDir, () => this.#store.close());
+    return withDiskErrors(this.#dataDir, () => this.#store.close());
   }
 }
 
-const end = new Uint8Array(8).fill(0xff);
-const behindAll = Uint8Array.of(...end, ...end);
+const maxSuffix = new Uint8Array(8).fill(0xff);
+const keyAfterAll = Uint8Array.of(...maxSuffix, ...maxSuffix);
 
-/** A key right behind `key` that no store has. */
-const behind = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, ...end);
+/** Returns a key just after `key` that no store contains. */
+const keyAfter = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, ...maxSuffix);
 
-/** The same right before `key`. */
-function below(key: Uint8Array): Uint8Array {
-  const before = behind(key);
-  for (let at = key.length - 1; at >= 0; at -= 1) {
-    const byte = before[at] ?? 0;
-    before[at] = (byte + 0xff) & 0xff;
-    if (byte > 0) return before;
+/** Returns a key just before `key` that no store contains. */
+function keyBefore(key: Uint8Array): Uint8Array {
+  const result = keyAfter(key);
+  for (let index = key.length - 1; index >= 0; index -= 1) {
+    const byte = result[index] ?? 0;
+    result[index] = (byte + 0xff) & 0xff;
+    if (byte > 0) return result;
   }
   return new Uint8Array(0);
 }
 
-function iteratorOptions(range: KeyValueRange) {
+function toIteratorOptions(range: KeyValueRange) {
   return {
     gte: range.gte,
     lt: range.lt,
@@ -164,46 +167,48 @@ function iteratorOptions(range: KeyValueRange) {
   };
 }
 
-/** The same bytes as a plain Uint8Array, because `slice` of a Buffer does not copy. */
-function plain(bytes: Uint8Array): Uint8Array;
-function plain(bytes: Uint8Array | undefined): Uint8Array | undefined;
-function plain(bytes: Uint8Array | undefined): Uint8Array | undefined {
+/** Returns a plain Uint8Array view, because `Buffer.slice` does not copy as callers expect. */
+function toUint8Array(bytes: Uint8Array): Uint8Array;
+function toUint8Array(bytes: Uint8Array | undefined): Uint8Array | undefined;
+function toUint8Array(bytes: Uint8Array | undefined): Uint8Array | undefined {
   if (bytes === undefined) return undefined;
-  noteRead(bytes.length);
+  recordDiskRead(bytes.length);
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 interface Generation {
   running: number;
-  ended: () => void;
+  onDrained: () => void;
 }
 
-const newGeneration = (): Generation => ({ running: 0, ended: () => undefined });
+const createGeneration = (): Generation => ({ running: 0, onDrained: () => undefined });
 
-/** The reads of a store that have begun and not ended, so that a compaction can wait for them. Counted, because there are many. */
-class RunningReads {
-  #now = newGeneration();
-  #earlier: Promise<unknown> = Promise.resolve();
+/**
+ * Tracks in-flight reads so that a compaction can wait for them. It counts them by generation, because there are many.
+ */
+class InFlightReads {
+  #current = createGeneration();
+  #earlierGenerations: Promise<unknown> = Promise.resolve();
 
   async run<T>(read: () => Promise<T>): Promise<T> {
-    const generation = this.#now;
+    const generation = this.#current;
     generation.running += 1;
     try {
       return await read();
     } finally {
       generation.running -= 1;
-      if (generation.running === 0) generation.ended();
+      if (generation.running === 0) generation.onDrained();
     }
   }
 
-  /** Resolves when all reads that have begun until now have ended. */
-  async end(): Promise<void> {
-    const generation = this.#now;
+  /** Resolves once all reads that started before the call have finished. */
+  async drain(): Promise<void> {
+    const generation = this.#current;
     if (generation.running > 0) {
-      this.#now = newGeneration();
-      const ended = new Promise<void>((resolve) => (generation.ended = resolve));
-      this.#earlier = Promise.all([this.#earlier, ended]);
+      this.#current = createGeneration();
+      const drained = new Promise<void>((resolve) => (generation.onDrained = resolve));
+      this.#earlierGenerations = Promise.all([this.#earlierGenerations, drained]);
     }
-    await this.#earlier;
+    await this.#earlierGenerations;
   }
 }

@@ -25,7 +25,7 @@ const editFields: Readonly<Record<number, string>> = {
   9: 'n',
 };
 
-/** Returns the numbers of the tables in use, or null if the MANIFEST is damaged and any table may be in use. */
+/** Returns the numbers of the live tables, or null if the MANIFEST is corrupt and any table may be live. */
 export function parseLiveTables(manifest: Buffer): ReadonlySet<number> | null {
   const edits = splitRecords(manifest);
   if (edits === null || edits.length === 0) return null;
@@ -40,15 +40,15 @@ function splitRecords(log: Buffer): Buffer[] | null {
   let fragments: Buffer[] = [];
   for (let start = 0; start < log.length; start += logBlockBytes) {
     const block = log.subarray(start, start + logBlockBytes);
-    for (let at = 0; at + logHeaderBytes <= block.length;) {
-      const end = at + logHeaderBytes + block.readUInt16LE(at + 4);
+    for (let offset = 0; offset + logHeaderBytes <= block.length;) {
+      const end = offset + logHeaderBytes + block.readUInt16LE(offset + 4);
       if (end > block.length) return block.length < logBlockBytes ? records : null;
-      if (block.readUInt32LE(at) !== maskedCrc32c(block.subarray(at + 6, end))) return null;
-      const type = block[at + 6];
+      if (block.readUInt32LE(offset) !== maskedCrc32c(block.subarray(offset + 6, end))) return null;
+      const type = block[offset + 6];
       if (type === fragmentTypes.full || type === fragmentTypes.first) fragments = [];
-      fragments.push(block.subarray(at + logHeaderBytes, end));
+      fragments.push(block.subarray(offset + logHeaderBytes, end));
       if (type === fragmentTypes.full || type === fragmentTypes.last) records.push(Buffer.concat(fragments));
-      at = end;
+      offset = end;
     }
   }
   return records;
@@ -56,26 +56,26 @@ function splitRecords(log: Buffer): Buffer[] | null {
 
 /** Returns false if the edit is malformed. Deletions precede additions, so a table that changes its level stays live. */
 function applyEdit(edit: Buffer, live: Set<number>): boolean {
-  let at = 0;
+  let offset = 0;
   const readVarint = (): number => {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
-      const byte = edit[at++] ?? 0;
+      const byte = edit[offset++] ?? 0;
       value += (byte & 127) * scale;
       if (byte < 128) return value;
     }
   };
-  while (at < edit.length) {
+  while (offset < edit.length) {
     const tag = readVarint();
     const fields = editFields[tag];
     if (fields === undefined) return false;
     const [, table = 0] = Array.from(fields, (field) => {
       const value = readVarint();
-      if (field === 's') at += value;
+      if (field === 's') offset += value;
       return value;
     });
     if (tag === deletedFileTag) live.delete(table);
     if (tag === newFileTag) live.add(table);
   }
-  return at === edit.length;
+  return offset === edit.length;
 }

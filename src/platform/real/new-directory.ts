@@ -1,30 +1,30 @@
 /**
- * Makes a data directory that appears whole: it is made in a folder inside, and then moved up. If that is interrupted,
- * the next start of a node, or the next call, deletes the folder.
+ * Populates a new data directory by building its contents in a subdirectory and then moving them up. If that is
+ * interrupted, the next call or node start deletes the subdirectory.
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
-import { goneSuffix } from './disk.ts';
+import { trashSuffix } from './disk.ts';
 import { syncDirectory } from './slot-file.ts';
 import { toDiskError } from './system-error.ts';
 
-/** Of the file system itself, at its root. */
-export const notOurs = 'lost+found';
+/** The file system creates this directory at its root, so it does not count as content. */
+export const lostAndFound = 'lost+found';
 
-/** Rejects with a `DiskError`, before anything is changed, when the directory holds anything. */
+/** Rejects with a `DiskError`, without changing anything, if the directory is not empty. */
 export async function withNewDirectory<Result>(
   dataDir: string,
   work: (path: string) => Promise<Result>,
 ): Promise<Result> {
-  const path = join(dataDir, `new${goneSuffix}`);
+  const path = join(dataDir, `new${trashSuffix}`);
   try {
     await mkdir(dataDir, { recursive: true });
-    const held = (await readdir(dataDir)).find((name) => name !== notOurs && !name.endsWith(goneSuffix));
-    if (held !== undefined)
+    const existing = (await readdir(dataDir)).find((name) => name !== lostAndFound && !name.endsWith(trashSuffix));
+    if (existing !== undefined)
       throw new DiskError(
         'io',
-        `${dataDir} is not empty (it holds ${held}), and nothing is overwritten: give an empty --data`,
+        `${dataDir} is not empty (it holds ${existing}), and nothing is overwritten: give an empty --data`,
       );
     await rm(path, { recursive: true, force: true });
     await mkdir(path);

@@ -1,13 +1,13 @@
-/** How many files and connections this process may have open at a time. */
+/** Reads this process's file descriptor limit. */
 import { report } from 'node:process';
 
 interface Report {
   readonly userLimits?: { readonly open_files?: { readonly soft: number | 'unlimited' } };
 }
 
-/** Infinity: the system sets no limit. */
-export function openFilesMax(): number {
-  // Node.js has no other way to ask for it. To look up the names of remote hosts would take long.
+/** Returns Infinity if there is no limit. */
+export function getOpenFileLimit(): number {
+  // The diagnostic report is Node.js's only API for this. Exclude its network section, whose DNS lookups are slow.
   Object.assign(report, { excludeNetwork: true });
   const { userLimits } = report.getReport() as Report;
   const soft = userLimits?.open_files?.soft;

@@ -1,32 +1,37 @@
 /**
- * TLS between nodes (`--peer-tls`): both sides show a certificate. The host does not matter, because members move. The
- * certificate names the node, and the transport compares that name with what the node says about itself.
+ * Mutual TLS between nodes (`--peer-tls`). Host names are not verified, because members can move. Instead, the
+ * certificate names the node, and the transport compares that name with the node's hello.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
 import { limits } from '../../common/limits.ts';
-import { faultOf, namesIn, namesShown, purposes } from '../certificates.ts';
-import type { Proof } from '../pipe.ts';
+import {
+  describeCertificateError,
+  listSubjectAltNames,
+  formatCertificateNames,
+  keyUsageOids,
+} from '../certificates.ts';
+import type { TlsIdentity } from '../pipe.ts';
 import type { CertificateFiles } from './certificate-files.ts';
 
 export interface PeerTlsOptions {
   readonly certificates: Pick<CertificateFiles, 'context' | 'createServer'>;
-  /** `prefer`: also takes connections without TLS, and opens them to nodes that do not speak it yet. */
+  /** `prefer` also accepts plaintext connections, and falls back to plaintext for nodes that do not use TLS yet. */
   readonly mode: 'require' | 'prefer';
-  /** A certificate with such a name may be that of any node; null: each node has its own. */
+  /** A certificate with a matching name is valid for any node. Null if each node must have its own certificate. */
   readonly san: RegExp | null;
 }
 
-type OnSocket = (socket: Socket, proof: Proof) => void;
+type OnSocket = (socket: Socket, identity: TlsIdentity) => void;
 
-/** The first byte of a TLS connection. Connections without TLS begin with the length of a frame, which is small. */
+/** The first byte of a TLS connection. Plaintext connections start with a frame length, whose first byte is smaller. */
 const tlsHandshake = 0x16;
 
 export class PeerTls {
   readonly #options: PeerTlsOptions;
-  /** Whether a connection that fails with TLS may be opened without. */
+  /** Whether a connection may fall back to plaintext if TLS fails. */
   readonly allowsPlain: boolean;
 
   constructor(options: PeerTlsOptions) {
@@ -34,38 +39,40 @@ export class PeerTls {
     this.allowsPlain = options.mode === 'prefer';
   }
 
-  /** A function that takes accepted connections, and hands them to `onSocket` once it is known who is there. */
-  acceptor(onSocket: OnSocket): (socket: Socket) => void {
+  /**
+   * Returns a handler for accepted sockets, which passes each one to `onSocket` once the peer's identity is determined.
+   */
+  createAcceptor(onSocket: OnSocket): (socket: Socket) => void {
     const { certificates } = this.#options;
-    const greeted = new Set<Socket>();
-    // A socket whose handshake failed does not know its address any more.
+    const handshaking = new Set<Socket>();
+    // A socket loses its remote address when its handshake fails, so track the address separately.
     const sources = new AsyncLocalStorage<{ readonly raw: Socket; readonly address: string }>();
-    const pass: OnSocket = (socket, proof) => {
+    const deliver: OnSocket = (socket, identity) => {
       const source = sources.getStore();
-      if (source !== undefined) greeted.delete(source.raw);
-      onSocket(socket, proof);
+      if (source !== undefined) handshaking.delete(source.raw);
+      onSocket(socket, identity);
     };
-    const layer = certificates.createServer({ handshakeTimeout: limits.connectTimeoutMs });
-    layer.on('secureConnection', (socket) => pass(socket, this.#proofOf(socket)));
-    layer.on('tlsClientError', ({ code }: NodeJS.ErrnoException, socket) => {
-      // Node.js leaves it to its caller to close the connection. The transport closes those that it refuses.
+    const tlsServer = certificates.createServer({ handshakeTimeout: limits.connectTimeoutMs });
+    tlsServer.on('secureConnection', (socket) => deliver(socket, this.#identify(socket)));
+    tlsServer.on('tlsClientError', ({ code }: NodeJS.ErrnoException, socket) => {
+      // Node.js leaves closing the socket to the caller. The transport closes the connections that it rejects.
       if (code === 'ECONNRESET') socket.destroy();
       else
-        pass(socket, {
+        deliver(socket, {
           kind: 'refused',
-          why: `the TLS handshake with ${sources.getStore()?.address} failed (${code})`,
+          reason: `the TLS handshake with ${sources.getStore()?.address} failed (${code})`,
         });
     });
     return (socket) => {
-      // As in the transport: a crowd that says nothing must not keep a node out.
-      const [oldest] = greeted;
-      if (oldest !== undefined && greeted.size >= limits.strangersMax) {
-        greeted.delete(oldest);
+      // As in the transport, evict the oldest pending handshake, so that idle connections cannot lock out a node.
+      const [oldest] = handshaking;
+      if (oldest !== undefined && handshaking.size >= limits.strangersMax) {
+        handshaking.delete(oldest);
         oldest.destroy();
       }
       const address = socket.remoteAddress ?? '';
-      greeted.add(socket);
-      socket.once('close', () => greeted.delete(socket));
+      handshaking.add(socket);
+      socket.once('close', () => handshaking.delete(socket));
       socket.on('error', () => undefined);
       socket.setTimeout(limits.connectTimeoutMs, () => socket.destroy());
       socket.once('readable', () => {
@@ -74,28 +81,28 @@ export class PeerTls {
         socket.unshift(first);
         socket.setTimeout(0);
         const isTls = first[0] === tlsHandshake;
-        const why = `${address} connected without TLS: start that node with --peer-tls`;
+        const reason = `${address} connected without TLS: start that node with --peer-tls`;
         sources.run({ raw: socket, address }, () => {
-          if (isTls) layer.emit('connection', socket);
-          else pass(socket, this.allowsPlain ? { kind: 'plain', why } : { kind: 'refused', why });
+          if (isTls) tlsServer.emit('connection', socket);
+          else deliver(socket, this.allowsPlain ? { kind: 'plain', reason } : { kind: 'refused', reason });
         });
       });
     };
   }
 
-  /** Speaks TLS on a connection that this node has opened. Rejects with the reason if the other side does not. */
+  /** Upgrades an outbound connection to TLS. Rejects with the reason if the handshake fails. */
   async secure(
     socket: Socket,
     { timeoutMs }: { readonly timeoutMs: number },
-  ): Promise<{ readonly socket: Socket; readonly proof: Proof }> {
+  ): Promise<{ readonly socket: Socket; readonly identity: TlsIdentity }> {
     const { context: secureContext } = this.#options.certificates;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const secured = connect({
       socket,
       secureContext,
-      // `#proofOf` refuses a wrong certificate. Node.js would do so without a word to the other side.
+      // `#identify` rejects invalid certificates. Node.js would do so without giving the peer a reason.
       rejectUnauthorized: false,
-      // The certificate names the node, and need not name its host.
+      // The certificate identifies the node, and need not name its host.
       checkServerIdentity: () => undefined,
     });
     const timer = setTimeout(() => secured.destroy(new Error(`no TLS within ${timeoutMs} ms`)), timeoutMs);
@@ -104,29 +111,30 @@ export class PeerTls {
       reject(new Error(code === 'ECONNRESET' ? 'it does not take TLS: start that node with --peer-tls' : message)),
     );
     await promise.finally(() => clearTimeout(timer));
-    return { socket: secured, proof: this.#proofOf(secured) };
+    return { socket: secured, identity: this.#identify(secured) };
   }
 
-  #proofOf(socket: TLSSocket): Proof {
+  #identify(socket: TLSSocket): TlsIdentity {
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined)
-      return { kind: 'refused', why: `the program at ${socket.remoteAddress} showed no certificate` };
-    if (!socket.authorized) return { kind: 'refused', why: refusalOf(certificate, String(socket.authorizationError)) };
-    // That of a client must not pass for a node. Without an extended key usage, a certificate is for every purpose.
-    if (certificate.keyUsage !== undefined && !certificate.keyUsage.includes(purposes.server))
-      return { kind: 'refused', why: refusalOf(certificate, 'INVALID_PURPOSE') };
-    const names = nodeNamesIn(certificate);
+      return { kind: 'refused', reason: `the program at ${socket.remoteAddress} showed no certificate` };
+    if (!socket.authorized)
+      return { kind: 'refused', reason: formatRejection(certificate, String(socket.authorizationError)) };
+    // A client certificate must not authenticate a node. One without an extended key usage is valid for every purpose.
+    if (certificate.keyUsage !== undefined && !certificate.keyUsage.includes(keyUsageOids.server))
+      return { kind: 'refused', reason: formatRejection(certificate, 'INVALID_PURPOSE') };
+    const names = listNodeNames(certificate);
     const { san } = this.#options;
     return { kind: 'certificate', names, isAnyNode: san !== null && names.some((name) => san.test(name)) };
   }
 }
 
 /**
- * The names that can be those of a node. The certificates of all nodes may have the same names for their own machine, so
- * these prove nothing.
+ * Returns the names that can identify a node. IP addresses and `localhost` cannot, because the certificates of all
+ * nodes may share them.
  */
-const nodeNamesIn = (certificate: X509Certificate): string[] =>
-  namesIn(certificate).filter((name) => isIP(name) === 0 && name !== 'localhost');
+const listNodeNames = (certificate: X509Certificate): string[] =>
+  listSubjectAltNames(certificate).filter((name) => isIP(name) === 0 && name !== 'localhost');
 
-const refusalOf = (certificate: X509Certificate, code: string): string =>
-  `the certificate for ${namesShown(nodeNamesIn(certificate))} is refused: ${faultOf(code)}`;
+const formatRejection = (certificate: X509Certificate, code: string): string =>
+  `the certificate for ${formatCertificateNames(listNodeNames(certificate))} is refused: ${describeCertificateError(code)}`;

@@ -1,44 +1,51 @@
-/** `PipeNetwork` on TCP. Small writes are not delayed. All that is written in one turn leaves in one system call. */
+/**
+ * Implements `PipeNetwork` on TCP with Nagle's algorithm disabled. Writes within one event loop turn share a system
+ * call.
+ */
 import { connect, createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { toError } from '../../common/errors.ts';
 import { KiB } from '../../common/units.ts';
-import { cannotResolve, everywhere, isLiteral } from '../hosts.ts';
-import type { Address, Pipe, PipeListener, PipeNetwork, Proof } from '../pipe.ts';
-import { Names } from './names.ts';
+import { unresolvedNameMessage, allInterfaces, isIpLiteral } from '../hosts.ts';
+import type { Address, Pipe, PipeListener, PipeNetwork, TlsIdentity } from '../pipe.ts';
+import { DnsCache } from './dns-cache.ts';
 import type { PeerTls } from './peer-tls.ts';
 
-/** Up to this many bytes, pieces are copied into one buffer: that costs less than to hand over each piece by itself. */
-const joinedBytesMax = 16 * KiB;
+/** Chunks up to this total size are concatenated, which is cheaper than writing them individually. */
+const maxConcatenatedBytes = 16 * KiB;
 
 export interface RealPipeNetworkOptions {
-  readonly names?: Names;
-  /** The addresses of this machine. */
-  readonly ownHosts?: () => readonly string[];
-  /** null: pipes are plain TCP. */
+  readonly dnsCache?: DnsCache;
+  /** Returns the addresses of this machine. */
+  readonly localAddresses?: () => readonly string[];
+  /** Null for plaintext TCP. */
   readonly tls?: PeerTls | null;
 }
 
 export class RealPipeNetwork implements PipeNetwork {
-  readonly #names: Names;
-  readonly #ownHosts: () => readonly string[];
+  readonly #dnsCache: DnsCache;
+  readonly #localAddresses: () => readonly string[];
   readonly #tls: PeerTls | null;
 
-  constructor({ names = new Names(), ownHosts = hostsOfInterfaces, tls = null }: RealPipeNetworkOptions = {}) {
+  constructor({
+    dnsCache = new DnsCache(),
+    localAddresses = listInterfaceAddresses,
+    tls = null,
+  }: RealPipeNetworkOptions = {}) {
     this.#tls = tls;
-    this.#names = names;
-    this.#ownHosts = ownHosts;
+    this.#dnsCache = dnsCache;
+    this.#localAddresses = localAddresses;
   }
 
   async listen(address: Address, onPipe: (pipe: Pipe) => void): Promise<PipeListener> {
-    const take = (socket: Socket, proof?: Proof): void => onPipe(new SocketPipe(socket, proof));
-    const onSocket = this.#tls?.acceptor(take) ?? take;
+    const accept = (socket: Socket, identity?: TlsIdentity): void => onPipe(new SocketPipe(socket, identity));
+    const onSocket = this.#tls?.createAcceptor(accept) ?? accept;
     try {
-      return await listenAt(address, onSocket);
+      return await listenOn(address, onSocket);
     } catch (error) {
-      if (address.host !== everywhere || (error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
-      // Perhaps another process has the port at an address that belongs to no interface, for example 127.0.0.53.
-      return listenAtEach(this.#ownHosts(), address, onSocket);
+      if (address.host !== allInterfaces || (error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
+      // Another process may have bound the port on an address that belongs to no interface, such as 127.0.0.53.
+      return listenOnAll(this.#localAddresses(), address, onSocket);
     }
   }
 
@@ -47,26 +54,26 @@ export class RealPipeNetwork implements PipeNetwork {
     if (this.#tls === null) return new SocketPipe(socket);
     try {
       const secured = await this.#tls.secure(socket, options);
-      return new SocketPipe(secured.socket, secured.proof);
+      return new SocketPipe(secured.socket, secured.identity);
     } catch (error) {
       if (!this.#tls.allowsPlain) throw error;
-      return new SocketPipe(await this.#dial(address, options), { kind: 'plain', why: toError(error).message });
+      return new SocketPipe(await this.#dial(address, options), { kind: 'plain', reason: toError(error).message });
     }
   }
 
   #dial(address: Address, options: { readonly timeoutMs: number }): Promise<Socket> {
     return new Promise((resolve, reject) => {
       const { host, port } = address;
-      const lookup = this.#names.lookup(options.timeoutMs / 2);
+      const lookup = this.#dnsCache.lookup(options.timeoutMs / 2);
       const socket = connect({ host, port, noDelay: true, lookup });
-      let isResolved = isLiteral(host);
+      let isResolved = isIpLiteral(host);
       socket.once('lookup', (error) => (isResolved = error === null));
       const timer = setTimeout(() => {
         socket.destroy(new Error(`no answer from ${address.host}:${address.port} within ${options.timeoutMs} ms`));
       }, options.timeoutMs);
       socket.once('error', (error) => {
         clearTimeout(timer);
-        reject(isResolved ? asOne(error) : new Error(`${cannotResolve} ${host}`, { cause: error }));
+        reject(isResolved ? flattenError(error) : new Error(`${unresolvedNameMessage} ${host}`, { cause: error }));
       });
       socket.once('connect', () => {
         clearTimeout(timer);
@@ -77,38 +84,38 @@ export class RealPipeNetwork implements PipeNetwork {
 }
 
 /**
- * For a name with several addresses, Node.js gives an error without a message, which holds one error for each address.
+ * For a name with several addresses, Node.js throws an AggregateError without a message. Combines its inner messages.
  */
-const asOne = (error: Error): Error =>
+const flattenError = (error: Error): Error =>
   error instanceof AggregateError
-    ? Object.assign(new Error(error.errors.map((each: Error) => each.message).join(', '), { cause: error }), {
+    ? Object.assign(new Error(error.errors.map((inner: Error) => inner.message).join(', '), { cause: error }), {
         code: (error as NodeJS.ErrnoException).code,
       })
     : error;
 
-function listenAt(address: Address, onSocket: (socket: Socket) => void): Promise<PipeListener> {
+function listenOn(address: Address, onSocket: (socket: Socket) => void): Promise<PipeListener> {
   return new Promise((resolve, reject) => {
     const server = createServer({ noDelay: true }, (socket) => onSocket(socket));
     server.once('error', reject);
-    // Without a host Node takes :: for all interfaces, and 0.0.0.0 on a machine without IPv6.
-    server.listen({ port: address.port, ...(address.host === everywhere ? {} : { host: address.host }) }, () => {
+    // Without a host, Node.js binds `::`, or 0.0.0.0 on a machine without IPv6.
+    server.listen({ port: address.port, ...(address.host === allInterfaces ? {} : { host: address.host }) }, () => {
       server.removeListener('error', reject);
-      // Failing to accept one connection (EMFILE) must not stop the node; the peer tries again.
+      // A failed accept, such as EMFILE, must not stop the node. The peer will retry.
       server.on('error', () => {});
       const bound = server.address();
       const port = bound !== null && typeof bound === 'object' ? bound.port : address.port;
-      resolve(listenerOf({ host: address.host, port }, () => server.close()));
+      resolve(createListener({ host: address.host, port }, () => server.close()));
     });
   });
 }
 
-/** Listens at all of `hosts`, or rejects. */
-async function listenAtEach(
+/** Listens on every one of `hosts`, or rejects if any fails. */
+async function listenOnAll(
   hosts: readonly string[],
   address: Address,
   onSocket: (socket: Socket) => void,
 ): Promise<PipeListener> {
-  const outcomes = await Promise.allSettled(hosts.map((host) => listenAt({ ...address, host }, onSocket)));
+  const outcomes = await Promise.allSettled(hosts.map((host) => listenOn({ ...address, host }, onSocket)));
   const listeners = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   const close = async (): Promise<void> => void (await Promise.all(listeners.map((listener) => listener.close())));
   const failed = outcomes.find((outcome) => outcome.status === 'rejected');
@@ -117,16 +124,16 @@ async function listenAtEach(
   throw failed.reason;
 }
 
-/** All addresses of this machine, except link-local ones. */
-const hostsOfInterfaces = (): string[] =>
-  Object.values(networkInterfaces()).flatMap((all) =>
-    (all ?? []).flatMap(({ address }) => (address.startsWith('fe80') ? [] : [address])),
+/** Returns all addresses of this machine except link-local ones. */
+const listInterfaceAddresses = (): string[] =>
+  Object.values(networkInterfaces()).flatMap((addresses) =>
+    (addresses ?? []).flatMap(({ address }) => (address.startsWith('fe80') ? [] : [address])),
   );
 
-function listenerOf(address: Address, stop: () => void): PipeListener {
+function createListener(address: Address, stop: () => void): PipeListener {
   return {
     address,
-    // The port is free at once. Accepted pipes stay open: their owner closes them.
+    // The port is released immediately. Accepted pipes stay open until their owner closes them.
     close: () => {
       stop();
       return new Promise((resolve) => setImmediate(resolve));
@@ -137,51 +144,49 @@ function listenerOf(address: Address, stop: () => void): PipeListener {
 class SocketPipe implements Pipe {
   onData: (bytes: Uint8Array) => void = () => {};
   onClose: () => void = () => {};
-  readonly proof: Proof | undefined;
+  readonly identity: TlsIdentity | undefined;
   readonly #socket: Socket;
-  /** Written in this turn. */
-  #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
+  /** The chunks written during this event loop turn. */
+  #pending: Uint8Array[] = [];
+  #pendingBytes = 0;
 
-  constructor(socket: Socket, proof?: Proof) {
+  constructor(socket: Socket, identity?: TlsIdentity) {
     this.#socket = socket;
-    this.proof = proof;
+    this.identity = identity;
     socket.on('data', (chunk: Buffer) => this.onData(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)));
-    // The peer will send nothing more: close the pipe, even if bytes are still queued.
+    // The peer has closed its side, so close the pipe even if bytes are still queued.
     socket.on('end', () => socket.destroy());
     socket.on('error', () => {});
     socket.on('close', () => this.onClose());
   }
 
   get queuedBytes(): number {
-    return this.#waitingBytes + this.#socket.writableLength;
+    return this.#pendingBytes + this.#socket.writableLength;
   }
 
-  write(pieces: readonly Uint8Array[]): void {
+  write(chunks: readonly Uint8Array[]): void {
     if (this.#socket.destroyed) return;
-    if (this.#waiting.length === 0) process.nextTick(() => this.#flush());
-    for (const piece of pieces) {
-      if (piece.length === 0) continue;
-      this.#waiting.push(piece);
-      this.#waitingBytes += piece.length;
+    if (this.#pending.length === 0) process.nextTick(() => this.#flush());
+    for (const chunk of chunks) {
+      if (chunk.length === 0) continue;
+      this.#pending.push(chunk);
+      this.#pendingBytes += chunk.length;
     }
   }
 
-  /**
-   * Sends everything that was written in this turn in one system call. For small pieces, one joined buffer is cheapest.
-   */
+  /** Sends everything that was written during this turn in one system call. */
   #flush(): void {
-    const pieces = this.#waiting;
-    const bytes = this.#waitingBytes;
-    this.#waiting = [];
-    this.#waitingBytes = 0;
-    const [first] = pieces;
+    const chunks = this.#pending;
+    const bytes = this.#pendingBytes;
+    this.#pending = [];
+    this.#pendingBytes = 0;
+    const [first] = chunks;
     if (first === undefined || this.#socket.destroyed) return;
-    if (pieces.length === 1) this.#socket.write(first);
-    else if (bytes <= joinedBytesMax) this.#socket.write(Buffer.concat(pieces, bytes));
+    if (chunks.length === 1) this.#socket.write(first);
+    else if (bytes <= maxConcatenatedBytes) this.#socket.write(Buffer.concat(chunks, bytes));
     else {
       this.#socket.cork();
-      for (const piece of pieces) this.#socket.write(piece);
+      for (const chunk of chunks) this.#socket.write(chunk);
       this.#socket.uncork();
     }
   }

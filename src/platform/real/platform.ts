@@ -1,4 +1,4 @@
-/** The `Platform` of production: the real disk, clock and random numbers. */
+/** The production `Platform`, with the real disk, clock and randomness. */
 import { mkdir, open, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { DiskError } from '../disk-error.ts';
@@ -11,42 +11,42 @@ import { realRandom } from './random.ts';
 import { toDiskError } from './system-error.ts';
 
 /**
- * Creates the data directory when it is absent, and checks that it can be written. A full disk is no error: the caller
- * waits for space. Rejects with a DiskError when the directory is not writable, is a file, or cannot be created.
+ * Creates the data directory if necessary, and checks that it is writable. A full disk is not an error, because the
+ * caller waits for space. Rejects with a `DiskError` if the directory is not writable, is a file, or cannot be created.
  */
 export async function openRealPlatform(options: { readonly dataDir: string }): Promise<Platform> {
   const dataDir = resolve(options.dataDir);
-  await proveWritable(dataDir);
+  await ensureWritable(dataDir);
   const disk = new RealDisk(dataDir);
   await disk.sweep();
   return { clock: realClock, random: realRandom, codec: realCodec, executor: openRealExecutor(), disk };
 }
 
 /**
- * Creates one level after the other: `mkdir` with `recursive` never returns below a directory that takes no entries,
- * for example /proc. Another process may create the same levels meanwhile.
+ * Creates one level at a time, because a recursive `mkdir` hangs below a directory that cannot have entries, such as
+ * /proc. Tolerates another process creating the same levels concurrently.
  */
 async function makeDirectory(path: string): Promise<void> {
   const parent = dirname(path);
-  for (let isSecondTry = false; ; isSecondTry = true) {
+  for (let isRetry = false; ; isRetry = true) {
     try {
       await mkdir(path);
       return;
     } catch (error) {
       const code = error instanceof Error && 'code' in error ? error.code : undefined;
       if (code === 'EEXIST') return;
-      if (code !== 'ENOENT' || parent === path || isSecondTry) throw error;
+      if (code !== 'ENOENT' || parent === path || isRetry) throw error;
       if ((await stat(parent).catch(() => null)) === null) await makeDirectory(parent);
     }
   }
 }
 
-async function proveWritable(dataDir: string): Promise<void> {
+async function ensureWritable(dataDir: string): Promise<void> {
   const probe = join(dataDir, `probe-${process.pid}`);
-  let isMade = false;
+  let isCreated = false;
   try {
     await makeDirectory(dataDir);
-    isMade = true;
+    isCreated = true;
     const handle = await open(probe, 'w');
     try {
       await handle.writeFile(new Uint8Array(4096));
@@ -56,11 +56,11 @@ async function proveWritable(dataDir: string): Promise<void> {
       await rm(probe, { force: true });
     }
   } catch (error) {
-    const found = await stat(dataDir).catch(() => null);
-    if (found !== null && !found.isDirectory()) {
+    const stats = await stat(dataDir).catch(() => null);
+    if (stats !== null && !stats.isDirectory()) {
       throw new DiskError('not-a-directory', `${dataDir} is a file; choose a directory for --data`, error);
     }
     const failure = toDiskError(error, dataDir);
-    if (failure.code !== 'full' || !isMade) throw failure;
+    if (failure.code !== 'full' || !isCreated) throw failure;
   }
 }

@@ -1,33 +1,36 @@
 /**
- * A slot file on a real file system. Its length never changes after creation, so a write costs no more than an
- * fdatasync: 0.2-0.5 ms (rule A1). The file is opened with O_DSYNC: a write returns when its bytes are on the disk. So
- * each batch of entries needs one call, and one trip to the thread pool. Opening the file syncs it, so everything that
- * `read` returns is durable. Otherwise a node could act on a term that the next power loss takes back.
+ * Implements `SlotFile` on a real file system. The file's length never changes, so a write costs only an fdatasync, or
+ * 0.2 to 0.5 ms (rule A1). With O_DSYNC, a write returns once it is durable, so each batch of entries needs one system
+ * call and one trip to the thread pool.
+ *
+ * The file is synced when it is opened, so everything that `read` returns is durable. Otherwise a node could act on a
+ * term that the next power loss reverts.
  */
 import { constants } from 'node:fs';
 import { open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { DiskError } from '../disk-error.ts';
 import type { SlotFile } from '../slot-file.ts';
-import { toDiskError, ignoreAbsent } from './system-error.ts';
+import { toDiskError, ignoreNotFound } from './system-error.ts';
 
-/** For reading and writing an existing file. Each write is synced when it returns. */
+/** Opens an existing file for reading and synchronous writing. */
 const syncedFlags = constants.O_RDWR | constants.O_DSYNC;
 
-interface Shape {
+interface SlotLayout {
   readonly slotBytes: number;
   readonly slotCount: number;
 }
 
-export async function openRealSlotFile(path: string, shape: Shape): Promise<SlotFile> {
+export async function openRealSlotFile(path: string, layout: SlotLayout): Promise<SlotFile> {
   try {
-    const handle = await openOrCreate(path, shape);
+    const handle = await openOrCreate(path, layout);
     try {
       const { size } = await handle.stat();
-      // When damage has cut the file short, the rest reads as never written. The caller sees it by the checksums.
-      if (size < shape.slotBytes * shape.slotCount) await handle.truncate(shape.slotBytes * shape.slotCount);
+      // If the file was truncated, the missing slots read as never written, which the caller detects through its
+      // checksums.
+      if (size < layout.slotBytes * layout.slotCount) await handle.truncate(layout.slotBytes * layout.slotCount);
       await handle.sync();
-      return new RealSlotFile(path, handle, shape);
+      return new RealSlotFile(path, handle, layout);
     } catch (error) {
       await handle.close();
       throw error;
@@ -37,15 +40,15 @@ export async function openRealSlotFile(path: string, shape: Shape): Promise<Slot
   }
 }
 
-async function openOrCreate(path: string, shape: Shape): Promise<FileHandle> {
-  const found = await open(path, syncedFlags).catch(ignoreAbsent);
-  if (found !== undefined) return found;
-  // Real zeros, not a hole, so that no later write can meet a full disk. Renamed only when they are on the disk.
+async function openOrCreate(path: string, layout: SlotLayout): Promise<FileHandle> {
+  const existing = await open(path, syncedFlags).catch(ignoreNotFound);
+  if (existing !== undefined) return existing;
+  // Write actual zeros instead of a sparse file, so that later writes cannot fail on a full disk. Rename after syncing.
   const temporary = `${path}.new`;
   await rm(temporary, { force: true });
   const handle = await open(temporary, 'wx');
   try {
-    await handle.writeFile(new Uint8Array(shape.slotBytes * shape.slotCount));
+    await handle.writeFile(new Uint8Array(layout.slotBytes * layout.slotCount));
     await handle.sync();
   } finally {
     await handle.close();
@@ -73,20 +76,20 @@ class RealSlotFile implements SlotFile {
   #writing = false;
   #failure: DiskError | null = null;
 
-  constructor(path: string, handle: FileHandle, shape: Shape) {
+  constructor(path: string, handle: FileHandle, layout: SlotLayout) {
     this.#path = path;
     this.#handle = handle;
-    this.slotBytes = shape.slotBytes;
-    this.slotCount = shape.slotCount;
+    this.slotBytes = layout.slotBytes;
+    this.slotCount = layout.slotCount;
   }
 
   async read(): Promise<Uint8Array[]> {
     const bytes = new Uint8Array(this.slotBytes * this.slotCount);
     try {
-      for (let at = 0; at < bytes.length;) {
-        const { bytesRead } = await this.#handle.read(bytes, at, bytes.length - at, at);
+      for (let offset = 0; offset < bytes.length;) {
+        const { bytesRead } = await this.#handle.read(bytes, offset, bytes.length - offset, offset);
         if (bytesRead === 0) break;
-        at += bytesRead;
+        offset += bytesRead;
       }
     } catch (error) {
       throw toDiskError(error, this.#path);
@@ -105,9 +108,14 @@ class RealSlotFile implements SlotFile {
     if (this.#failure !== null) throw this.#failure;
     this.#writing = true;
     try {
-      for (let at = 0; at < bytes.length;) {
-        const { bytesWritten } = await this.#handle.write(bytes, at, bytes.length - at, first * this.slotBytes + at);
-        at += bytesWritten;
+      for (let offset = 0; offset < bytes.length;) {
+        const { bytesWritten } = await this.#handle.write(
+          bytes,
+          offset,
+          bytes.length - offset,
+          first * this.slotBytes + offset,
+        );
+        offset += bytesWritten;
       }
     } catch (error) {
       this.#failure = toDiskError(error, this.#path);

@@ -1,16 +1,16 @@
-/** Turns an error of Node.js or LevelDB into a DiskError: one sentence that says what to do. */
+/** Converts Node.js and LevelDB errors into `DiskError`s with actionable messages. */
 import { DiskError } from '../disk-error.ts';
 
 /**
- * @param path what was being opened or written, as the operator knows it: the data directory or a file in it
- * @param flag the flag that named it
+ * @param path the data directory or file that was being accessed, as the operator specified it
+ * @param flag the flag that specified the path
  */
 export function toDiskError(error: unknown, path: string, flag = '--data'): DiskError {
   if (error instanceof DiskError) return error;
-  const { code, message } = rootOf(error);
+  const { code, message } = findRootCause(error);
   switch (code) {
     case 'LEVEL_LOCKED':
-      return new DiskError('locked', lockedSentence(path), error);
+      return new DiskError('locked', formatLockedMessage(path), error);
     case 'EACCES':
     case 'EPERM':
     case 'EROFS':
@@ -57,8 +57,8 @@ export function toDiskError(error: unknown, path: string, flag = '--data'): Disk
   }
 }
 
-/** Runs `call`, which works in `path`. Its errors become a DiskError. */
-export async function orDiskError<Result>(path: string, call: () => Promise<Result>): Promise<Result> {
+/** Runs `call`, which accesses `path`, and converts its errors into `DiskError`s. */
+export async function withDiskErrors<Result>(path: string, call: () => Promise<Result>): Promise<Result> {
   try {
     return await call();
   } catch (error) {
@@ -66,30 +66,30 @@ export async function orDiskError<Result>(path: string, call: () => Promise<Resu
   }
 }
 
-/** For files that need not be there. */
-export function ignoreAbsent(error: unknown): undefined {
+/** A `catch` handler that swallows ENOENT and rethrows any other error. */
+export function ignoreNotFound(error: unknown): undefined {
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
 }
 
-function lockedSentence(path: string): string {
+function formatLockedMessage(path: string): string {
   return `the data directory ${path} is in use by another process: stop that process, or choose another --data`;
 }
 
-/** The innermost error that has a code. LevelDB names the errno only in words. */
-function rootOf(error: unknown): { code: string; message: string } {
+/** Returns the innermost error code and message. LevelDB reports the errno only in the message. */
+function findRootCause(error: unknown): { code: string; message: string } {
   let code = '';
   let message = String(error);
-  for (let at = error; at instanceof Error; at = at.cause) {
-    message = at.message;
-    if ('code' in at && typeof at.code === 'string') code = at.code;
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    message = cause.message;
+    if ('code' in cause && typeof cause.code === 'string') code = cause.code;
   }
   if (code === 'LEVEL_IO_ERROR') {
-    for (const [words, errno] of levelErrors) if (message.includes(words)) return { code: errno, message };
+    for (const [description, errno] of levelErrors) if (message.includes(description)) return { code: errno, message };
   }
   return { code, message };
 }
 
-const levelErrors: readonly (readonly [words: string, errno: string])[] = [
+const levelErrors: readonly (readonly [description: string, errno: string])[] = [
   ['No space left on device', 'ENOSPC'],
   ['Disk quota exceeded', 'EDQUOT'],
   ['Permission denied', 'EACCES'],

@@ -4,7 +4,7 @@
  */
 import { toError, QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
-import { waitUntil } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { emptyLog, type Entry, type LogIndex, type LogPosition, type Mode, type ReplicaId } from '../../raft/types.ts';
 import type { LogConsumer } from '../replica/log-consumer.ts';
@@ -192,7 +192,7 @@ export class LocalWrites implements LogConsumer {
   async whenSettled(deadlineMs: number): Promise<void> {
     const { clock } = this.#options.platform;
     const isOver = (): boolean => !this.isUnsettled || (this.modeApplied === 'ap' && !this.#leaving);
-    await waitUntil(clock, () => isOver() || this.#stopped, { untilMs: deadlineMs, everyMs: pollIntervalMs });
+    await waitUntil(clock, () => isOver() || this.#stopped, { deadlineMs, pollIntervalMs });
     if (isOver()) return;
     throw new QuorateError(
       'unavailable',
@@ -204,8 +204,8 @@ export class LocalWrites implements LogConsumer {
   async whenExact(deadlineMs: number): Promise<void> {
     const { clock } = this.#options.platform;
     await waitUntil(clock, () => this.#drain?.isExact !== false || this.#stopped, {
-      untilMs: deadlineMs,
-      everyMs: pollIntervalMs,
+      deadlineMs,
+      pollIntervalMs,
     });
   }
 

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { LogCompactor } from '../../store/log/log-compactor.ts';
 
 export interface LogTrimmingOptions {
@@ -26,7 +26,7 @@ const restMsMax = 5_000;
 
 export class LogTrimming {
   readonly #options: LogTrimmingOptions;
-  readonly #rest: Pause;
+  readonly #rest: Sleeper;
   #working: Promise<void> | null = null;
   #asked = false;
   #isBlocked = false;
@@ -34,7 +34,7 @@ export class LogTrimming {
 
   constructor(options: LogTrimmingOptions) {
     this.#options = options;
-    this.#rest = new Pause(options.clock);
+    this.#rest = new Sleeper(options.clock);
   }
 
   /** Call it when there may be entries to delete: the log was trimmed, or a reader has finished. */
@@ -63,7 +63,7 @@ export class LogTrimming {
       this.#asked = true;
       if (this.#stopped || isUrgent()) continue;
       const tookMs = Math.max(1, clock.monotonicMs() - beganMs);
-      await this.#rest.for(Math.min(restMsMax, limits.trimRestRatio * tookMs));
+      await this.#rest.sleep(Math.min(restMsMax, limits.trimRestRatio * tookMs));
     }
   }
 
@@ -79,7 +79,7 @@ export class LogTrimming {
 
   stop(): void {
     this.#stopped = true;
-    this.#rest.end();
+    this.#rest.wake();
   }
 
   /** Resolves when nothing is deleted any more; after `stop`. */

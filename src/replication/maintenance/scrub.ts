@@ -10,7 +10,7 @@ import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
@@ -46,7 +46,7 @@ export interface ScrubStatus {
 
 export class Scrub {
   readonly #options: ScrubOptions;
-  readonly #pause: Pause;
+  readonly #pause: Sleeper;
   readonly #summariser = new Summarizer();
   #entries = 0;
   #bytes = 0;
@@ -57,7 +57,7 @@ export class Scrub {
 
   private constructor(options: ScrubOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.platform.clock);
+    this.#pause = new Sleeper(options.platform.clock);
   }
 
   static start(options: ScrubOptions): Scrub {
@@ -88,7 +88,7 @@ export class Scrub {
           'the scrub, which reads the log to find damage, met an error; it starts again by itself',
         );
       }
-      if (!this.#stopped) await this.#pause.for(restMs);
+      if (!this.#stopped) await this.#pause.sleep(restMs);
     }
   }
 
@@ -99,7 +99,7 @@ export class Scrub {
     const last = applied();
     let credit = 0;
     for (let next = 1; next <= last && !this.#stopped;) {
-      await this.#pause.for(limits.scrubTickMs);
+      await this.#pause.sleep(limits.scrubTickMs);
       if (isBusy()) continue;
       // When a large entry exceeds its tick, the next ticks read less.
       for (credit = Math.min(0, credit) + bytesPerTick; credit > 0 && next <= last && !this.#stopped; next += 1) {
@@ -151,7 +151,7 @@ export class Scrub {
 
   stop(): void {
     this.#stopped = true;
-    this.#pause.end();
+    this.#pause.wake();
   }
 
   /** Resolves when it reads nothing any more; after `stop`. */

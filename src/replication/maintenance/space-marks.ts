@@ -14,7 +14,7 @@
  * never below the reserve mark.
  */
 import { defaultFreeSpaceMin, type FreeSpaceMin, limits } from '../../common/limits.ts';
-import { type SpaceLevel, spaceLevels, type SpaceSeen } from '../../platform/disk-space.ts';
+import { type SpaceLevel, spaceLevels, type DiskUsage } from '../../platform/disk-space.ts';
 
 const share = (totalBytes: number, part: number, bytesMax: number): number =>
   Math.floor(Math.min(bytesMax, totalBytes / part));
@@ -34,12 +34,12 @@ const reserveMarkOf = openBytesFor;
 const returnFactor = 1.2;
 
 /** The usable space: what is free, less what the ballast still lacks. */
-function usableBytes({ freeBytes, totalBytes, ballastBytes }: SpaceSeen): number {
+function usableBytes({ freeBytes, totalBytes, ballastBytes }: DiskUsage): number {
   return freeBytes - Math.max(0, ballastBytesFor(totalBytes) - ballastBytes);
 }
 
 /** @param before the level until now */
-export function spaceLevelOf(seen: SpaceSeen, before: SpaceLevel, freeSpaceMin?: FreeSpaceMin): SpaceLevel {
+export function spaceLevelOf(seen: DiskUsage, before: SpaceLevel, freeSpaceMin?: FreeSpaceMin): SpaceLevel {
   if (seen.totalBytes === 0) return 'ample';
   const usable = usableBytes(seen);
   const isBelow = (mark: number, level: SpaceLevel): boolean =>

@@ -8,7 +8,7 @@ import { toError, QuorateError } from '../../common/errors.ts';
 import { type FreeSpaceMin, limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { DiskSpace, SpaceLevel, SpaceSeen } from '../../platform/disk-space.ts';
+import type { DiskSpace, SpaceLevel, DiskUsage } from '../../platform/disk-space.ts';
 import type { Message } from '../../raft/message.ts';
 import { ballastBytesFor, lowMarkOf, openBytesFor, spaceLevelOf } from './space-marks.ts';
 
@@ -22,7 +22,7 @@ export interface SpaceWatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface SpaceStatus extends SpaceSeen {
+export interface SpaceStatus extends DiskUsage {
   readonly level: SpaceLevel;
   /** Below this many free bytes the node takes no data. */
   readonly lowMarkBytes: number;
@@ -34,14 +34,14 @@ const retryMs = 10_000;
 
 export class SpaceWatch {
   readonly #options: SpaceWatchOptions;
-  #seen: SpaceSeen;
+  #seen: DiskUsage;
   #level: SpaceLevel;
   #ballastDueMs: number;
   #looking: Promise<void> | null = null;
   #cancel: () => void = () => undefined;
   #stopped = false;
 
-  private constructor(options: SpaceWatchOptions, seen: SpaceSeen) {
+  private constructor(options: SpaceWatchOptions, seen: DiskUsage) {
     this.#options = options;
     this.#seen = seen;
     this.#level = spaceLevelOf(seen, 'ample', options.freeSpaceMin);
@@ -103,7 +103,7 @@ export class SpaceWatch {
   async #look(): Promise<void> {
     const { space, clock, logger } = this.#options;
     try {
-      this.#seen = await space.look();
+      this.#seen = await space.getUsage();
       const before = this.#level;
       this.#level = spaceLevelOf(this.#seen, before, this.#options.freeSpaceMin);
       if (this.#level !== before) this.#tell();
@@ -152,10 +152,10 @@ export class SpaceWatch {
 }
 
 /** Deletes the ballast if that is needed, and waits until there is room. Resolves with the space there is then. */
-async function roomToOpen({ space, clock, logger, signal }: SpaceWatchOptions): Promise<SpaceSeen> {
+async function roomToOpen({ space, clock, logger, signal }: SpaceWatchOptions): Promise<DiskUsage> {
   let toldMs = -Infinity;
   for (;;) {
-    const seen = await space.look();
+    const seen = await space.getUsage();
     const { freeBytes, totalBytes, ballastBytes } = seen;
     const needed = openBytesFor(totalBytes);
     if (freeBytes >= needed) return seen;

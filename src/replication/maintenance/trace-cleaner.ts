@@ -12,7 +12,7 @@ import { Backoff } from '../../platform/backoff.ts';
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { emptyLog, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { takingTracesOut } from '../../store/blocks/without-traces.ts';
@@ -71,7 +71,7 @@ const nothingClean: PurgeRecord = { cleanTo: emptyLog.index, sinceMs: 0, blocks:
 
 export class TraceCleaner {
   readonly #options: TraceCleanerOptions;
-  readonly #pause: Pause;
+  readonly #pause: Sleeper;
   #record: PurgeRecord | null = null;
   #state = notClean;
   #passing: Passing | null = null;
@@ -85,7 +85,7 @@ export class TraceCleaner {
 
   constructor(options: TraceCleanerOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.platform.clock);
+    this.#pause = new Sleeper(options.platform.clock);
   }
 
   get state(): CleaningState {
@@ -185,7 +185,7 @@ export class TraceCleaner {
       await log.compactor.compactRange(first, last).catch((error: unknown) => {
         for (const block of rewritten) if (block >= first && block <= last) left.set(block, toError(error));
       });
-      await this.#pause.for(limits.summaryRestMs);
+      await this.#pause.sleep(limits.summaryRestMs);
     }
   }
 
@@ -208,7 +208,7 @@ export class TraceCleaner {
 
   stop(): void {
     this.#stopped = true;
-    this.#pause.end();
+    this.#pause.wake();
   }
 
   /** Resolves when it reads and writes nothing any more; after `stop`. */

@@ -5,7 +5,7 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { Pause, waitUntil } from '../../platform/pause.ts';
+import { Sleeper, waitUntil } from '../../platform/timers.ts';
 import type { Random } from '../../platform/random.ts';
 import { toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -89,13 +89,13 @@ export class LeaderRequests {
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     let result = await this.ask(request);
     while (result.outcome === 'waits' && clock.monotonicMs() < deadlineMs) {
-      await new Pause(clock).for(pollIntervalMs);
+      await new Sleeper(clock).sleep(pollIntervalMs);
       result = await this.ask(request);
     }
     if (result.outcome !== 'begun')
       throw new QuorateError(result.outcome === 'waits' ? 'conflict' : result.code, result.sentence);
     const begun = result as Parameters<typeof isMade>[0];
-    if (!(await waitUntil(clock, () => isMade(begun), { untilMs: deadlineMs, everyMs: pollIntervalMs })))
+    if (!(await waitUntil(clock, () => isMade(begun), { deadlineMs, pollIntervalMs })))
       throw new QuorateError('unavailable', late);
   }
 

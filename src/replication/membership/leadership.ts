@@ -7,7 +7,7 @@ import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import { asIndex, type NodeId, toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { NewLeader } from '../replica/leader-changes.ts';
@@ -211,15 +211,15 @@ export class Leadership {
       const target = this.#leads && leftMs > 0 ? this.#successor(tried) : null;
       if (target === null) return;
       tried.add(target);
-      const pause = new Pause(clock);
-      const late = pause.for(leftMs).then(() => Promise.reject(new Error('it took too long')));
+      const pause = new Sleeper(clock);
+      const late = pause.sleep(leftMs).then(() => Promise.reject(new Error('it took too long')));
       await Promise.race([this.handOver(toNodeId(target), 'stopping'), late]).catch((error: unknown) =>
         logger.warn(
           { to: toNodeId(target), error: toError(error).message },
           'a node did not become the leader in time, while this leader stops. If no other one does, the nodes elect a leader by themselves',
         ),
       );
-      pause.end();
+      pause.wake();
     }
   }
 }

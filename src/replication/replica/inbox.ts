@@ -15,7 +15,7 @@ import { formatLevelOfMergedBlocks } from '../../raft/format-level.ts';
 import type { Proposal } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type LogIndex, toNodeId, type LocalPosition, type ReplicaId, type Term } from '../../raft/types.ts';
-import { ReturningSenders } from '../../platform/returning-senders.ts';
+import { BatchDelayEstimator } from '../../platform/batch-delay-estimator.ts';
 import { blockIdOf, ownBlockNameOf } from '../../store/blocks/block-format.ts';
 import { BlockJoiner } from '../../store/blocks/join-blocks.ts';
 import { hashPayload } from '../../store/log/entry.ts';
@@ -63,7 +63,7 @@ export class Inbox {
   /** The blocks that this leader appended last; null once they are committed. */
   #appended: { readonly end: LogIndex; readonly blocks: number } | null = null;
   /** The nodes that built them. */
-  readonly #senders: ReturningSenders;
+  readonly #senders: BatchDelayEstimator;
   /** The term in which the blocks of `#ids` and `#newestOwn` were appended. */
   #term: Term | null = null;
   readonly #ids = new BoundedCache<string, true>(idsMax);
@@ -73,7 +73,7 @@ export class Inbox {
   constructor(options: InboxOptions) {
     this.#options = options;
     this.#joiner = new BlockJoiner(options.codec);
-    this.#senders = new ReturningSenders(options.clock);
+    this.#senders = new BatchDelayEstimator(options.clock);
   }
 
   /**
@@ -101,7 +101,7 @@ export class Inbox {
     if (this.#arrivedBytes >= limits.unsyncedBytesMax) return;
     this.#arrived.push(block);
     this.#arrivedBytes += block.payload.length;
-    this.#senders.arrived();
+    this.#senders.recordArrival();
     this.gather();
   }
 
@@ -141,7 +141,7 @@ export class Inbox {
   /** The core may have committed more. The nodes that built the last blocks will send the next ones then. */
   noteCommit(): void {
     if (this.#appended === null || this.#options.core.commit < this.#appended.end) return;
-    this.#senders.answered(this.#appended.blocks);
+    this.#senders.recordAcknowledged(this.#appended.blocks);
     this.#appended = null;
     this.endWait();
     this.gather();

@@ -8,7 +8,7 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { DurationCounts } from '../../platform/duration-counts.ts';
+import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Term } from '../../raft/types.ts';
 import type { Inbox } from './inbox.ts';
@@ -35,7 +35,7 @@ export interface ProposalsOptions {
 
 export class Proposals {
   /** From the block being built to its entry being applied on this node. */
-  readonly commits = new DurationCounts();
+  readonly commits = new LatencyHistogram();
   readonly #options: ProposalsOptions;
   readonly #pending = new Map<string, Pending>();
   /** The term whose leader is known now. */

@@ -3,7 +3,7 @@
  * write that hangs counts with its age, so a disk that does not answer at all is known to be slow.
  */
 import type { Clock } from '../../platform/clock.ts';
-import { DurationCounts } from '../../platform/duration-counts.ts';
+import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 
 export interface WriteSummary {
   readonly syncP50Ms: number;
@@ -24,8 +24,8 @@ const samplesMax = 512;
 
 export class WriteTimes {
   /** Since the node started. A write that hangs is only counted when it ends. */
-  readonly queues = new DurationCounts();
-  readonly syncs = new DurationCounts();
+  readonly queues = new LatencyHistogram();
+  readonly syncs = new LatencyHistogram();
   readonly #clock: Clock;
   #samples: Sample[] = [];
   /** Since when entries wait to be written; null when none do. */

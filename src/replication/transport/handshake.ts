@@ -4,8 +4,8 @@
  * protocol, belongs to another cluster, has the same name, or is not the expected node. It also refuses when one of the
  * two cannot read the format level of the other.
  */
-import { namesShown } from '../../platform/certificates.ts';
-import type { Proof } from '../../platform/pipe.ts';
+import { formatCertificateNames } from '../../platform/certificates.ts';
+import type { TlsIdentity } from '../../platform/pipe.ts';
 import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
 import { formatReleases } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
@@ -94,13 +94,13 @@ export function formatRefusalOf(member: Hello, node: Hello): Refusal | null {
 }
 
 /** Why the other side is refused before it has said anything; null when it may speak. */
-export const strangerOf = (proof: Proof | undefined): Refusal | null =>
-  proof?.kind === 'refused' ? { code: 'certificate', sentence: proof.why } : null;
+export const strangerOf = (proof: TlsIdentity | undefined): Refusal | null =>
+  proof?.kind === 'refused' ? { code: 'certificate', sentence: proof.reason } : null;
 
 /** Why a node that says it is `node` is refused, by what TLS has proved about it; null when it may be `node`. */
-export function impostureOf(proof: Proof | undefined, node: NodeId): Refusal | null {
+export function impostureOf(proof: TlsIdentity | undefined, node: NodeId): Refusal | null {
   if (proof?.kind !== 'certificate' || proof.isAnyNode || proof.names.includes(node)) return null;
-  const message = `it says that it is ${node}, but its certificate is for ${namesShown(proof.names)}: give each node a certificate with its own id`;
+  const message = `it says that it is ${node}, but its certificate is for ${formatCertificateNames(proof.names)}: give each node a certificate with its own id`;
   return { code: 'certificate', sentence: message };
 }
 

@@ -7,7 +7,7 @@
 import { Backoff } from '../../platform/backoff.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { type Address, formatAddress, type Pipe, type PipeNetwork, type Proof } from '../../platform/pipe.ts';
+import { type Address, formatAddress, type Pipe, type PipeNetwork, type TlsIdentity } from '../../platform/pipe.ts';
 import type { Random } from '../../platform/random.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { Connection, silenceMsOf } from './connection.ts';
@@ -28,7 +28,7 @@ export interface OutgoingOptions {
   readonly hello: () => Hello;
   /** Why the peer's hello is not acceptable, or null. */
   readonly refusal: (hello: Hello) => Refusal | null;
-  readonly onUp: (hello: Hello, proof: Proof | undefined) => void;
+  readonly onUp: (hello: Hello, proof: TlsIdentity | undefined) => void;
   /** Only after `onUp`. */
   readonly onDown: (reason: string) => void;
   /** The peer is at none of its addresses. */
@@ -43,7 +43,7 @@ export class Outgoing {
   readonly #options: OutgoingOptions;
   #connection: Connection | null = null;
   /** What the peer proved when the connection began. */
-  #proof: Proof | undefined;
+  #proof: TlsIdentity | undefined;
   /** The peer's hello, from its welcome until the connection ends. */
   #welcome: Hello | null = null;
   readonly #backoff = new Backoff(limits.reconnectMsMin, limits.reconnectMsMax);
@@ -159,8 +159,8 @@ export class Outgoing {
       closed: (reason) => this.#onClosed(reason),
     });
     this.#connection = connection;
-    this.#proof = pipe.proof;
-    const refusal = strangerOf(pipe.proof);
+    this.#proof = pipe.identity;
+    const refusal = strangerOf(pipe.identity);
     if (refusal !== null) {
       this.#noteRefusal(refusal, false);
       connection.refuse(refusal);

@@ -7,15 +7,15 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { namesShown } from '../../platform/certificates.ts';
-import { cannotResolve, everywhere } from '../../platform/hosts.ts';
+import { formatCertificateNames } from '../../platform/certificates.ts';
+import { unresolvedNameMessage, allInterfaces } from '../../platform/hosts.ts';
 import {
   type Address,
   addressIn,
   type Pipe,
   type PipeListener,
   type PipeNetwork,
-  type Proof,
+  type TlsIdentity,
 } from '../../platform/pipe.ts';
 import type { Random } from '../../platform/random.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -81,7 +81,7 @@ export class TcpTransport implements Transport {
     this.#listener = await network.listen(listen, accept).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EADDRNOTAVAIL') throw error;
       // No interface has this address. It may belong to a router or a cloud that leads here: listen everywhere.
-      return network.listen({ ...listen, host: everywhere }, accept);
+      return network.listen({ ...listen, host: allInterfaces }, accept);
     });
     this.#dialAll();
   }
@@ -165,7 +165,7 @@ export class TcpTransport implements Transport {
       refusal: (hello) => this.#refusal(hello, peer),
       onUp: (hello, proof) => {
         if (channel === 'bulk') return;
-        const without = proof?.kind === 'plain' ? ` without TLS (${proof.why})` : '';
+        const without = proof?.kind === 'plain' ? ` without TLS (${proof.reason})` : '';
         this.#log(name, `connected to ${hello.node}${without}`);
         this.#running?.handlers.onUp(hello);
       },
@@ -206,10 +206,13 @@ export class TcpTransport implements Transport {
     let peer: { readonly hello: Hello; readonly name: string } | null = null;
     const connection = new Connection(pipe, this.#options.clock, {
       signal: (signal) => {
-        if (peer === null && signal.signal === 'refuse' && pipe.proof?.kind === 'certificate') {
-          this.#log(strangers, `the node ${namesShown(pipe.proof.names)} refused this node: ${signal.sentence}`);
+        if (peer === null && signal.signal === 'refuse' && pipe.identity?.kind === 'certificate') {
+          this.#log(
+            strangers,
+            `the node ${formatCertificateNames(pipe.identity.names)} refused this node: ${signal.sentence}`,
+          );
           connection.close(signal.sentence);
-        } else if (peer === null) peer = this.#greet(connection, signal, pipe.proof);
+        } else if (peer === null) peer = this.#greet(connection, signal, pipe.identity);
         else if (signal.signal === 'refuse') this.#refusedBy(peer.hello.node, connection, signal);
         else throw new FrameError(`a ${signal.signal} out of place`);
       },
@@ -235,7 +238,7 @@ export class TcpTransport implements Transport {
       },
     });
     this.#strangers.add(connection);
-    const refusal = strangerOf(pipe.proof);
+    const refusal = strangerOf(pipe.identity);
     if (refusal === null) return;
     this.#log(strangers, `this node refused a connection: ${refusal.sentence}`);
     connection.refuse(refusal);
@@ -245,7 +248,7 @@ export class TcpTransport implements Transport {
   #greet(
     connection: Connection,
     signal: Signal,
-    proof: Proof | undefined,
+    proof: TlsIdentity | undefined,
   ): { readonly hello: Hello; readonly name: string } | null {
     if (signal.signal !== 'hello') throw new FrameError(`a ${signal.signal} before its hello`);
     const { hello, channel, to } = signal;
@@ -324,7 +327,7 @@ export class TcpTransport implements Transport {
 }
 
 function adviceFor(reason: string, name: string): string {
-  if (reason.includes(cannotResolve)) return 'check DNS and /etc/hosts of this machine';
+  if (reason.includes(unresolvedNameMessage)) return 'check DNS and /etc/hosts of this machine';
   if (/\b(certificate|TLS)\b/.test(reason)) return 'check the files of --peer-tls on both nodes';
   return `check that ${name} runs, and the network`;
 }

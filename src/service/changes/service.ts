@@ -9,7 +9,7 @@ import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { Services } from '../../otlp/services.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
-import { waitUntil } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/timers.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import type { QueryThrottle } from '../../query/scan/throttle.ts';
@@ -97,13 +97,13 @@ export class Changes {
     const isDone = (): boolean => this.#isNewest(board);
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, {
-      untilMs: deadlineMs,
-      everyMs: pollIntervalMs,
+      deadlineMs,
+      pollIntervalMs,
     });
     const { watched } = this.#watcher;
     if (watched !== null && this.#watcher.isUpToDate && !isDone())
       board.work ??= this.#look(board, watched, visibility).finally(() => (board.work = null));
-    await waitUntil(clock, () => board.work === null, { untilMs: deadlineMs, everyMs: pollIntervalMs });
+    await waitUntil(clock, () => board.work === null, { deadlineMs, pollIntervalMs });
     return isDone() ? board.answer : { ...board.answer, isReading: true };
   }
 

@@ -7,7 +7,7 @@
  */
 import type { DetectedChange } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { waitUntil } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/timers.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { allEvents, type BlockEvent } from '../block-event.ts';
 import type { Events } from '../events.ts';
@@ -46,7 +46,7 @@ export class ToldChanges {
       const { last: index } = replica.status;
       const { clock } = this.#node.parts.platform;
       const isOver = (): boolean => replica.status.applied >= index || this.#node.stopping !== null;
-      await waitUntil(clock, isOver, { untilMs: Infinity, everyMs: pollIntervalMs });
+      await waitUntil(clock, isOver, { deadlineMs: Infinity, pollIntervalMs });
       if (this.#node.stopping !== null) return;
       const entry = await this.#node.parts.shown.read(index, clock.monotonicMs() + limits.readDeadlineMs);
       // Another leader has put something else there.

@@ -7,7 +7,7 @@ import type { Logger } from '../../common/logger.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import { visitFrameSpans } from '../../query/scan/block-spans.ts';
 import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
@@ -111,7 +111,7 @@ export class Watched {
 
 export class Watcher {
   readonly #options: WatcherOptions;
-  readonly #pause: Pause;
+  readonly #pause: Sleeper;
   #untilMs = -Infinity;
   #work: Promise<void> | null = null;
   #isClosed = false;
@@ -121,7 +121,7 @@ export class Watcher {
 
   constructor(options: WatcherOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.clock);
+    this.#pause = new Sleeper(options.clock);
   }
 
   /** It has read all that there is of the last three hours. */
@@ -144,7 +144,7 @@ export class Watcher {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#pause.end();
+    this.#pause.wake();
     await this.#work;
   }
 
@@ -159,7 +159,7 @@ export class Watcher {
       } catch (error) {
         // The log has no such entries any more, or cannot be read now.
         this.#options.logger.debug({ error: toError(error).message }, 'the search for changes begins again');
-        if (this.#isWanted) await this.#pause.for(retryMs);
+        if (this.#isWanted) await this.#pause.sleep(retryMs);
       }
     this.watched = null;
     this.#hasReadAll = false;
@@ -183,7 +183,7 @@ export class Watcher {
       }
       // Under load there is always a next entry.
       this.#hasReadAll = watched.place >= log.now || log.nowMs - watched.timeMs < behindMsMax;
-      if (entries.length === 0 && this.#isWanted) await this.#pause.for(pollIntervalMs);
+      if (entries.length === 0 && this.#isWanted) await this.#pause.sleep(pollIntervalMs);
     }
   }
 }

@@ -10,7 +10,7 @@ import { toError, QuorateError } from '../../common/errors.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
 import { limits } from '../../common/limits.ts';
-import { Pause, waitUntil } from '../../platform/pause.ts';
+import { Sleeper, waitUntil } from '../../platform/timers.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import { formatLevelOfDeletion } from '../../raft/format-level.ts';
 import { asIndex, type LogIndex, type NodeId, toNodeId, zeroHash } from '../../raft/types.ts';
@@ -126,7 +126,7 @@ export class Deletions {
     let newest = (await this.#parts()).at(-1);
     let deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     while (newest?.isLast === false && clock.monotonicMs() < deadlineMs) {
-      await new Pause(clock).for(pollIntervalMs);
+      await new Sleeper(clock).sleep(pollIntervalMs);
       const now = (await this.#parts()).at(-1);
       if (now !== newest) deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
       newest = now;
@@ -167,7 +167,7 @@ export class Deletions {
           'unavailable',
           'no leader has confirmed the deletion in time, so the traces may be deleted or not: look at `quorate deletions`, then retry if needed',
         );
-      await new Pause(clock).for(pollIntervalMs);
+      await new Sleeper(clock).sleep(pollIntervalMs);
     }
   }
 
@@ -214,7 +214,7 @@ export class Deletions {
     // A node that has just died counts as connected for a while.
     const deadlineMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
     const late = (): readonly NodeId[] => this.nodesBehind(index);
-    if (await waitUntil(clock, () => late().length === 0, { untilMs: deadlineMs, everyMs: pollIntervalMs })) return;
+    if (await waitUntil(clock, () => late().length === 0, { deadlineMs, pollIntervalMs })) return;
     // The traces are deleted all the same, so this is no error for the client.
     this.#node.parts.logger.warn(
       { deletion, nodes: late() },

@@ -6,7 +6,7 @@ import { QuorateError } from '../../common/errors.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { limits } from '../../common/limits.ts';
-import { waitUntil } from '../../platform/pause.ts';
+import { waitUntil } from '../../platform/timers.ts';
 import { type NodeId, toNodeId } from '../../raft/types.ts';
 import type { Uncopied } from '../../replication/transport/transport.ts';
 
@@ -34,7 +34,7 @@ export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier>
       id === toNodeId(node.parts.self) || node.parts.peers.get(id)?.connected === true;
     return !isCurrent || !pending.some(canDrain);
   };
-  await waitUntil(clock, isOver, { untilMs: clock.monotonicMs() + limits.readDeadlineMs, everyMs: pollMs });
+  await waitUntil(clock, isOver, { deadlineMs: clock.monotonicMs() + limits.readDeadlineMs, pollIntervalMs: pollMs });
   // What the members have copied is committed, but this node may not have applied it yet.
   const isStale = !isCurrent || !(await catchUp(group));
   return { isStale, uncopied: pending.map(({ id }) => id) };

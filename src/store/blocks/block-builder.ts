@@ -6,7 +6,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { finish } from '../../platform/executor.ts';
+import { runToCompletion } from '../../platform/executor.ts';
 import { blockIdFrom, sectionTags } from './block-format.ts';
 import { encodeBlock } from './block-encoding.ts';
 import { grown } from './columns.ts';
@@ -207,7 +207,7 @@ export class BlockBuilder {
    * read (`summaryFormatAt`).
    */
   seal(counter: number, timeMs: number, format: SummaryFormat = 1): SealedBlock {
-    return finish(this.sealing(counter, timeMs, format));
+    return runToCompletion(this.sealing(counter, timeMs, format));
   }
 
   /** Like `seal`, but as a job for `Executor.run` that may pause after every frame. Add nothing during or after it. */

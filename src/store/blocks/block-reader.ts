@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Codec } from '../../platform/codec.ts';
 import { crc32 } from '../../platform/digest.ts';
-import { finish } from '../../platform/executor.ts';
+import { runToCompletion } from '../../platform/executor.ts';
 import {
   type BlockHeader,
   frameRecordBytes,
@@ -223,7 +223,7 @@ export class BlockReader {
 
   /** Makes the summary from the spans. The newest format says most. */
   summarise(summariser: Summarizer, timeMs: number, format: SummaryFormat = newestFormat): BlockSummary {
-    return finish(this.summarising(summariser, timeMs, format));
+    return runToCompletion(this.summarising(summariser, timeMs, format));
   }
 
   /** The same as a job that can pause after each frame. */

@@ -1,6 +1,6 @@
 /** Runs wasm/summarise.ts, which says what its functions do. */
 import { summarizeWasm } from '../../common/program-files.ts';
-import { webAssembly } from '../../platform/web-assembly.ts';
+import { loadWebAssembly } from '../../platform/web-assembly.ts';
 import { toDataView } from '../record.ts';
 
 type Address = number;
@@ -32,7 +32,7 @@ type Exports = Functions & { readonly [name in Numbers]: { value: number } } & {
   readonly [time in 'nearMin' | 'nearMax' | 'farMin' | 'farMax']: { readonly value: bigint };
 } & { readonly memory: { readonly buffer: ArrayBuffer } };
 
-const instantiate = webAssembly(summarizeWasm);
+const instantiate = loadWebAssembly(summarizeWasm);
 
 export class SummaryCore {
   readonly wasm = instantiate() as Exports;

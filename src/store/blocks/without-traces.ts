@@ -8,7 +8,7 @@
  * their numbers: one that only these traces had becomes empty. A block may lose all of its spans.
  */
 import type { Codec } from '../../platform/codec.ts';
-import { finish } from '../../platform/executor.ts';
+import { runToCompletion } from '../../platform/executor.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { digestBytes } from '../../platform/digest.ts';
 import { getUint64, toHex, toDataView } from '../record.ts';
@@ -46,7 +46,7 @@ export function mayHaveTraces(payload: Uint8Array, traces: TraceSet, codec: Code
 
 /** The block without these traces; `payload` itself if it has none of them. Throws `DamagedError`. */
 export function withoutTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Uint8Array {
-  return finish(takingTracesOut(payload, traces, codec));
+  return runToCompletion(takingTracesOut(payload, traces, codec));
 }
 
 /** The same as a job that can pause after each frame. */

@@ -5,7 +5,7 @@
  */
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { finish } from '../../platform/executor.ts';
+import { runToCompletion } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, zeroHash } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
@@ -258,7 +258,7 @@ async function readWindows(
 /** The same for the same spans, whatever the order of the rows: blocks that are counted later come last. */
 function totalOf(rows: WindowRollups): string {
   const digest = new IndexDigest();
-  finish(digest.addingRows(rows));
+  runToCompletion(digest.addingRows(rows));
   const longestUs = rows.columns.longestUs.reduce((sum, one) => sum + one, 0);
   return `${digest.rows} ${longestUs}`;
 }

@@ -9,7 +9,7 @@
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { Summarizer } from '../blocks/summariser.ts';
@@ -32,7 +32,7 @@ export interface SummaryBackfillOptions {
 
 export class SummaryBackfill {
   readonly #options: SummaryBackfillOptions;
-  readonly #pause: Pause;
+  readonly #pause: Sleeper;
   readonly #summariser = new Summarizer();
   #working: Promise<void> | null = null;
   #stopped = false;
@@ -41,7 +41,7 @@ export class SummaryBackfill {
 
   constructor(options: SummaryBackfillOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.platform.clock);
+    this.#pause = new Sleeper(options.platform.clock);
   }
 
   /** Goes on where there is work. May be called at any time. */
@@ -79,7 +79,7 @@ export class SummaryBackfill {
           { error: toError(error).message },
           'stored spans could not be summarised now. Searches find them all the same, and this node tries again by itself',
         );
-        await this.#pause.for(limits.summaryRetryMs);
+        await this.#pause.sleep(limits.summaryRetryMs);
       }
     }
   }
@@ -91,7 +91,7 @@ export class SummaryBackfill {
     if (entry === undefined) return;
     const { rows } = await countedBlock(entry, this.#summariser, platform);
     index.updater.addRows(block, rows);
-    await this.#pause.for(limits.summaryRestMs);
+    await this.#pause.sleep(limits.summaryRestMs);
   }
 
   async #summarise(window: WindowSeen): Promise<void> {
@@ -106,14 +106,14 @@ export class SummaryBackfill {
       const block = await countedBlock(entry, this.#summariser, platform);
       summary.add(next, block.summary);
       rows.add(block.rows);
-      await this.#pause.for(limits.summaryRestMs);
+      await this.#pause.sleep(limits.summaryRestMs);
     }
     await index.updater.addSummary(window, summary, rows.note()());
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#pause.end();
+    this.#pause.wake();
   }
 
   /** Resolves when it reads nothing any more; after `stop`. */

@@ -13,7 +13,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import { Pause } from '../../platform/pause.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { Disk, Platform } from '../../platform/platform.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { Summarizer } from '../blocks/summariser.ts';
@@ -57,7 +57,7 @@ export class TraceIndexer {
   readonly name = 'index';
   readonly #options: TraceIndexerOptions;
   readonly #index: TraceIndex;
-  readonly #pause: Pause;
+  readonly #pause: Sleeper;
   readonly #summariser = new Summarizer();
   readonly #backfill: SummaryBackfill;
   readonly #partialRows: PartialRows;
@@ -73,7 +73,7 @@ export class TraceIndexer {
     this.#options = options;
     options.facts?.merge(index.factsFound);
     this.#index = index;
-    this.#pause = new Pause(options.platform.clock);
+    this.#pause = new Sleeper(options.platform.clock);
     this.#applied = applied;
     this.#partialRows = new PartialRows(options);
     this.#backfill = new SummaryBackfill({ ...options, index, base: () => this.#base.index });
@@ -339,7 +339,7 @@ export class TraceIndexer {
           );
         told = true;
       }
-      await this.#pause.for(limits.indexRebuildRetryMs);
+      await this.#pause.sleep(limits.indexRebuildRetryMs);
     }
   }
 
@@ -407,7 +407,7 @@ export class TraceIndexer {
   stop(): void {
     this.#stopped = true;
     this.#backfill.stop();
-    this.#pause.end();
+    this.#pause.wake();
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,7 @@
 /** The histograms of /metrics: what each counts, and under which labels. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { registerNodeMetrics } from '../../../src/api/metrics/node-metrics.ts';
-import { DurationCounts } from '../../../src/platform/duration-counts.ts';
+import { LatencyHistogram } from '../../../src/platform/latency-histogram.ts';
 import type { StatusOptions } from '../../../src/api/api-options.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
@@ -17,7 +17,7 @@ afterAll(async () => node.stop());
 
 test('as Prometheus reads it: each bucket has all that took no longer', async () => {
   const meters = new Meters();
-  const durations = new DurationCounts();
+  const durations = new LatencyHistogram();
   meters.histogram('a_seconds', 'Help.', () => durations);
   for (const tookMs of [0, 1, 1.5, 300, 10_000, 10_001]) durations.add(tookMs);
   const lines = (await meters.registry.metrics()).split('\n').filter((line) => line.includes('a_seconds'));

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { finish } from '../../../src/platform/executor.ts';
+import { runToCompletion } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
 import { ScannedRows } from '../../../src/query/aggregate/scanned-rows.ts';
@@ -22,7 +22,7 @@ function rowsOf(request: Uint8Array): ScannedRows {
   builder.add(request, walkExportSync(request, limits));
   const rows = new ScannedRows();
   const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
-  finish(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
+  runToCompletion(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
   return rows;
 }
 

@@ -7,7 +7,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { type VerifiedDirectory, verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
-import { Pause } from '../../../src/platform/pause.ts';
+import { Sleeper } from '../../../src/platform/timers.ts';
 import type { Platform } from '../../../src/platform/platform.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -232,7 +232,7 @@ test('a node that knows a deletion from its disk is not clean before it has appl
 
   index.applied = asIndex(11);
   unclean.add(first.index);
-  await machine.wait(new Pause(machine.platform.clock).for(2 * limits.cleaningEveryMs));
+  await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
   cleaner.look();
   await machine.wait(cleaner.idle());
   expect(cleaner.state.cleanTo).toBe(11);

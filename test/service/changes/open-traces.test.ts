@@ -6,7 +6,7 @@ import { noParent, type Place, unknownParent, type WatchedSpan } from '../../../
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { finish } from '../../../src/platform/executor.ts';
+import { runToCompletion } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -27,7 +27,7 @@ function send(open: OpenTraces, sent: object, nowMs: number): void {
   const { request: body } = decodeJsonExport(Buffer.from(JSON.stringify(sent)), limits);
   builder.add(body, walkExportSync(body, limits));
   const block = new BlockReader(builder.seal(1, nowMs, 2).payload, realCodec);
-  finish(visitBlockSpans(block, Visibility.all, (span) => open.add(span, nowMs)));
+  runToCompletion(visitBlockSpans(block, Visibility.all, (span) => open.add(span, nowMs)));
 }
 
 const usOf = (ms: number): number => Math.round(ms * 1_000);

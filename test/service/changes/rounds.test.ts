@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { CallCounter } from '../../../src/service/changes/call-counter.ts';
 import { type CallChange, findingChanges } from '../../../src/service/changes/call-changes.ts';
 import { oneLineEach } from '../../../src/service/changes/one-line-each.ts';
-import { finish } from '../../../src/platform/executor.ts';
+import { runToCompletion } from '../../../src/platform/executor.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { BankRound, roundMinutes, type RoundOptions, roundStartMs } from './bank-round.ts';
@@ -24,7 +24,7 @@ function linesOf(round: BankRound): readonly CallChange[] {
   for (const trace of round.traces()) counter.add(trace, trace[0]?.startMs ?? 0);
   const begin = roundStartMs / minuteMs;
   const time = { begin, end: begin + roundMinutes };
-  const changes = finish(findingChanges({ table: counter.table, visibility: Visibility.all, ...time }));
+  const changes = runToCompletion(findingChanges({ table: counter.table, visibility: Visibility.all, ...time }));
   return oneLineEach(changes, counter.callees, Visibility.all).map(({ first }) => first);
 }
 

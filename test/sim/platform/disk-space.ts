@@ -3,7 +3,7 @@
  * else makes larger and smaller. Small files (slots) were made in full and take no more.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import type { DiskSpace, SpaceSeen } from '../../../src/platform/disk-space.ts';
+import type { DiskSpace, DiskUsage } from '../../../src/platform/disk-space.ts';
 import type { SimProcess } from './process.ts';
 
 export class SpaceState {
@@ -50,7 +50,7 @@ export class SimDiskSpace implements DiskSpace {
     this.#process = process;
   }
 
-  async look(): Promise<SpaceSeen> {
+  async getUsage(): Promise<DiskUsage> {
     await this.#alive();
     const { freeBytes, totalBytes, ballastBytes } = this.#state;
     return { freeBytes, totalBytes, ballastBytes };

@@ -11,7 +11,7 @@ import { ConfigError } from '../../../config/settings.ts';
 import { QuorateError } from '../../../common/errors.ts';
 import type { Logger } from '../../../common/logger.ts';
 import type { Clock } from '../../../platform/clock.ts';
-import { textOf } from '../../../platform/file-text.ts';
+import { decodeTextFile } from '../../../platform/text-file.ts';
 import type { UserResolver, User } from '../users.ts';
 import { readCookie, getCookieNames } from './cookies.ts';
 import { Issuer } from './issuer.ts';
@@ -78,7 +78,7 @@ export class SignIn implements UserResolver {
   async hasChanged(): Promise<boolean> {
     const changes = [...this.#secrets].map(async ([path, previous]) => {
       const current = await readFile(path).catch(() => null);
-      return current === null || textOf(current).trim() !== previous;
+      return current === null || decodeTextFile(current).trim() !== previous;
     });
     return (await Promise.all(changes)).includes(true);
   }
@@ -171,7 +171,7 @@ export class SignIn implements UserResolver {
 /** Reads a secret file, and records its content in `secrets`. Throws `ConfigError`. */
 function readSecret(path: string, key: string, secrets?: Secrets): string {
   try {
-    const secret = textOf(readFileSync(path)).trim();
+    const secret = decodeTextFile(readFileSync(path)).trim();
     secrets?.set(path, secret);
     return secret;
   } catch (error) {

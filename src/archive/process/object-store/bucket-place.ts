@@ -7,7 +7,7 @@ import { openAsBlob } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { MiB } from '../../../common/units.ts';
-import { orDiskError } from '../../../platform/real/system-error.ts';
+import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { BucketClient, type BucketRequest, type BucketResponse } from './bucket-client.ts';
 import { listAllPages, type ObjectVersion, parseObjectPage, parseVersionPage } from './bucket-listing.ts';
 import { Drafts } from './drafts.ts';
@@ -50,11 +50,11 @@ export class BucketPlace implements ObjectStore {
   }
 
   draft(): Promise<string> {
-    return orDiskError(this.#scratch, async () => this.#drafts.next());
+    return withDiskErrors(this.#scratch, async () => this.#drafts.next());
   }
 
   removeLeftDrafts(isAll: boolean): Promise<void> {
-    return orDiskError(this.#scratch, async () => this.#drafts.removeLeft(isAll));
+    return withDiskErrors(this.#scratch, async () => this.#drafts.removeLeft(isAll));
   }
 
   abandon(): void {

@@ -4,7 +4,7 @@
 import { mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
-import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { Drafts } from './drafts.ts';
 import { type ObjectStore, type LocalFile, markerKey, ObjectStoreError, type StoredFile } from './place.ts';
 
@@ -60,7 +60,7 @@ export class DirectoryPlace implements ObjectStore {
 
   async read(key: string, start: number, end: number): Promise<Uint8Array | null> {
     return this.#tried(async () => {
-      const file = await open(join(this.name, key)).catch(ignoreAbsent);
+      const file = await open(join(this.name, key)).catch(ignoreNotFound);
       if (file === undefined) return null;
       try {
         const { size } = await file.stat();
@@ -79,14 +79,14 @@ export class DirectoryPlace implements ObjectStore {
   }
 
   async checkAvailable(): Promise<void> {
-    const names = (await this.#tried(async () => readdir(this.name).catch(ignoreAbsent))) ?? [];
+    const names = (await this.#tried(async () => readdir(this.name).catch(ignoreNotFound))) ?? [];
     if (!names.includes(markerKey) && !names.includes('spans'))
       throw new ObjectStoreError(`${this.name} contains no archive. Mount its disk, or correct --archive.`);
   }
 
   async *list(prefix: string): AsyncGenerator<StoredFile, void, undefined> {
     const found = await this.#tried(async () =>
-      readdir(join(this.name, prefix), { recursive: true, withFileTypes: true }).catch(ignoreAbsent),
+      readdir(join(this.name, prefix), { recursive: true, withFileTypes: true }).catch(ignoreNotFound),
     );
     const paths = (found ?? []).flatMap((one) => (one.isFile() ? [join(one.parentPath, one.name)] : []));
     for (const path of paths.toSorted()) {

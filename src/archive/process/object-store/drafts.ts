@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hourMs } from '../../../common/units.ts';
-import { ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { ignoreNotFound } from '../../../platform/real/system-error.ts';
 
 /** A file that nobody has written to for so long was left by a process that was killed. */
 const abandonedMs = hourMs;
@@ -30,10 +30,10 @@ export class Drafts {
 
   /** Deletes those of processes that were killed. With `isAll`, those of all other processes: one that lives fails, and is asked again. */
   async removeLeft(isAll = false): Promise<void> {
-    for (const name of (await readdir(this.#directory).catch(ignoreAbsent)) ?? []) {
+    for (const name of (await readdir(this.#directory).catch(ignoreNotFound)) ?? []) {
       if (!isDraft(name)) continue;
       const path = join(this.#directory, name);
-      const found = await stat(path).catch(ignoreAbsent);
+      const found = await stat(path).catch(ignoreNotFound);
       if (found === undefined || this.#paths.has(path)) continue;
       if (isAll || Date.now() - found.mtimeMs > abandonedMs) await rm(path, { force: true });
     }

@@ -7,8 +7,8 @@
 import { readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { notOurs } from '../../../platform/real/new-directory.ts';
-import { ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { lostAndFound } from '../../../platform/real/new-directory.ts';
+import { ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { LocationOperations, OwnerClaim } from '../../location-control.ts';
 import { epochsIn } from '../../ownership.ts';
@@ -153,8 +153,12 @@ export async function fencePlace(
 /** Throws PlaceError for a directory that has files of somebody else. A first write that was interrupted may have left drafts. */
 async function assertNoOtherFiles({ name }: ObjectStore, allowed: readonly string[]): Promise<void> {
   if (name.startsWith('s3://')) return;
-  for (const one of (await readdir(name).catch(ignoreAbsent)) ?? [])
-    if (one !== notOurs && !allowed.includes(one) && !(one === unfinished && (await hasOnlyDrafts(join(name, one)))))
+  for (const one of (await readdir(name).catch(ignoreNotFound)) ?? [])
+    if (
+      one !== lostAndFound &&
+      !allowed.includes(one) &&
+      !(one === unfinished && (await hasOnlyDrafts(join(name, one))))
+    )
       throw new ObjectStoreError(`${name} has other files. Give an empty directory, or one that does not exist yet.`);
 }
 

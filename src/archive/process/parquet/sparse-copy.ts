@@ -5,7 +5,7 @@
 import { open } from 'node:fs/promises';
 import { parquetMetadataAsync } from 'hyparquet';
 import { MiB } from '../../../common/units.ts';
-import { orDiskError } from '../../../platform/real/system-error.ts';
+import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { blockBytes } from '../object-store/block-digests.ts';
 import type { FileBytes } from './read-trace.ts';
 
@@ -39,14 +39,14 @@ export async function copySparsely(
   const dataEnd = Math.max(...chunks.map(({ range: [, end] }) => end));
   const needed = chunks.filter(({ column }) => isNeeded(column)).map(({ range }) => range);
   // Errors of the source are not errors of this node's disk.
-  const file = await orDiskError(path, () => open(path, 'wx'));
+  const file = await withDiskErrors(path, () => open(path, 'wx'));
   try {
-    await orDiskError(path, () => file.truncate(source.byteLength));
+    await withDiskErrors(path, () => file.truncate(source.byteLength));
     for (const [from, to] of joined([magic, ...needed, [dataEnd, source.byteLength]]))
       for (let at = from; at < to; at += readBytesMax) {
         signal.throwIfAborted();
         const bytes = new Uint8Array(await source.slice(at, Math.min(to, at + readBytesMax)));
-        await orDiskError(path, async () => {
+        await withDiskErrors(path, async () => {
           for (let done = 0; done < bytes.length;)
             done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
         });

@@ -5,7 +5,7 @@ import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../../../config/command-flags.ts';
 import { toError } from '../../../common/errors.ts';
-import { textOf } from '../../../platform/file-text.ts';
+import { decodeTextFile } from '../../../platform/text-file.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { mergeTraceSync } from '../../../otlp/trace-merge.ts';
 import { command, CommandError } from '../../command.ts';
@@ -82,7 +82,7 @@ function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly 
 }
 
 async function read<Found>(path: string, decode: (text: string) => Found): Promise<Found> {
-  const text = await readFile(path).then(textOf, (error: unknown) => {
+  const text = await readFile(path).then(decodeTextFile, (error: unknown) => {
     throw new CommandError(`${path} cannot be read: ${toError(error).message}.`);
   });
   try {

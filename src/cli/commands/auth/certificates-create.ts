@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { dayMs } from '../../../common/units.ts';
 import { certificateSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import { textOf } from '../../../platform/file-text.ts';
+import { decodeTextFile } from '../../../platform/text-file.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
 import type { KeyPair } from './certificate-authority.ts';
 import { command, CommandError } from '../../command.ts';
@@ -102,7 +102,7 @@ async function authorityIn(directory: string): Promise<KeyPair | null> {
     throw new CommandError(
       `${directory} does not hold both ca.crt and ca.key. Give --ca the directory where the authority was made, or a new one.`,
     );
-  return { certificate: textOf(await readFile(certificate)), key: textOf(await readFile(key)) };
+  return { certificate: decodeTextFile(await readFile(certificate)), key: decodeTextFile(await readFile(key)) };
 }
 
 /** From an hour ago, because clocks differ. */

@@ -5,7 +5,7 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
-import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error.ts';
 import type { Entry } from '../../../raft/types.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import { decodeJournal } from '../../../store/log/journal-chain.ts';
@@ -44,7 +44,7 @@ export async function backUpJournal(url: string, directory: string): Promise<voi
 /** Returns no entries if the backup has no such file. Throws `CommandError` if the file is corrupt. */
 export async function readBackupJournal(directory: string): Promise<readonly Entry[]> {
   const path = join(directory, fileName);
-  const bytes = await readFile(path).catch(ignoreAbsent);
+  const bytes = await readFile(path).catch(ignoreNotFound);
   try {
     return bytes === undefined ? [] : decodeJournal(bytes, path);
   } catch (error) {

@@ -12,7 +12,7 @@ import { type BackupFile, openFile } from '../../offline/backup-file.ts';
 import { BackupCleaner } from '../../offline/clean-backup.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
-import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { isSameLineage } from '../../../raft/cluster-epoch.ts';
 import type { LogIndex } from '../../../raft/types.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
@@ -32,7 +32,7 @@ const fileName = 'deletions';
 export async function readDeletions(path: string): Promise<ReturnType<typeof decodeDeletions> | null> {
   const bytes = await readFile(path).catch((error: unknown) => {
     // A file stands where the directory should be. The backup itself explains that, so there is no list here.
-    if ((error as NodeJS.ErrnoException).code !== 'ENOTDIR') ignoreAbsent(error);
+    if ((error as NodeJS.ErrnoException).code !== 'ENOTDIR') ignoreNotFound(error);
     return null;
   });
   return bytes && decodeDeletions(bytes, path);

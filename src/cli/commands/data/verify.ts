@@ -8,7 +8,7 @@ import { ConfigError } from '../../../config/settings.ts';
 import { verifyWorker } from '../../../common/program-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
-import { checkLevelFiles, levelBytes } from '../../../platform/real/level-files.ts';
+import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level-files.ts';
 import { localStores } from '../../../replication/ap/own-log.ts';
 import type { Finding } from '../../../store/finding.ts';
 import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
@@ -81,7 +81,7 @@ async function verifyData(data: string, json: boolean): Promise<void> {
 async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
   for (const store of ['log', 'index', localStores.log]) {
-    const total = await levelBytes(`${path}/${store}`);
+    const total = await measureLevelStore(`${path}/${store}`);
     let done = 0;
     const read = (bytes: number): void => bar.show(`files of the ${store}`, (done += bytes), total);
     const faults = await checkLevelFiles(`${path}/${store}`, { read });

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import type { CommandModule } from 'yargs';
 import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
 import type { RunningGateway } from '../../../gateway.ts';
-import { textOf } from '../../../platform/file-text.ts';
-import { makeRoomForIngest } from '../../../platform/real/heap-growth.ts';
+import { decodeTextFile } from '../../../platform/text-file.ts';
+import { tuneHeapForIngest } from '../../../platform/real/heap-growth.ts';
 import { flagsOf, optionsOf } from '../../command.ts';
 import { firstSignal, stop } from '../../until-signal.ts';
 
@@ -22,11 +22,11 @@ export const gateway: CommandModule = {
         'A gateway keeps nothing. Run as many as you need, for example one on each machine, or behind a load balancer.',
       ),
   handler: async (argv) => {
-    makeRoomForIngest();
+    tuneHeapForIngest();
     const config = readGatewayConfig({
       flags: flagsOf(argv),
       environment: process.env,
-      readFile: (path) => textOf(readFileSync(path)),
+      readFile: (path) => decodeTextFile(readFileSync(path)),
     });
     // These modules are loaded late, so that errors in the settings do not wait for them.
     const { createLogger } = await import('../../log.ts');

@@ -4,8 +4,8 @@ import type { CommandModule } from 'yargs';
 import { flagGroups, readNodeConfig, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
-import { textOf } from '../../../platform/file-text.ts';
-import { makeRoomWhileIngesting } from '../../../platform/real/heap-growth.ts';
+import { decodeTextFile } from '../../../platform/text-file.ts';
+import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
 import { flagsOf, optionsOf } from '../../command.ts';
 import { firstSignal, stop } from '../../until-signal.ts';
 
@@ -25,11 +25,11 @@ export const start: CommandModule = {
   handler: async (argv) => {
     // This must be set before anything uses the thread pool, so before src/node.ts is loaded (rule F4).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
-    makeRoomWhileIngesting();
+    enableAdaptiveHeapTuning();
     const { config, warnings } = readNodeConfig({
       flags: flagsOf(argv),
       environment: process.env,
-      readFile: (path) => textOf(readFileSync(path)),
+      readFile: (path) => decodeTextFile(readFileSync(path)),
       exists: existsSync,
     });
     // These modules are loaded late, so that other commands and errors in the settings do not wait for them.

@@ -4,7 +4,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/common/logger.ts';
-import { namesIn } from '../../../../src/platform/certificates.ts';
+import { listSubjectAltNames } from '../../../../src/platform/certificates.ts';
 import { CertificateFiles } from '../../../../src/platform/real/certificate-files.ts';
 import { realClock } from '../../../../src/platform/real/clock.ts';
 import { run } from '../../run-quorate.ts';
@@ -19,8 +19,8 @@ test('makes what nodes and clients need, and renews it with the same authority',
   const cluster = 'n1=10.0.0.1:4319,n2=n2.example:4319';
   expect(await create('--ca', directory, '--node', cluster, '--client', 'collector')).toMatchObject({ code: 0 });
   const [authority, first] = [inFile('ca.crt'), inFile('n1', 'tls.crt')];
-  expect(namesIn(first)).toEqual(expect.arrayContaining(['n1', '10.0.0.1', 'localhost']));
-  expect(namesIn(inFile('collector', 'tls.crt'))).toEqual(['collector']);
+  expect(listSubjectAltNames(first)).toEqual(expect.arrayContaining(['n1', '10.0.0.1', 'localhost']));
+  expect(listSubjectAltNames(inFile('collector', 'tls.crt'))).toEqual(['collector']);
   expect(statSync(join(directory, 'ca.key')).mode & 0o077).toBe(0);
 
   expect(await create('--ca', directory, '--node', 'n1=10.0.0.9')).toMatchObject({ code: 0 });

@@ -1,27 +1,27 @@
 /** How long it is worth to wait for senders that were answered together. */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { ReturningSenders } from '../../src/platform/returning-senders.ts';
+import { BatchDelayEstimator } from '../../src/platform/batch-delay-estimator.ts';
 
 const { returnMsMin, returnMsMax } = limits;
 
 function setUp() {
   const time = { nowMs: 1_000 };
   const monotonicMs = (): number => time.nowMs;
-  const senders = new ReturningSenders({ nowMs: monotonicMs, monotonicMs, after: () => () => undefined });
+  const senders = new BatchDelayEstimator({ nowMs: monotonicMs, monotonicMs, after: () => () => undefined });
   /** Two senders are answered, and return after so long. */
   const returnAfter = (ms: number): void => {
-    senders.answered(2);
+    senders.recordAcknowledged(2);
     time.nowMs += ms;
-    senders.arrived();
-    senders.arrived();
+    senders.recordArrival();
+    senders.recordArrival();
   };
   /** How long the first of two senders waits for the other. */
   const waitMs = (): number => {
-    senders.answered(2);
-    senders.arrived();
+    senders.recordAcknowledged(2);
+    senders.recordArrival();
     const { waitMs: ms } = senders;
-    senders.arrived();
+    senders.recordArrival();
     return ms;
   };
   return { time, senders, returnAfter, waitMs };
@@ -30,13 +30,13 @@ function setUp() {
 test('a single sender never waits, and the last one to return ends the wait', () => {
   const { senders } = setUp();
   expect(senders.waitMs).toBe(0);
-  senders.answered(1);
-  senders.arrived();
+  senders.recordAcknowledged(1);
+  senders.recordArrival();
   expect(senders.waitMs).toBe(0);
-  senders.answered(2);
-  senders.arrived();
+  senders.recordAcknowledged(2);
+  senders.recordArrival();
   expect(senders.waitMs).toBe(returnMsMin);
-  senders.arrived();
+  senders.recordArrival();
   expect(senders.waitMs).toBe(0);
 });
 
@@ -45,9 +45,9 @@ test('senders have twice as long as they lately took, within bounds', () => {
   returnAfter(1);
   expect(waitMs()).toBe(returnMsMin);
   returnAfter(5);
-  senders.answered(2);
+  senders.recordAcknowledged(2);
   time.nowMs += 2;
-  senders.arrived();
+  senders.recordArrival();
   expect(senders.waitMs).toBe(8);
   returnAfter(returnMsMax);
   expect(waitMs()).toBe(returnMsMax);
@@ -58,8 +58,8 @@ test.each([
   [
     'did not come back',
     ({ senders, time }: ReturnType<typeof setUp>) => {
-      senders.answered(2);
-      senders.arrived();
+      senders.recordAcknowledged(2);
+      senders.recordArrival();
       time.nowMs += returnMsMax + 1;
     },
   ],

@@ -1,0 +1,62 @@
+/**
+ * Records starts that did not end in a clean shutdown, so that a crash loop ends with a diagnosis. Some table
+ * corruption triggers a LevelDB assertion, and a supervisor would restart the node into the same crash indefinitely.
+ * Verifying all checksums is too slow for every start, but worthwhile after several consecutive crashes.
+ */
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { checkLevelFiles, type LevelFileProblem } from './level-files.ts';
+
+/** Startup verifies the files after this many crashes within `crashWindowMs`. */
+const maxCrashes = 3;
+const crashWindowMs = 600_000;
+
+export class CrashLoopDetector {
+  readonly #path: string;
+  readonly #dataDir: string;
+  /** The number of recent starts that did not end in a clean shutdown. */
+  readonly recentCrashes: number;
+
+  private constructor(dataDir: string, recentCrashes: number) {
+    this.#dataDir = dataDir;
+    this.#path = join(dataDir, 'starts');
+    this.recentCrashes = recentCrashes;
+  }
+
+  /**
+   * Records this start. The file is not synced, because a power loss is not a crash of this program. If it cannot be
+   * written, for example on a full disk, the node starts anyway.
+   */
+  static async recordStart(dataDir: string, nowMs: number): Promise<CrashLoopDetector> {
+    const path = join(dataDir, 'starts');
+    const starts = await readFile(path, 'utf8').then(parseTimestamps, () => []);
+    const recent = starts.filter((startMs) => startMs <= nowMs && nowMs - startMs < crashWindowMs);
+    await writeFile(path, JSON.stringify([...recent, nowMs])).catch(() => undefined);
+    return new CrashLoopDetector(dataDir, recent.length);
+  }
+
+  /** Whether all tables should be verified. */
+  get isCrashLoop(): boolean {
+    return this.recentCrashes >= maxCrashes;
+  }
+
+  /** Returns the checksum failures in the tables of `store`. Corruption in other files does not crash LevelDB. */
+  async findCorruptTables(store: 'log' | 'index' | 'log-own' | 'index-own'): Promise<LevelFileProblem[]> {
+    const problems = await checkLevelFiles(join(this.#dataDir, store));
+    return problems.filter(({ file }) => /\.(ldb|sst)$/.test(file));
+  }
+
+  /** Call this when the node shuts down cleanly, or exits with a reported error. */
+  async recordCleanExit(): Promise<void> {
+    await rm(this.#path, { force: true }).catch(() => undefined);
+  }
+}
+
+function parseTimestamps(text: string): number[] {
+  try {
+    const times: unknown = JSON.parse(text);
+    return Array.isArray(times) ? times.filter((time) => typeof time === 'number') : [];
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Resolves the host names of peers. A cluster must survive a DNS outage, so the last known addresses are used as a
+ * fallback. Concurrent connection attempts share one query per name.
+ */
+import type { LookupAddress } from 'node:dns';
+import { lookup as lookupName } from 'node:dns/promises';
+import type { LookupFunction } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+
+type Resolve = (name: string) => Promise<LookupAddress[]>;
+
+export class DnsCache {
+  readonly #resolve: Resolve;
+  readonly #pending = new Map<string, Promise<LookupAddress[]>>();
+  readonly #cache = new Map<string, LookupAddress[]>();
+
+  constructor(resolve: Resolve = (name) => lookupName(name, { all: true })) {
+    this.#resolve = resolve;
+  }
+
+  /**
+   * Returns a lookup function for `net.connect`. It falls back to the cached addresses on failure or after `timeoutMs`.
+   */
+  lookup(timeoutMs: number): LookupFunction {
+    return (name, { all }, callback) => {
+      this.#getAddresses(name, timeoutMs).then(
+        (addresses) => {
+          const [first] = addresses;
+          if (all === true || first === undefined) callback(null, addresses);
+          else callback(null, first.address, first.family);
+        },
+        (error: unknown) => callback(error as Error, []),
+      );
+    };
+  }
+
+  #getAddresses(name: string, timeoutMs: number): Promise<LookupAddress[]> {
+    const pending = this.#pending.get(name) ?? this.#query(name);
+    const cached = this.#cache.get(name);
+    if (cached === undefined) return pending;
+    return Promise.race([pending.catch(() => cached), delay(timeoutMs, cached, { ref: false })]);
+  }
+
+  #query(name: string): Promise<LookupAddress[]> {
+    const pending = this.#resolve(name)
+      .then((addresses) => {
+        this.#cache.set(name, addresses);
+        return addresses;
+      })
+      .finally(() => this.#pending.delete(name));
+    this.#pending.set(name, pending);
+    return pending;
+  }
+}
