@@ -68,7 +68,7 @@ export async function measureArchive(directory: string, spans: number): Promise<
           memory = Math.max(memory, ...listChildPids(process.pid).map(readMemoryMiB));
         }
       };
-      files.push(...(await worker.write({ ...task, blocks: entries, around: async function* () {} })));
+      files.push(...(await worker.write({ ...task, blocks: entries, adjacentBlocks: async function* () {} })));
       logProgress(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
     }
     cpu = listChildPids(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);

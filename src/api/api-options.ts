@@ -55,7 +55,16 @@ export interface ApiOptions extends ServerOptions {
   readonly cluster: ClusterAdmin;
   readonly archive: Pick<
     Archive,
-    'status' | 'change' | 'cleaned' | 'files' | 'holds' | 'integrity' | 'newest' | 'proofs' | 'succession' | 'whole'
+    | 'status'
+    | 'change'
+    | 'getPurgeProgress'
+    | 'files'
+    | 'holds'
+    | 'integrity'
+    | 'latestEntryIndex'
+    | 'proofs'
+    | 'takeOverService'
+    | 'whole'
   >;
   readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf' | 'nodesBehind' | 'prepareSearch'>;
   /** The redaction flags of this node, or null if it has none. */

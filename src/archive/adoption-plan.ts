@@ -1,23 +1,32 @@
 /**
- * Compares the journal with the files in the archive's location, and decides what a take-over does with each. Pure.
+ * Compares the journal with the files in the object store, and decides what a take-over does with each file. Performs
+ * no I/O.
  *
- * The previous cluster may have run long after the restored log ends. It may have added files, rewritten files without deleted traces,
- * expired files, and copied held traces out of them. Of the revisions of a file, the highest is adopted.
+ * The previous cluster may have run long after the restored log ends. It may have added files, purged deleted traces
+ * from files, expired files, and copied held traces out of them. If a file has several revisions, the highest one is
+ * adopted.
  */
 import { dayMs, nsPerMs } from '../common/units.ts';
 import { emptyLog } from '../raft/types.ts';
 import type { ArchivedFile, SkippedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
-import { isRenamed, nameOfRenamed, rangeInName, revisionOf, stemOf, traceInName } from './file-name.ts';
-import { expiresAtMs, filesOf, keptFiles, skippedRanges } from './kept-files.ts';
+import {
+  hasAdoptedPrefix,
+  toAdoptedName,
+  parseFileRange,
+  parseRevision,
+  toStem,
+  parseHeldTraceId,
+} from './file-name.ts';
+import { computeExpiryMs, getAddedFiles, listLiveFiles, listSkippedRanges } from './live-files.ts';
 import type { FileContents, LocationSurvey } from './location-control.ts';
 
 export interface Adoption {
-  /** The name in the location. */
+  /** The file's current name in the object store. */
   readonly name: string;
-  /** The name to move it to, or null if it stays. */
+  /** The file's new name, or null if it is not renamed. */
   readonly renameTo: string | null;
-  /** The revision that the journal names, or null for a file that is new to it. */
+  /** The revision that the journal lists, or null if the file is new to the journal. */
   readonly replaces: ArchivedFile | null;
   /** The record of exactly this revision, or null if the file must be inspected. */
   readonly record: ArchivedFile | null;
@@ -25,7 +34,7 @@ export interface Adoption {
 
 export interface AdoptionPlan {
   readonly adoptions: readonly Adoption[];
-  /** Files in the journal that the previous cluster has removed, because they expired or lost all their traces. */
+  /** Files in the journal that the previous cluster removed, because they expired or all their traces were deleted. */
   readonly removed: readonly ArchivedFile[];
   /** Files in the journal that are absent for no known reason. */
   readonly missing: readonly ArchivedFile[];
@@ -39,91 +48,107 @@ export interface AdoptionInput {
   readonly otherRecords: readonly ArchivedFile[];
   readonly epoch: string;
   /** Whether another cluster owned the location before the take-over. */
-  readonly isFromOther: boolean;
-  /** Whether files must be moved out of the previous cluster's reach. */
-  readonly renames: boolean;
+  readonly hadOtherOwner: boolean;
+  /** Whether files must be renamed so that the previous cluster can no longer find them. */
+  readonly shouldRename: boolean;
   readonly nowMs: number;
 }
 
-const revisionKey = (name: string): string => `${stemOf(name)} ${revisionOf(name)}`;
+const toRevisionKey = (name: string): string => `${toStem(name)} ${parseRevision(name)}`;
 
 export function planAdoption(input: AdoptionInput): AdoptionPlan {
-  const { entries, survey, epoch, renames, nowMs } = input;
-  const kept = keptFiles(entries);
-  const keptNames = new Set(kept.map(({ name }) => name));
-  const keptStems = new Set([...keptNames].map(stemOf));
+  const { entries, survey, epoch, shouldRename, nowMs } = input;
+  const liveFiles = listLiveFiles(entries);
+  const liveNames = new Set(liveFiles.map(({ name }) => name));
+  const liveStems = new Set([...liveNames].map(toStem));
   const published = survey.published.flatMap((state) => (state.kind === 'files' ? state.files : []));
-  const publishedStems = new Set(published.map(({ name }) => stemOf(name)));
+  const publishedStems = new Set(published.map(({ name }) => toStem(name)));
   const records = new Map(
-    [...input.otherRecords, ...published, ...entries.flatMap(filesOf)].map((file) => [revisionKey(file.name), file]),
+    [...input.otherRecords, ...published, ...entries.flatMap(getAddedFiles)].map((file) => [
+      toRevisionKey(file.name),
+      file,
+    ]),
   );
   const revisions = Map.groupBy(
-    survey.names.filter((name) => rangeInName(name) !== null),
-    stemOf,
+    survey.names.filter((name) => parseFileRange(name) !== null),
+    toStem,
   );
-  const isOwn = (name: string): boolean => rangeInName(name)?.epoch === epoch;
+  const isFromThisCluster = (name: string): boolean => parseFileRange(name)?.epoch === epoch;
   const adopt = (names: readonly string[], replaces: ArchivedFile | null): Adoption => {
-    // If a rename was interrupted, both names exist. Repeat it, so that the original is removed.
-    const isPreferred = (name: string): number => Number(isRenamed(name) !== renames);
-    const [name = ''] = names.toSorted((a, b) => revisionOf(b) - revisionOf(a) || isPreferred(b) - isPreferred(a));
-    const renameTo = renames && !isOwn(name) && !isRenamed(name) ? nameOfRenamed(name) : null;
-    return { name, renameTo, replaces, record: records.get(revisionKey(name)) ?? null };
+    // If a rename was interrupted, both names exist. Repeat the rename, so that the original is removed.
+    const getPreference = (name: string): number => Number(hasAdoptedPrefix(name) !== shouldRename);
+    const [name = ''] = names.toSorted(
+      (a, b) => parseRevision(b) - parseRevision(a) || getPreference(b) - getPreference(a),
+    );
+    const renameTo = shouldRename && !isFromThisCluster(name) && !hasAdoptedPrefix(name) ? toAdoptedName(name) : null;
+    return { name, renameTo, replaces, record: records.get(toRevisionKey(name)) ?? null };
   };
 
   const adoptions: Adoption[] = [];
   const removed: ArchivedFile[] = [];
   const missing: ArchivedFile[] = [];
   const withoutFilter = new Set(survey.namesWithoutFilter);
-  for (const file of kept) {
-    const found = (revisions.get(stemOf(file.name)) ?? []).filter((name) => name === file.name || !keptNames.has(name));
-    if (found.length > 0) {
-      // Other revisions of this cluster's own file are uploads that its log never recorded.
-      if (isOwn(file.name) && found.includes(file.name)) continue;
-      const adoption = adopt(found, file);
+  for (const file of liveFiles) {
+    const storedNames = (revisions.get(toStem(file.name)) ?? []).filter(
+      (name) => name === file.name || !liveNames.has(name),
+    );
+    if (storedNames.length > 0) {
+      // Any other revisions of a file that this cluster wrote are uploads that its log never recorded.
+      if (isFromThisCluster(file.name) && storedNames.includes(file.name)) continue;
+      const adoption = adopt(storedNames, file);
       if (adoption.name !== file.name || adoption.renameTo !== null) adoptions.push(adoption);
     } else if (!withoutFilter.has(file.name)) {
-      const wasDropped = survey.published.length > 0 && !publishedStems.has(stemOf(file.name));
-      (survey.owner !== null && (wasDropped || expiresAtMs(file) <= nowMs) ? removed : missing).push(file);
+      const wasDropped = survey.published.length > 0 && !publishedStems.has(toStem(file.name));
+      (survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs) ? removed : missing).push(file);
     }
   }
 
-  const isCandidate = createCandidateFilter(input, keptStems);
+  const isCandidate = createCandidateFilter(input, liveStems);
   for (const [stem, names] of revisions) if (isCandidate(stem)) adoptions.push(adopt(names, null));
   const skipped = [
     ...survey.namesWithoutFilter
-      .filter((name) => !revisions.has(stemOf(name)) && isCandidate(stemOf(name)))
+      .filter((name) => !revisions.has(toStem(name)) && isCandidate(toStem(name)))
       .map((name) => ({ name, reason: 'its filter is missing' })),
     ...survey.names
-      .filter((name) => rangeInName(name) === null)
+      .filter((name) => parseFileRange(name) === null)
       .map((name) => ({ name, reason: 'its name is not that of an archive file' })),
   ];
   return { adoptions, removed, missing, skipped };
 }
 
-/** Returns a predicate for the stems that are new to the journal, and that this cluster has not left behind or given up itself. */
+/**
+ * Returns a predicate that matches the stems that are new to the journal, excluding files that this cluster itself
+ * orphaned, removed or skipped.
+ */
 function createCandidateFilter(
-  { entries, epoch, isFromOther }: AdoptionInput,
-  keptStems: ReadonlySet<string>,
+  { entries, epoch, hadOtherOwner }: AdoptionInput,
+  liveStems: ReadonlySet<string>,
 ): (stem: string) => boolean {
-  const endings = new Map<string, JournalEntry['what']>();
+  const removalKinds = new Map<string, JournalEntry['what']>();
   for (const entry of entries)
-    for (const name of 'names' in entry ? entry.names : []) endings.set(stemOf(name), entry.what);
-  const givenUp = skippedRanges(entries);
+    for (const name of 'names' in entry ? entry.names : []) removalKinds.set(toStem(name), entry.what);
+  const abandonedRanges = listSkippedRanges(entries);
   return (stem) => {
-    if (keptStems.has(stem)) return false;
-    // A file that was missing at an earlier take-over has come back.
-    if (endings.has(stem)) return endings.get(stem) === 'adopt';
-    const range = rangeInName(stem);
-    if (givenUp.some((one) => one.epoch === range?.epoch && one.first === range.first && one.last === range.last))
+    if (liveStems.has(stem)) return false;
+    // A file that was missing during an earlier take-over has reappeared.
+    if (removalKinds.has(stem)) return removalKinds.get(stem) === 'adopt';
+    const range = parseFileRange(stem);
+    if (
+      abandonedRanges.some(
+        (abandoned) =>
+          abandoned.epoch === range?.epoch && abandoned.first === range.first && abandoned.last === range.last,
+      )
+    )
       return false;
     // A copy of a held trace has the epoch of its source, whichever cluster made it.
-    return range?.epoch !== epoch || (isFromOther && traceInName(stem) !== null);
+    return range?.epoch !== epoch || (hadOtherOwner && parseHeldTraceId(stem) !== null);
   };
 }
 
 /**
- * Builds the record of an adopted file. It respects no deletion of this log, so the cleaner examines it. If no record has its times, they
- * are estimated from the date in its name, such that the file never expires early.
+ * Builds the record of an adopted file. Its `cleanTo` is 0, so the purger checks it against all deletions in this log.
+ * If no record has the file's times, they are estimated from the date in its name, in such a way that the file never
+ * expires early.
  */
 export function buildAdoptedFile(
   { replaces, record }: Adoption,

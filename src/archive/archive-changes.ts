@@ -1,103 +1,122 @@
-/** What operators change about the archive: to give up what cannot be archived, to hold a trace, to release it, and to take over the archive. The leader does it. */
+/**
+ * Handles operator requests on the leader: skipping a range, stopping the archive, placing or releasing a hold, and
+ * requesting a take-over.
+ */
 import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { asIndex } from '../raft/types.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
-import type { Archiver, ArchiveStep } from './archivist.ts';
-import { heldIn, heldSentence, holdsAfter, isNotHeld, refused } from './held-traces.ts';
+import type { Archiver, ArchiveStep } from './archiver.ts';
+import {
+  findHoldsInRange,
+  formatHoldConflict,
+  planHoldChange,
+  createNotHeldRejection,
+  createRejection,
+} from './legal-holds.ts';
 
-const notKnown = 'look at `quorate archive`, then retry if needed';
-const waits: ArchiveChangeResult = { outcome: 'waits', sentence: `the archive is being changed: ${notKnown}` };
+const checkStatusHint = 'look at `quorate archive`, then retry if needed';
+const busyResult: ArchiveChangeResult = {
+  outcome: 'waits',
+  sentence: `the archive is being changed: ${checkStatusHint}`,
+};
 
-export const noLeader = refused(
+export const noLeaderRejection = createRejection(
   'unavailable',
   'this node cannot reach a leader, so nothing was changed: retry, or ask another node',
 );
-export const noAnswer = refused('unavailable', `the leader did not answer in time: ${notKnown}`);
-export const isLate = `this takes longer than usual: ${notKnown}`;
+export const leaderTimeoutRejection = createRejection(
+  'unavailable',
+  `the leader did not answer in time: ${checkStatusHint}`,
+);
+export const slowChangeMessage = `this takes longer than usual: ${checkStatusHint}`;
 
-/** Begins a change, if this node leads. `archivist`: null without --archive. */
-export async function beginChange(
+/** Validates a change and proposes it if this node is the leader. `archiver` is null without --archive. */
+export async function proposeArchiveChange(
   node: RaftNode,
-  archivist: Archiver | null,
+  archiver: Archiver | null,
   change: ArchiveChange,
 ): Promise<ArchiveChangeResult> {
   const { group, parts } = node;
   const { journal, log, logger } = parts;
-  if (group?.replica.status.role !== 'leader') return noLeader;
+  if (group?.replica.status.role !== 'leader') return noLeaderRejection;
   const archive = getArchiveState(group.facts.current, log.clusterId);
   const isTakeOver = change.what === 'take-over';
-  if (isTakeOver && archivist === null)
-    return refused('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
+  if (isTakeOver && archiver === null)
+    return createRejection('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
   if (isTakeOver && group.replica.status.formatLevel < formatLevelOfTakeOver)
-    return refused(
+    return createRejection(
       'conflict',
       'some members run an older version, which cannot take over an archive: upgrade them first',
     );
-  // The leader is about to begin the archive.
-  if ((isTakeOver || change.what === 'hold') && archivist !== null && archive?.holdsBack !== true) return waits;
-  const isHold = change.what === 'hold' || change.what === 'release';
-  // A hold can end after the archive.
-  if (archive === null && change.what === 'release') return isNotHeld(change);
+  // The leader is about to append the archive's `begin` entry.
+  if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;
+  const isHoldChange = change.what === 'hold' || change.what === 'release';
+  // A hold can be released after the archive has been stopped.
+  if (archive === null && change.what === 'release') return createNotHeldRejection(change);
   if (archive === null || (!archive.holdsBack && change.what !== 'release'))
-    return refused(
+    return createRejection(
       'conflict',
-      isHold
+      isHoldChange
         ? 'a held trace stays in the archive, and this cluster has none: start all nodes with --archive'
         : 'nothing is archived, so there is nothing to give up',
     );
   try {
     await journal.upTo(archive);
   } catch {
-    return refused('unavailable', 'the leader still copies the list of archived files: retry');
+    return createRejection('unavailable', 'the leader still copies the list of archived files: retry');
   }
   const { to, holdsBack, newest, epoch } = archive;
   let step: ArchiveStep;
   let { links } = journal;
-  if (isHold) {
-    const holds = holdsAfter(journal, change, parts.platform.clock.nowMs());
-    if (holds === null) return { outcome: 'begun', index: newest.index };
-    if ('outcome' in holds) return holds;
-    const { isSnapshot, ...changes } = holds;
+  if (isHoldChange) {
+    const holdChange = planHoldChange(journal, change, parts.platform.clock.nowMs());
+    if (holdChange === null) return { outcome: 'begun', index: newest.index };
+    if ('outcome' in holdChange) return holdChange;
+    const { isSnapshot, ...changes } = holdChange;
     if (isSnapshot) links = { previous: links.previous };
     step = { what: 'holds', to, holdsBack, ...changes };
   } else if (isTakeOver) {
     step = { ...change, to, atMs: Math.round(parts.platform.clock.nowMs()) };
   } else {
-    if (to !== change.expected) return refused('conflict', `the archive has gone on in the meantime: ${notKnown}`);
-    const given = givenUp(change.what, archivist);
-    if ('outcome' in given) return given;
-    const first = given.what === 'skip' ? given.first : asIndex(to + 1);
-    const last = given.what === 'skip' ? given.to : group.replica.status.last;
-    const lost = await heldIn(group.index, journal.holds, { first, last });
-    if (lost.length > 0) return refused('conflict', heldSentence(change.what, lost));
-    step = given.what === 'skip' ? given : { what: 'stop', to };
+    if (to !== change.expected)
+      return createRejection('conflict', `the archive has gone on in the meantime: ${checkStatusHint}`);
+    const abandonment = planAbandonment(change.what, archiver);
+    if ('outcome' in abandonment) return abandonment;
+    const first = abandonment.what === 'skip' ? abandonment.first : asIndex(to + 1);
+    const last = abandonment.what === 'skip' ? abandonment.to : group.replica.status.last;
+    const affectedHolds = await findHoldsInRange(group.index, journal.holds, { first, last });
+    if (affectedHolds.length > 0) return createRejection('conflict', formatHoldConflict(change.what, affectedHolds));
+    step = abandonment.what === 'skip' ? abandonment : { what: 'stop', to };
   }
   const settings = journal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
-  // All that was found out above is right only if the journal has not gone on (rule J2).
+  // The checks above are valid only if the journal has not advanced since (rule J2).
   const result = group.replica.control.proposeArchive({ ...step, ...links, epoch, settings }, newest.index);
-  if (result !== 'appended') return waits;
-  if (!isHold && !isTakeOver) logger.warn({ ...step }, 'an operator gives up a part of the archive');
-  archivist?.wake();
+  if (result !== 'appended') return busyResult;
+  if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, 'an operator gives up a part of the archive');
+  archiver?.wake();
   return { outcome: 'begun', index: group.replica.status.last };
 }
 
-type GivenUp = Extract<ArchiveStep, { readonly what: 'skip' }> | { readonly what: 'stop' };
+type AbandonStep = Extract<ArchiveStep, { readonly what: 'skip' }> | { readonly what: 'stop' };
 
-function givenUp(what: 'skip' | 'stop', archivist: Archiver | null): GivenUp | ReturnType<typeof refused> {
-  if (what === 'stop' && archivist !== null)
-    return refused(
+function planAbandonment(
+  what: 'skip' | 'stop',
+  archiver: Archiver | null,
+): AbandonStep | ReturnType<typeof createRejection> {
+  if (what === 'stop' && archiver !== null)
+    return createRejection(
       'conflict',
       'the leader runs with --archive, and would begin again: first restart all nodes without --archive',
     );
   if (what === 'stop') return { what };
-  const due = archivist?.skippable ?? null;
-  if (due !== null) return { what, first: due.first, to: due.last };
-  return refused(
+  const range = archiver?.skippableRange ?? null;
+  if (range !== null) return { what, first: range.first, to: range.last };
+  return createRejection(
     'conflict',
-    archivist === null
+    archiver === null
       ? 'the leader runs without --archive, so no file is due: give it back --archive, or use `quorate archive stop`'
       : 'no file is due, so there is nothing to skip',
   );

@@ -1,8 +1,9 @@
 /**
- * Tracks the archive files that this node has found faulty, and verifies the archive on request.
+ * Tracks the archive files that this node has found to be faulty, and verifies the archive on request.
  *
- * A fault is known from the moment any operation meets it until the file passes verification or leaves the archive.
- * Faulty files are rechecked with backoff, so the alert ends without a restart after a file has been restored.
+ * A fault is tracked from the moment any operation encounters it until the file passes verification or leaves the
+ * archive. Faulty files are rechecked with backoff, so the alert clears without a restart once a file has been
+ * restored.
  */
 import { QuorateError } from '../common/errors.ts';
 import { hourMs } from '../common/units.ts';
@@ -17,7 +18,7 @@ import { type ArchiveEvent, type FileFault, maskHeldTrace } from '../common/arch
 import { filterKey, spansKey } from './file-name.ts';
 
 export interface IntegrityOptions {
-  /** The files that the log names: those known now, and all of them. */
+  /** The files that the journal lists. `files` may be incomplete; `loadFiles` waits for the full journal. */
   readonly archive: { readonly files: readonly ArchivedFile[]; whole(): Promise<readonly ArchivedFile[]> };
   /** Both are null without --archive. */
   readonly reader: Pick<ArchiveReader, 'verify' | 'inspect' | 'watch'> | null;
@@ -29,7 +30,7 @@ export interface VerificationPage {
   readonly files: number;
   readonly bytes: number;
   readonly faults: readonly FileFault[];
-  /** The `after` of the next page. Null on the last one. */
+  /** The `after` cursor for the next page, or null on the last page. */
   readonly next: string | null;
 }
 
@@ -40,27 +41,30 @@ export interface FileInspection {
   readonly stored: StoredContents | null;
 }
 
-interface KnownFault {
+interface TrackedFault {
   readonly file: ArchivedFile;
   readonly fault: FileFault;
   readonly backoff: Backoff;
   recheckAtMs: number;
 }
 
-/** A page of a verification starts no further file after this time. */
-const pageMs = 5_000;
-const recheckMsMin = 10_000;
+/** A verification page starts no further file after this duration. */
+const pageDurationMs = 5_000;
+const minRecheckDelayMs = 10_000;
 /** Each recheck downloads the file. */
-const recheckMsMax = hourMs;
-const listedFaultsMax = 20;
+const maxRecheckDelayMs = hourMs;
+const maxListedFaults = 20;
 
 export class ArchiveIntegrity {
   readonly acceptance: FileAcceptance;
   readonly #node: RaftNode;
   readonly #options: IntegrityOptions;
-  /** By key. */
-  readonly #faults = new Map<string, KnownFault>();
-  #byKey: { readonly of: readonly ArchivedFile[]; readonly files: ReadonlyMap<string, ArchivedFile> } | null = null;
+  /** Keyed by object key. */
+  readonly #faults = new Map<string, TrackedFault>();
+  #filesByKeyCache: {
+    readonly source: readonly ArchivedFile[];
+    readonly files: ReadonlyMap<string, ArchivedFile>;
+  } | null = null;
   #versionsWarning: string | null = null;
   /** Null while no recheck is scheduled or running. */
   #cancelRecheck: (() => void) | null = null;
@@ -83,24 +87,24 @@ export class ArchiveIntegrity {
     const { faults } = this;
     return {
       faultyFiles: faults.length,
-      faults: faults.slice(0, listedFaultsMax).map(maskHeldTrace),
+      faults: faults.slice(0, maxListedFaults).map(maskHeldTrace),
       versionsWarning: this.#versionsWarning,
     };
   }
 
-  /** Verifies the files after the position `after`, for a few seconds. Rejects if the store is unavailable. */
+  /** Verifies the files after the cursor `after`, for a few seconds. Rejects if the store is unavailable. */
   async verify(after: string | null): Promise<VerificationPage> {
     const reader = this.#requireReader();
     const { clock } = this.#node.parts.platform;
-    const deadlineMs = clock.monotonicMs() + pageMs;
-    // In the order of their hashes, a position stays valid while files are added and removed.
+    const deadlineMs = clock.monotonicMs() + pageDurationMs;
+    // Files are ordered by hash, so that a cursor stays valid while files are added and removed.
     const byHash = Map.groupBy(await this.#options.archive.whole(), ({ sha256 }) => sha256);
     const page = { files: 0, bytes: 0, faults: [] as FileFault[], next: null };
     for (const hash of [...byHash.keys()].sort()) {
       if (after !== null && hash <= after) continue;
       for (const file of byHash.get(hash) ?? []) {
         const faults = await reader.verify(file);
-        // A file that expired or was rewritten in the meantime is rightly gone.
+        // Refresh the list, because a file that has since expired or been rewritten is expected to be missing.
         if (faults.length > 0) await this.#options.archive.whole();
         page.faults.push(...faults.filter(({ name }) => this.#filesByKey.has(name)));
         page.files += 1;
@@ -111,25 +115,27 @@ export class ArchiveIntegrity {
     return page;
   }
 
-  /** Verifies the files of these faults now, instead of after their backoff. Resolves when that is done, or after a few seconds. */
+  /** Verifies the affected files now, ignoring their backoff. Resolves when that is done, or after a few seconds. */
   async recheckNow(faults: readonly FileFault[]): Promise<void> {
     if (faults.length === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#node.parts.platform.clock.after(pageMs, resolve);
+    const cancel = this.#node.parts.platform.clock.after(pageDurationMs, resolve);
     await Promise.race([this.#verifyAll(faults.flatMap(({ name }) => this.#faults.get(name) ?? [])), promise]);
     cancel();
   }
 
-  /** `given` is the key of a file or of its filter, a path or URL that ends with one, or the bare name of the file. */
-  async inspect(given: string): Promise<FileInspection> {
+  /**
+   * `pathOrName` is the key of a file or of its filter, a path or URL that ends with such a key, or the bare file name.
+   */
+  async inspect(pathOrName: string): Promise<FileInspection> {
     const reader = this.#requireReader();
     await this.#options.archive.whole();
-    const key = /(?:spans|filters)\/keep=.*$/.exec(given)?.[0] ?? spansKey(given);
+    const key = /(?:spans|filters)\/keep=.*$/.exec(pathOrName)?.[0] ?? spansKey(pathOrName);
     const file = this.#filesByKey.get(key);
     if (file === undefined)
       throw new QuorateError(
         'not-found',
-        `the archive has no file ${JSON.stringify(given)}: give the name as \`quorate verify --url\` prints it`,
+        `the archive has no file ${JSON.stringify(pathOrName)}: give the name as \`quorate verify --url\` prints it`,
       );
     const faults = await reader.verify(file);
     const isIntact = !faults.some(({ name }) => name === spansKey(file.name));
@@ -151,11 +157,11 @@ export class ArchiveIntegrity {
 
   get #filesByKey(): ReadonlyMap<string, ArchivedFile> {
     const { files } = this.#options.archive;
-    if (this.#byKey?.of !== files) {
-      const entries = files.flatMap((file) => [spansKey, filterKey].map((keyOf) => [keyOf(file.name), file] as const));
-      this.#byKey = { of: files, files: new Map(entries) };
+    if (this.#filesByKeyCache?.source !== files) {
+      const entries = files.flatMap((file) => [spansKey, filterKey].map((toKey) => [toKey(file.name), file] as const));
+      this.#filesByKeyCache = { source: files, files: new Map(entries) };
     }
-    return this.#byKey.files;
+    return this.#filesByKeyCache.files;
   }
 
   #record(event: ArchiveEvent): void {
@@ -173,7 +179,7 @@ export class ArchiveIntegrity {
     }
     const file = this.#filesByKey.get(name);
     if (file === undefined || this.#faults.get(name)?.fault.problem === fault.problem) return;
-    const backoff = new Backoff(recheckMsMin, recheckMsMax);
+    const backoff = new Backoff(minRecheckDelayMs, maxRecheckDelayMs);
     const recheckAtMs = platform.clock.monotonicMs() + backoff.next();
     this.#faults.set(name, { file, fault, backoff, recheckAtMs });
     logger.error({ file: name, problem: fault.problem, reason: fault.reason }, 'an archive file failed verification');
@@ -184,23 +190,23 @@ export class ArchiveIntegrity {
     this.#cancelRecheck =
       this.#isClosed || this.faults.length === 0
         ? null
-        : this.#node.parts.platform.clock.after(recheckMsMin, () => void this.#recheck());
+        : this.#node.parts.platform.clock.after(minRecheckDelayMs, () => void this.#recheck());
   }
 
   async #recheck(): Promise<void> {
     const nowMs = this.#node.parts.platform.clock.monotonicMs();
     const due = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
-    for (const known of due) known.recheckAtMs = nowMs + known.backoff.next();
+    for (const tracked of due) tracked.recheckAtMs = nowMs + tracked.backoff.next();
     await this.#verifyAll(due);
     this.#scheduleRecheck();
   }
 
-  async #verifyAll(faults: readonly KnownFault[]): Promise<void> {
+  async #verifyAll(faults: readonly TrackedFault[]): Promise<void> {
     try {
       // The outcome arrives as an event.
-      for (const file of new Set(faults.map((known) => known.file))) await this.#options.reader?.verify(file);
+      for (const file of new Set(faults.map((tracked) => tracked.file))) await this.#options.reader?.verify(file);
     } catch {
-      // During an outage, the faults stay as they are.
+      // During an outage, the tracked faults remain unchanged.
     }
   }
 }

@@ -1,45 +1,45 @@
 /**
- * The seam between a node and what reads the files of its archive: a table on the disk of the node, and a process of its own for all
- * that needs the files. A search never shares a process with the writer.
+ * The interface through which a node reads its archive. It is implemented by an index on the node's own disk, plus a
+ * child process for everything that needs the files. Searches never share a process with the writer.
  */
 import { QuorateError } from '../common/errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { spansKey } from './file-name.ts';
 
-/** A file that may have spans of a trace, and its row groups that may. */
-export interface TracePlace {
+/** A file that may contain spans of a trace, and the candidate row groups within it. */
+export interface TraceLocation {
   readonly file: ArchivedFile;
   readonly groups: readonly number[];
 }
 
-/** The node cannot tell of some files whether they have the trace. */
-export class UnknownFilesError extends QuorateError {
-  /** Where else it may be. */
-  readonly places: readonly TracePlace[];
-  readonly unknown: readonly ArchivedFile[];
+/** Some files are not in the node's trace index, so any of them may contain the trace. */
+export class UnindexedFilesError extends QuorateError {
+  /** The trace's possible locations in the files that are indexed. */
+  readonly locations: readonly TraceLocation[];
+  readonly unindexedFiles: readonly ArchivedFile[];
 
-  /** One for each unknown file. Empty if the cause is an outage, or a table that is still being built. */
+  /** One fault per unindexed file. Empty if the cause is an outage, or if the index is still being built. */
   readonly faults: readonly FileFault[];
 
-  constructor(reason: Error, places: readonly TracePlace[], unknown: readonly ArchivedFile[]) {
+  constructor(reason: Error, locations: readonly TraceLocation[], unindexedFiles: readonly ArchivedFile[]) {
     super('unavailable', reason.message);
-    this.places = places;
-    this.unknown = unknown;
+    this.locations = locations;
+    this.unindexedFiles = unindexedFiles;
     this.faults = listSkippedFiles(reason);
   }
 }
 
-/** What SQL proposes: traces that may match. */
-export interface ProposedTrace {
+/** A trace that passed the SQL prefilter, and so may match the query. */
+export interface CandidateTrace {
   /** 32 hex digits. */
   readonly traceId: string;
-  /** None of its spans that the SQL passes starts later. */
+  /** Upper bound on the start times of the trace's spans that pass the prefilter. */
   readonly newestNs: bigint;
 }
 
-export interface Proposal {
-  readonly traces: readonly ProposedTrace[];
+export interface CandidateResult {
+  readonly traces: readonly CandidateTrace[];
   /** Files that could not be searched. */
   readonly skipped: readonly FileFault[];
 }
@@ -48,35 +48,35 @@ export interface Proposal {
 export interface StoredContents {
   readonly bytes: number;
   readonly sha256: string;
-  /** null if it is not a valid Parquet file. */
+  /** Null if the object is not a valid Parquet file. */
   readonly spans: number | null;
 }
 
-export interface ProposalTask {
+export interface CandidateQuery {
   readonly files: readonly ArchivedFile[];
-  /** A condition on a row (span-sql.ts). */
+  /** A SQL predicate on a span row (span-sql.ts). */
   readonly where: string;
-  /** Traces at most: the newest ones. */
-  readonly most: number;
+  /** Maximum number of traces to return. The newest are preferred. */
+  readonly limit: number;
   readonly signal: AbortSignal;
 }
 
 /**
- * Files are verified against the hashes in the log before they are used. Calls reject with `ArchiveFileError` for a fault of
- * a file that they need, and with another error if the archive as a whole cannot be read.
+ * Files are verified against the hashes in the log before they are used. Calls reject with `ArchiveFileError` if a file
+ * that they need is faulty, and with another error if the archive as a whole cannot be read.
  */
 export interface ArchiveReader {
   /**
-   * Where the trace may be. The node has a table of all traces on its own disk, so a miss asks nobody. Rejects with `UnknownFilesError` if the
-   * table lacks files.
+   * Returns the files and row groups that may contain the trace. This uses the node's local trace index, so a miss
+   * causes no remote request. Rejects with `UnindexedFilesError` if some files are missing from the index.
    */
-  placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TracePlace[]>;
-  /** The spans of the trace there, as TracesData messages. */
-  readTrace(traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]>;
-  /** The leaves of the file's hash tree; null: it has none. */
-  leavesOf(file: ArchivedFile): Promise<Uint8Array | null>;
-  /** Traces with a span that the SQL passes, newest first. */
-  propose(task: ProposalTask): Promise<Proposal>;
+  locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]>;
+  /** Returns the trace's spans in these locations, as TracesData messages. */
+  readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]>;
+  /** Returns the leaves of the file's Merkle tree, or null if it has no tree. */
+  readLeaves(file: ArchivedFile): Promise<Uint8Array | null>;
+  /** Returns the traces with a span that passes the SQL predicate, newest first. */
+  findCandidates(task: CandidateQuery): Promise<CandidateResult>;
   /** Downloads a file and its filter, and returns their faults. */
   verify(file: ArchivedFile): Promise<readonly FileFault[]>;
   /** Returns null if the Parquet file does not exist. */
@@ -86,25 +86,25 @@ export interface ArchiveReader {
   close(): Promise<void>;
 }
 
-/** The archive as reads of a node see it. */
+/** The archive as seen by a node's read path. */
 export interface ReadableArchive {
-  /** All files that there are, the oldest first. Rejects while this node does not know them. */
+  /** Returns all live files, oldest first. Rejects while this node's journal is incomplete. */
   readonly files: () => Promise<readonly ArchivedFile[]>;
   readonly reader: ArchiveReader;
 }
 
 /**
- * Rejects with `unavailable` if one of the `skipped` files was in `before`, but has since expired or been rewritten. Such
- * a file is rightly gone, and the read must start again with the current files.
+ * Rejects with `unavailable` if one of the `skipped` files was in `filesAtStart`, but has since expired or been
+ * rewritten. Such a file is not faulty, and the read must restart with the current files.
  */
 export async function requireStillArchived(
   archive: ReadableArchive,
-  before: readonly ArchivedFile[],
+  filesAtStart: readonly ArchivedFile[],
   skipped: readonly FileFault[],
 ): Promise<void> {
   if (skipped.length === 0) return;
-  const keysOf = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => spansKey(name)));
-  const gone = keysOf(before).difference(keysOf(await archive.files()));
-  if (skipped.some(({ name }) => gone.has(name)))
+  const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => spansKey(name)));
+  const removedKeys = toKeys(filesAtStart).difference(toKeys(await archive.files()));
+  if (skipped.some(({ name }) => removedKeys.has(name)))
     throw new QuorateError('unavailable', 'an archive file expired or was rewritten while it was read: retry');
 }

@@ -1,4 +1,4 @@
-/** What operators see of the archive: `archive` in `GET /api/v1/cluster`. */
+/** The archive status shown to operators: the `archive` field of `GET /api/v1/cluster`. */
 import { formatLongDuration } from '../common/format.ts';
 import { limits } from '../common/limits.ts';
 import { hourMs } from '../common/units.ts';
@@ -7,73 +7,81 @@ import type { ArchiveSettings } from '../store/log/archive-record.ts';
 import type { WindowSeen } from '../store/index/window-list.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 
-/** What only the leader knows. */
-export interface ArchiveWork {
-  /** When the next file ends; null: nothing new is stored. */
+/** The part of the status that is available only on the leader. */
+export interface ArchiverProgress {
+  /** When the current file's period ends, or null if no new spans have been stored. */
   readonly nextMs: number | null;
-  /** For how long the oldest file that is due has waited; 0: none is due. */
+  /** How long the oldest due file has been waiting, or 0 if no file is due. */
   readonly lagMs: number;
-  /** Why the last try failed; null: it did not. */
+  /** The error of the last attempt, or null if it succeeded. */
   readonly failure: string | null;
-  /** How many spans an hour were written while files were written; null: none yet. */
+  /** Write throughput in spans per hour of writing time, or null before the first file. */
   readonly spansPerHour: number | null;
 }
 
-/** What this node has found since it started. Nodes before version 0.7.0 leave it out. */
+/** The faults that this node has found since it started. Nodes before version 0.7.0 omit these fields. */
 export interface IntegrityStatus {
-  /** Parquet files and filters that failed verification. */
+  /** Number of Parquet files and filters that failed verification. */
   readonly faultyFiles: number;
-  /** The first few of them. */
+  /** The first few faults. */
   readonly faults: readonly FileFault[];
-  /** Why old versions of the files that were deleted last may remain in the bucket, or null. */
+  /** Why old versions of the most recently deleted files may remain in the bucket, or null. */
   readonly versionsWarning: string | null;
 }
 
-export interface ArchiveStatus extends ArchiveWork, Partial<IntegrityStatus> {
-  /** --archive of this node; null: it runs without. */
+export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus> {
+  /** This node's --archive location, or null if the flag is not set. */
   readonly place: string | null;
-  /** --archive-every and --archive-keep of this node; null: it runs without --archive. */
+  /** This node's --archive-every and --archive-keep, or null without --archive. */
   readonly settings: ArchiveSettings | null;
-  /** Whether spans wait for the archive before they expire. */
+  /** Whether retention is held back until spans are archived. */
   readonly holdsBack: boolean;
   readonly files: number;
   readonly bytes: number;
   readonly spans: number;
-  /** When the first archived span was stored; null: there is none. */
+  /** When the first archived span was stored, or null if the archive is empty. */
   readonly sinceMs: number | null;
   /** The log is archived up to this entry. */
   readonly archivedTo: LogIndex;
   /** When the last archived span was stored. */
   readonly archivedToMs: number | null;
-  /** What an operator should know and do; null: all is well. */
+  /** A problem and its remedy, for the operator. Null if the archive is healthy. */
   readonly alarm: string | null;
 }
 
-export const noWork: ArchiveWork = { nextMs: null, lagMs: 0, failure: null, spansPerHour: null };
+export const idleProgress: ArchiverProgress = { nextMs: null, lagMs: 0, failure: null, spansPerHour: null };
 
-const abandoned =
+const missingFlagMessage =
   'the leader runs without --archive, and the log still waits for the archive. Give all nodes the same --archive, or end the archive with `quorate archive stop`';
 
-/** What a leader without --archive says while spans wait for the archive. */
-export const abandonedWork = (lagMs: number): ArchiveWork => ({ ...noWork, lagMs, failure: abandoned });
+/** Returns the progress that a leader without --archive reports while retention waits for the archive. */
+export const createStalledProgress = (lagMs: number): ArchiverProgress => ({
+  ...idleProgress,
+  lagMs,
+  failure: missingFlagMessage,
+});
 
-/** How long the cluster takes to write `bytes` more bytes, at the pace of the last hours; null: not known yet. */
-export function fullInMs(windows: readonly WindowSeen[], nowMs: number, bytes: number): number | null {
-  const recent = windows.filter(({ timeMs }) => timeMs > nowMs - paceMs);
-  const [before] = recent;
-  const written = recent.slice(1).reduce((sum, window) => sum + window.bytes, 0);
-  if (before === undefined || written === 0) return null;
-  return (Math.max(0, bytes) * (nowMs - before.timeMs)) / written;
+/**
+ * Estimates how long the cluster takes to write `bytes` more bytes at its recent rate. Returns null if the rate is
+ * unknown.
+ */
+export function estimateTimeToFillMs(windows: readonly WindowSeen[], nowMs: number, bytes: number): number | null {
+  const recent = windows.filter(({ timeMs }) => timeMs > nowMs - rateWindowMs);
+  const [oldest] = recent;
+  const writtenBytes = recent.slice(1).reduce((sum, window) => sum + window.bytes, 0);
+  if (oldest === undefined || writtenBytes === 0) return null;
+  return (Math.max(0, bytes) * (nowMs - oldest.timeMs)) / writtenBytes;
 }
 
-const paceMs = 6 * hourMs;
+const rateWindowMs = 6 * hourMs;
 
-/** `diskFullMs`: see `fullInMs`. */
-export function alarmOf({ lagMs, failure }: ArchiveWork, diskFullMs: number | null): string | null {
-  if (lagMs < limits.archiveLagMsMax && failure !== abandoned) return null;
+/** `diskFullMs` is the estimated time until the disk is full, or null if it is unknown. */
+export function formatArchiveAlarm({ lagMs, failure }: ArchiverProgress, diskFullMs: number | null): string | null {
+  if (lagMs < limits.archiveLagMsMax && failure !== missingFlagMessage) return null;
   const format = (ms: number): string => formatLongDuration(Math.round(ms / 1_000));
-  const why = failure === null ? 'it is slower than the spans come in' : failure.replace(/\.$/, '');
-  const until = diskFullMs === null ? '' : `, and the disk of the leader will be full in about ${format(diskFullMs)}`;
-  if (failure === abandoned) return `${abandoned}. Nothing expires until then${until}`;
-  return `the archive is ${format(lagMs)} behind: ${why}. Nothing expires until it has caught up${until}`;
+  const reason = failure === null ? 'it is slower than the spans come in' : failure.replace(/\.$/, '');
+  const diskWarning =
+    diskFullMs === null ? '' : `, and the disk of the leader will be full in about ${format(diskFullMs)}`;
+  if (failure === missingFlagMessage) return `${missingFlagMessage}. Nothing expires until then${diskWarning}`;
+  return `the archive is ${format(lagMs)} behind: ${reason}. Nothing expires until it has caught up${diskWarning}`;
 }

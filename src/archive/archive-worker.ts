@@ -1,41 +1,53 @@
 /**
- * The seam between a node and the process that writes and reads the files of the archive. The node decides which entries a file has, and
- * its log says which files exist. The process knows Parquet and the place of the files, and nothing of the cluster.
+ * The interface between a node and the process that writes archive files. The node decides which entries a file covers,
+ * and its log records which files exist. The process handles Parquet and the object store, and has no knowledge of the
+ * cluster.
  */
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
 import type { ArchiveListener } from '../common/archive-faults.ts';
-import type { RangeInName } from './file-name.ts';
+import type { FileNameRange } from './file-name.ts';
 import type { SweepTask } from './sweep.ts';
 
-/** The files of one range of the log. */
+/** A request to write the files for one range of the log. */
 export interface WriteTask {
-  /** The id of the cluster. The place may be that of another one, and is refused then. */
+  /** The cluster ID. The write is rejected if the location belongs to another cluster. */
   readonly cluster: string;
-  /** The log names no file yet, so the place may be new. Otherwise it must have files: a disk may be not mounted. */
+  /**
+   * True if the log lists no file yet, so that the location may be empty. Otherwise an empty location is an error,
+   * because it may be an unmounted disk.
+   */
   readonly isNew: boolean;
-  /** Of the cluster: eight hexadecimal digits. It begins the name of each file. */
+  /** The cluster's epoch, as eight hex digits. It prefixes each file name. */
   readonly epoch: string;
   readonly first: LogIndex;
   readonly last: LogIndex;
-  /** The blocks have no trace that was deleted up to this entry. */
+  /** The blocks contain no trace that was deleted up to this entry. */
   readonly cleanTo: LogIndex;
-  /** Empty: all traces are kept for ever, below `keep=always/`. */
+  /** Retention rules. If empty, all traces are kept forever, under `keep=always/`. */
   readonly keep: readonly KeepRule[];
-  /** The files get a hash tree. */
+  /** Whether the files get a Merkle tree. */
   readonly proofs?: boolean;
-  /** The archive is behind, so the work does not wait until the machine has nothing else to do. Absent: it does. */
+  /**
+   * True if the archive is lagging, so the worker runs at the node's CPU priority. By default it runs at a lower one.
+   */
   readonly isUrgent?: boolean;
-  /** The entries with spans from `from` on, up to `last`, in pieces. It can be called again, for example after a crash of the process. */
+  /**
+   * Streams the block entries in [from, last] in batches. May be called repeatedly, for example after the process has
+   * crashed.
+   */
   readonly blocks: (from: LogIndex) => AsyncIterable<readonly Entry[]>;
-  /** The entries with spans in the minute before and after the range: they also say how long a trace is kept. None without rules. */
-  readonly around: () => AsyncIterable<readonly Entry[]>;
+  /**
+   * Streams the block entries of the minute before and after the range, which also affect how long a trace is retained.
+   * Empty if there are no retention rules.
+   */
+  readonly adjacentBlocks: () => AsyncIterable<readonly Entry[]>;
 }
 
-/** Traces that are to vanish from a file. */
-export interface CleanTask {
+/** A request to purge deleted traces from a file. */
+export interface PurgeTask {
   readonly file: ArchivedFile;
-  /** 16 bytes each: all that were deleted since the file was clean, up to `cleanTo`. */
+  /** Concatenated 16-byte IDs of all traces that were deleted since the file was last purged, up to `cleanTo`. */
   readonly traceIds: Uint8Array;
   readonly cleanTo: LogIndex;
   /** Present if an operator accepts contents that differ from the record in the log. */
@@ -43,7 +55,7 @@ export interface CleanTask {
 }
 
 export interface AcceptedContents {
-  /** Null accepts that the file is missing. */
+  /** Null if the operator accepts that the file is missing. */
   readonly sha256: string | null;
   /** The task fails if the file has lost one of these traces. */
   readonly heldTraceIds: readonly string[];
@@ -51,29 +63,32 @@ export interface AcceptedContents {
 
 export interface ArchiveWorker {
   /**
-   * Writes the files of a range: none if it has no spans. The same entries give the same names and bytes, on every node, so a repeated
-   * call changes nothing. Rejects with a sentence while the place cannot be reached.
+   * Writes the files for a range, or none if it has no spans. Idempotent: the same entries produce the same names and
+   * bytes on every node. Rejects with a message for the operator while the object store is unreachable.
    */
   write(task: WriteTask): Promise<readonly ArchivedFile[]>;
-  /** Whether the place has these files, with exactly the bytes that they should have. */
-  has(files: readonly ArchivedFile[]): Promise<boolean>;
+  /** Whether all these files exist in the object store with exactly the recorded contents. */
+  hasFiles(files: readonly ArchivedFile[]): Promise<boolean>;
   /**
-   * Writes a file again without some traces, under a new name, and leaves the old one. Returns none if it has no others, and `file` itself if it
-   * has none of them. An accepted file is always written again. The same task gives the same bytes. Rejects with `ArchiveFileError` if the
-   * file has a fault.
+   * Rewrites a file under a new name without the given traces, and leaves the old file in place. Returns an empty list
+   * if no trace remains, and `file` itself if it contains none of the given traces. An accepted file is always
+   * rewritten. The same task produces the same bytes. Rejects with `ArchiveFileError` if the file is faulty.
    */
-  clean(task: CleanTask): Promise<readonly ArchivedFile[]>;
-  /** Deletes what late uploads and dead writers left (sweep.ts). It trusts only the filters of `files`. */
+  purge(task: PurgeTask): Promise<readonly ArchivedFile[]>;
+  /** Deletes orphans left by late uploads and crashed writers (sweep.ts). Only the filters of `files` are trusted. */
   sweep(task: SweepTask, files?: readonly ArchivedFile[]): Promise<void>;
-  /** Copies these traces out of a file, each into a file of its own. A trace that is not there gets none. A repeated call changes nothing. */
+  /**
+   * Copies each of these traces from `file` into a separate file, skipping traces that it does not contain. Idempotent.
+   */
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]>;
   /**
-   * Deletes files that have expired, and copies out of them that the log does not name. `copies`: those that it names; null: there never were
-   * any. A file that is not there is no error. Old versions in a bucket are deleted too; if that is not allowed, the listener gets a warning.
+   * Deletes expired files, and any copies of held traces made from them that the log does not list. `copies` names the
+   * copies that the log does list, and is null if no trace was ever held. Missing files are ignored. Old versions in a
+   * bucket are deleted too; if that is not permitted, the listener receives a warning.
    */
   remove(files: readonly ArchivedFile[], copies: readonly string[] | null): Promise<void>;
   /** Deletes all files that have exactly one of these ranges in their names. */
-  removeRanges(ranges: readonly RangeInName[]): Promise<void>;
+  removeRanges(ranges: readonly FileNameRange[]): Promise<void>;
   /** Sets the listener for verifications and removals, whichever call caused them. */
   watch?(listener: ArchiveListener): void;
   close(): Promise<void>;

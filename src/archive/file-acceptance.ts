@@ -1,8 +1,10 @@
 /**
- * Accepting an archive file that differs from its record in the log, because it was rewritten by hand or is lost.
+ * Lets an operator accept an archive file that differs from its record in the log, because it was rewritten manually or
+ * is lost.
  *
- * The leader's cleaner rewrites the accepted contents under a new name with a new filter, and records that in a `clean`
- * entry, exactly as for a deletion (rule J4). This class hands one request at a time to the cleaner and waits for the entry.
+ * The leader's purger rewrites the accepted contents under a new name with a new filter, and records that in a `clean`
+ * entry, exactly as for a deletion (rule J4). This class hands one request at a time to the purger and waits for the
+ * entry.
  */
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -14,7 +16,7 @@ import { spansKey } from './file-name.ts';
 
 export interface Acceptance {
   readonly file: ArchivedFile;
-  /** Of the contents that the operator inspected. Null accepts that the file is lost. */
+  /** The hash of the contents that the operator inspected, or null to accept that the file is lost. */
   readonly sha256: string | null;
   readonly ticket: string;
   readonly by: string;
@@ -24,9 +26,9 @@ export interface PendingAcceptance extends Acceptance {
   readonly fail: (error: Error) => void;
 }
 
-/** Time to rewrite the largest file, and below the five minutes after which HTTP clients commonly give up. */
+/** Long enough to rewrite the largest file, but below the five minutes after which HTTP clients commonly time out. */
 export const acceptTimeoutMs = 240_000;
-const pollMs = 100;
+const pollIntervalMs = 100;
 
 export class FileAcceptance {
   readonly #node: RaftNode;
@@ -37,16 +39,16 @@ export class FileAcceptance {
     this.#node = node;
   }
 
-  /** The request that the cleaner still has to carry out. */
+  /** The request that the purger has yet to carry out, or null. */
   get pending(): PendingAcceptance | null {
-    return this.#pending !== null && this.#endingOf(this.#pending.file) === undefined ? this.#pending : null;
+    return this.#pending !== null && this.#findRemovalEntry(this.#pending.file) === undefined ? this.#pending : null;
   }
 
   /** Resolves with the key of the file that replaces the accepted one, or with null if it has no spans left. */
   async accept(acceptance: Acceptance): Promise<string | null> {
     const { file, sha256, ticket, by } = acceptance;
     const { logger, platform } = this.#node.parts;
-    this.#requireAble();
+    this.#requireCanAccept();
     const failures: Error[] = [];
     this.#pending = {
       ...acceptance,
@@ -55,19 +57,19 @@ export class FileAcceptance {
         this.#pending = null;
       },
     };
-    const own = this.#pending;
+    const request = this.#pending;
     const fields = { file: spansKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
     // Logged first, because the entry can be committed after this node has stopped.
     logger.warn(fields, 'accepting an archive file that differs from the log');
-    const isOver = (): boolean => this.pending !== own || this.#isClosed || !this.#isLeader;
-    await waitUntil(platform.clock, isOver, {
+    const isDone = (): boolean => this.pending !== request || this.#isClosed || !this.#isLeader;
+    await waitUntil(platform.clock, isDone, {
       deadlineMs: platform.clock.monotonicMs() + acceptTimeoutMs,
-      pollIntervalMs: pollMs,
+      pollIntervalMs,
     });
-    if (this.#pending === own) this.#pending = null;
-    const ending = this.#endingOf(file);
-    if (ending?.what === 'clean') return ending.files.map(({ name }) => spansKey(name))[0] ?? null;
-    if (ending !== undefined) throw new QuorateError('conflict', `archive file ${fields.file} has expired`);
+    if (this.#pending === request) this.#pending = null;
+    const removal = this.#findRemovalEntry(file);
+    if (removal?.what === 'clean') return removal.files.map(({ name }) => spansKey(name))[0] ?? null;
+    if (removal !== undefined) throw new QuorateError('conflict', `archive file ${fields.file} has expired`);
     const [failure] = failures;
     if (failure === undefined)
       throw new QuorateError(
@@ -86,7 +88,7 @@ export class FileAcceptance {
     return this.#node.group?.replica.status.role === 'leader';
   }
 
-  #requireAble(): void {
+  #requireCanAccept(): void {
     if (!this.#isLeader)
       throw new QuorateError(
         'conflict',
@@ -98,8 +100,8 @@ export class FileAcceptance {
       throw new QuorateError('conflict', 'another archive file is being accepted: retry when that has finished');
   }
 
-  /** The entry that took the file out of the archive. */
-  #endingOf({ name }: ArchivedFile): JournalEntry | undefined {
+  /** Returns the entry that removed the file from the archive, if any. */
+  #findRemovalEntry({ name }: ArchivedFile): JournalEntry | undefined {
     return this.#node.parts.journal.entries.findLast((entry) => 'names' in entry && entry.names.includes(name));
   }
 }

@@ -1,10 +1,12 @@
 /**
- * The filter of a file of the archive: which row groups may have a trace, or an attribute. "No" is certain.
+ * The filter that accompanies each archive file. It reports which row groups may contain a trace or an attribute, with
+ * false positives but no false negatives.
  *
- *   checksum u32 | length u32 of the header | header | fingerprints of the traces of each row group | 16 parts
+ *   checksum u32 | header length u32 | header | trace fingerprints of each row group | 16 parts
  *
- * The checksum covers all but the parts. Nodes copy that beginning into their tables (trace-filters.ts). A part has a checksum, and a
- * shard of each row group (value-filter.ts). So a search for an attribute reads one part.
+ * The checksum covers the prefix, which is everything before the parts. Nodes load that prefix into their trace index
+ * (archive-trace-index.ts). Each part consists of a checksum and one shard of every row group's value filter
+ * (value-filter.ts), so a search for an attribute reads a single part.
  */
 import { CorruptionError } from '../store/storage-errors.ts';
 import {
@@ -19,50 +21,49 @@ import {
 import { filterShardBytes, filterShardOf, filterShards, ValueFilter } from '../store/blocks/value-filter.ts';
 import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
 
-/** In the header, one for each row group. */
-interface GroupHead {
+/** The header has one of these per row group. Serialized as JSON. */
+interface GroupHeader {
   readonly spans: number;
   readonly traceBytes: number;
   readonly shardBytes: number;
 }
 
 const formatVersion = 2;
-const headerAt = checksumBytes + 4;
-const valueBytesMax = 131_072;
-/** The same value has other false answers in each row group. */
-const saltOf = (group: number): number => mixed(group + 1);
+const headerOffset = checksumBytes + 4;
+const maxValueFilterBytes = 131_072;
+/** Salting gives a value independent false positives in each row group. */
+const computeSalt = (group: number): number => mixed(group + 1);
 
-/** The hash of an attribute: of its key and of its value as the readable columns have it. */
-export const attributeHash = (key: Uint8Array, value: Uint8Array): number =>
-  mixed(hashed(value, 0, value.length, hashed(key, 0, key.length, 0x811c9dc5)));
+/** Hashes an attribute's key and value, as they appear in the queryable columns. */
+export const hashAttribute = (key: Uint8Array, value: Uint8Array): number =>
+  mixed(hashFnv1a(value, 0, value.length, hashFnv1a(key, 0, key.length, 0x811c9dc5)));
 
-function hashed(bytes: Uint8Array, start: number, end: number, seed: number): number {
+function hashFnv1a(bytes: Uint8Array, start: number, end: number, seed: number): number {
   let hash = seed;
-  for (let at = start; at < end; at += 1) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
+  for (let i = start; i < end; i += 1) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
   return hash ^ (end - start);
 }
 
 export class FilterBuilder {
-  readonly #groups: { readonly head: GroupHead; readonly traces: Uint8Array; readonly shards: Uint8Array }[] = [];
+  readonly #groups: { readonly head: GroupHeader; readonly traces: Uint8Array; readonly shards: Uint8Array }[] = [];
   #hashes = new Set<number>();
 
-  /** An attribute of the row group that `endGroup` ends. */
+  /** Adds an attribute to the current row group. */
   addAttribute(key: Uint8Array, value: Uint8Array): void {
-    this.#hashes.add(attributeHash(key, value));
+    this.#hashes.add(hashAttribute(key, value));
   }
 
-  /** Ends a row group with these spans. */
+  /** Finishes the current row group, which consists of these spans. */
   endGroup(rows: readonly { readonly raw: Uint8Array; readonly traceIdOffset: number }[]): void {
     const fingerprints = new FingerprintTable();
     for (const { raw, traceIdOffset } of rows) fingerprints.add(computeFingerprint(raw, traceIdOffset));
     const traces = new Uint8Array(fingerprintBytes * fingerprints.size);
     const view = toDataView(traces);
-    for (let number = 0; number < fingerprints.size; number += 1)
-      writeFingerprint(view, fingerprintBytes * number, fingerprints.at(number));
+    for (let i = 0; i < fingerprints.size; i += 1) writeFingerprint(view, fingerprintBytes * i, fingerprints.at(i));
 
-    const shardBytes = filterShardBytes(this.#hashes.size, valueBytesMax);
+    const shardBytes = filterShardBytes(this.#hashes.size, maxValueFilterBytes);
     const shards = new Uint8Array(shardBytes * filterShards);
-    const filter = new ValueFilter(shards, shardBytes, saltOf(this.#groups.length));
+    const filter = new ValueFilter(shards, shardBytes, computeSalt(this.#groups.length));
     for (const hash of this.#hashes) filter.add(filterShardOf(hash) * shardBytes, hash);
     this.#hashes = new Set();
     this.#groups.push({
@@ -73,87 +74,94 @@ export class FilterBuilder {
   }
 
   finish(): Uint8Array {
-    const header = Buffer.from(JSON.stringify({ format: formatVersion, groups: this.#groups.map(({ head }) => head) }));
-    const beginning = Buffer.concat([new Uint8Array(headerAt), header, ...this.#groups.map(({ traces }) => traces)]);
-    beginning.writeUInt32BE(header.length, checksumBytes);
-    writeChecksum(beginning);
+    const headerJson = Buffer.from(
+      JSON.stringify({ format: formatVersion, groups: this.#groups.map(({ head }) => head) }),
+    );
+    const prefix = Buffer.concat([
+      new Uint8Array(headerOffset),
+      headerJson,
+      ...this.#groups.map(({ traces }) => traces),
+    ]);
+    prefix.writeUInt32BE(headerJson.length, checksumBytes);
+    writeChecksum(prefix);
     const parts = Array.from({ length: filterShards }, (_, part) => {
-      const shards = this.#groups.map(({ head: { shardBytes: size }, shards: all }) =>
-        all.subarray(part * size, (part + 1) * size),
+      const shards = this.#groups.map(({ head: { shardBytes: size }, shards: groupShards }) =>
+        groupShards.subarray(part * size, (part + 1) * size),
       );
       const bytes = Buffer.concat([new Uint8Array(checksumBytes), ...shards]);
       writeChecksum(bytes);
       return bytes;
     });
-    return Buffer.concat([beginning, ...parts]);
+    return Buffer.concat([prefix, ...parts]);
   }
 }
 
-/** The beginning of a filter file, or the whole file. */
+/** Reads a whole filter file, or only its prefix. */
 export class FilterReader {
-  readonly #groups: readonly GroupHead[];
+  readonly #groups: readonly GroupHeader[];
   readonly #traces: readonly DataView[];
-  /** Bytes of the beginning. */
+  /** The length of the prefix. */
   readonly bytes: number;
-  readonly #where: string;
+  readonly #context: string;
 
-  /** Throws `DamagedError`. */
-  constructor(file: Uint8Array, where: string) {
-    this.#where = where;
-    const headerEnd = file.length < headerAt ? Infinity : headerAt + toDataView(file).getUint32(checksumBytes);
-    if (headerEnd > file.length) throw new CorruptionError(where, 'it is cut');
-    this.#groups = headOf(file.subarray(headerAt, headerEnd), where);
+  /** Throws `CorruptionError`. */
+  constructor(file: Uint8Array, context: string) {
+    this.#context = context;
+    const headerEnd = file.length < headerOffset ? Infinity : headerOffset + toDataView(file).getUint32(checksumBytes);
+    if (headerEnd > file.length) throw new CorruptionError(context, 'it is cut');
+    this.#groups = parseHeader(file.subarray(headerOffset, headerEnd), context);
     this.bytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
-    if (this.bytes > file.length) throw new CorruptionError(where, 'it is cut');
-    verifyChecksum(file.subarray(0, this.bytes), where);
-    let at = headerEnd;
+    if (this.bytes > file.length) throw new CorruptionError(context, 'it is cut');
+    verifyChecksum(file.subarray(0, this.bytes), context);
+    let offset = headerEnd;
     this.#traces = this.#groups.map(({ traceBytes }) => {
-      at += traceBytes;
-      return toDataView(file.subarray(at - traceBytes, at));
+      offset += traceBytes;
+      return toDataView(file.subarray(offset - traceBytes, offset));
     });
   }
 
-  /** The traces of each row group. */
+  /** Yields the trace fingerprints of every row group. */
   *traces(): Generator<readonly [fingerprint: Fingerprint, group: number], void, void> {
     for (const [group, view] of this.#traces.entries())
-      for (let at = 0; at < view.byteLength; at += fingerprintBytes) yield [readFingerprint(view, at), group];
+      for (let offset = 0; offset < view.byteLength; offset += fingerprintBytes)
+        yield [readFingerprint(view, offset), group];
   }
 
-  /** The row groups that may have the trace. */
-  groupsWithTrace(fingerprint: Fingerprint): number[] {
-    return [...this.traces()].flatMap(([one, group]) => (one === fingerprint ? [group] : []));
+  /** Returns the row groups that may contain the trace. */
+  findGroupsWithTrace(fingerprint: Fingerprint): number[] {
+    return [...this.traces()].flatMap(([candidate, group]) => (candidate === fingerprint ? [group] : []));
   }
 
-  /** Where the part is that says which row groups may have an attribute with this hash. */
-  partOf(hash: number): { readonly start: number; readonly end: number } {
+  /** Returns the byte range of the part that covers this attribute hash. */
+  getPartRange(hash: number): { readonly start: number; readonly end: number } {
     const size = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
     const start = this.bytes + filterShardOf(hash) * size;
     return { start, end: start + size };
   }
 
-  /** The row groups that may have an attribute with this hash. Throws `DamagedError`. */
-  groupsWithAttribute(hash: number, part: Uint8Array): number[] {
-    verifyChecksum(part, this.#where);
-    let at = checksumBytes;
+  /** Returns the row groups that may contain an attribute with this hash. Throws `CorruptionError`. */
+  findGroupsWithAttribute(hash: number, part: Uint8Array): number[] {
+    verifyChecksum(part, this.#context);
+    let offset = checksumBytes;
     return this.#groups.flatMap(({ shardBytes }, group) => {
-      at += shardBytes;
-      const mayHave = new ValueFilter(part, shardBytes, saltOf(group)).mayHave(at - shardBytes, hash);
+      offset += shardBytes;
+      const mayHave = new ValueFilter(part, shardBytes, computeSalt(group)).mayHave(offset - shardBytes, hash);
       return mayHave ? [group] : [];
     });
   }
 }
 
-function headOf(header: Uint8Array, where: string): readonly GroupHead[] {
-  let found: { readonly format: number; readonly groups: readonly GroupHead[] };
+function parseHeader(header: Uint8Array, context: string): readonly GroupHeader[] {
+  let parsed: { readonly format: number; readonly groups: readonly GroupHeader[] };
   try {
-    found = JSON.parse(Buffer.from(header).toString()) as typeof found;
+    parsed = JSON.parse(Buffer.from(header).toString()) as typeof parsed;
   } catch {
-    throw new CorruptionError(where, 'its header cannot be read');
+    throw new CorruptionError(context, 'its header cannot be read');
   }
-  if (found.format === formatVersion) return found.groups;
+  if (parsed.format === formatVersion) return parsed.groups;
   const reason =
-    found.format < formatVersion
+    parsed.format < formatVersion
       ? 'a development version of Quorate wrote it, so this archive needs a new place'
       : 'a newer version of Quorate wrote it';
-  throw new CorruptionError(where, reason);
+  throw new CorruptionError(context, reason);
 }

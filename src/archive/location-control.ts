@@ -7,15 +7,17 @@ import type { ArchivedFile, Hold, SkippedFile } from '../store/log/archive-recor
 /** Identifies the cluster on whose behalf the writing process changes the location. */
 export interface OwnerClaim {
   readonly cluster: string;
-  /** The log has never named a file, so the location may be new. */
+  /** True if the log has never listed a file, so the location may be new. */
   readonly isNew: boolean;
   /** The name of the newest file. If it exists, the location is the right one even without a marker. */
   readonly newest: string | null;
-  /** The epochs of all clusters whose files the log names, and that of this cluster. */
+  /** The epochs of this cluster and of all clusters whose files the log lists. */
   readonly epochs: readonly string[];
 }
 
-/** The log of the cluster with this epoch up to `index`, which the leader of `term` knew to be committed. */
+/**
+ * Identifies a prefix of a cluster's log: the entries up to `index`, which the leader of `term` knew to be committed.
+ */
 export interface LogVersion {
   readonly epoch: string;
   readonly term: number;
@@ -50,7 +52,7 @@ export interface LocationOperations {
   /** Read-only. */
   readonly survey: (request: { readonly epoch: string }) => Promise<LocationSurvey>;
   /**
-   * Makes `cluster` the owner, and records that the clusters with these epochs no longer are. Rejects unless the marker names `from` or
+   * Makes `cluster` the owner, and fences the clusters with these epochs. Rejects unless the marker names `from` or
    * `cluster`, so a repeated call cannot undo a later take-over.
    */
   readonly fence: (request: {
@@ -71,11 +73,13 @@ export type LocationRequest<Operation extends keyof LocationOperations = keyof L
 }[Operation];
 
 export interface LocationControl extends LocationOperations {
-  /** From now on, every write and removal of the worker first checks that this cluster owns the location. */
+  /** Makes every later write and removal by the worker first check that this cluster owns the location. */
   readonly guard: (claim: () => OwnerClaim) => void;
 }
 
-/** Builds the operations on a function that sends a request to the writing process and resolves with its result. */
+/**
+ * Implements the operations with `send`, which passes a request to the writing process and resolves with its result.
+ */
 export function createLocationControl(
   send: (request: LocationRequest) => Promise<unknown>,
   guard: LocationControl['guard'],

@@ -1,55 +1,55 @@
 /** What the journal records about the ownership of the archive (rule J8). */
 import { getClusterEpoch } from '../store/epoch.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
-import { rangeInName, stemOf } from './file-name.ts';
-import { filesOf, keptFiles } from './kept-files.ts';
+import { parseFileRange, toStem } from './file-name.ts';
+import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { OwnerClaim } from './location-control.ts';
 import type { AdoptedFiles } from './sweep.ts';
 
 /** A cluster changes the archive only while it is `owned`, apart from the take-over itself. */
 export type Ownership = 'owned' | 'inherited' | 'taking-over';
 
-export function ownershipOf(entries: readonly JournalEntry[]): Ownership {
+export function getOwnership(entries: readonly JournalEntry[]): Ownership {
   const newest = entries.findLast(({ what }) => what === 'inherit' || what === 'take-over' || what === 'taken-over');
   if (newest?.what === 'inherit') return 'inherited';
   return newest?.what === 'take-over' ? 'taking-over' : 'owned';
 }
 
-export const hasNamedFiles = (entries: readonly JournalEntry[]): boolean =>
-  entries.some((entry) => filesOf(entry).length > 0);
+export const hasEverListedFiles = (entries: readonly JournalEntry[]): boolean =>
+  entries.some((entry) => getAddedFiles(entry).length > 0);
 
-/** The distinct epochs in these file names. */
-export const epochsIn = (names: readonly string[]): readonly string[] => [
-  ...new Set(names.flatMap((name) => rangeInName(name)?.epoch ?? [])),
+/** Returns the distinct epochs in these file names. */
+export const listEpochs = (names: readonly string[]): readonly string[] => [
+  ...new Set(names.flatMap((name) => parseFileRange(name)?.epoch ?? [])),
 ];
 
 export function buildClaim(entries: readonly JournalEntry[], cluster: string): OwnerClaim {
   // Only the owner may write a missing marker.
-  if (ownershipOf(entries) !== 'owned') return { cluster, isNew: false, newest: null, epochs: [] };
-  const names = entries.flatMap(filesOf).map(({ name }) => name);
-  const [newest] = keptFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
+  if (getOwnership(entries) !== 'owned') return { cluster, isNew: false, newest: null, epochs: [] };
+  const names = entries.flatMap(getAddedFiles).map(({ name }) => name);
+  const [newest] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
   return {
     cluster,
     isNew: names.length === 0,
     newest: newest?.name ?? null,
-    epochs: [getClusterEpoch(cluster), ...epochsIn(names)],
+    epochs: [getClusterEpoch(cluster), ...listEpochs(names)],
   };
 }
 
 /** Classifies the stems of the files that came from other clusters. `epoch` is that of this cluster. */
 export function findAdoptedFiles(entries: readonly JournalEntry[], epoch: string): AdoptedFiles {
   const current = new Map<string, string | null>();
-  const spared = new Set<string>();
-  if (!entries.some(({ what }) => what === 'take-over')) return { current, spared };
+  const exempt = new Set<string>();
+  if (!entries.some(({ what }) => what === 'take-over')) return { current, exempt };
   for (const entry of entries) {
-    if (entry.what === 'adopt') for (const name of entry.names) spared.add(stemOf(name));
-    for (const { name } of filesOf(entry)) {
-      spared.delete(stemOf(name));
-      if (entry.what === 'adopt' || rangeInName(name)?.epoch !== epoch) current.set(stemOf(name), null);
+    if (entry.what === 'adopt') for (const name of entry.names) exempt.add(toStem(name));
+    for (const { name } of getAddedFiles(entry)) {
+      exempt.delete(toStem(name));
+      if (entry.what === 'adopt' || parseFileRange(name)?.epoch !== epoch) current.set(toStem(name), null);
     }
   }
-  for (const { name } of keptFiles(entries)) if (current.has(stemOf(name))) current.set(stemOf(name), name);
+  for (const { name } of listLiveFiles(entries)) if (current.has(toStem(name))) current.set(toStem(name), name);
   const skipped = entries.findLast((entry) => entry.what === 'taken-over')?.skipped ?? [];
-  for (const { name } of skipped) spared.add(stemOf(name));
-  return { current, spared };
+  for (const { name } of skipped) exempt.add(toStem(name));
+  return { current, exempt };
 }

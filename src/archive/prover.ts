@@ -1,4 +1,7 @@
-/** Proofs of archived traces, and the checkpoints that an auditor keeps for them (docs/proofs.md). */
+/**
+ * Creates inclusion proofs for archived traces, and the checkpoints against which an auditor verifies them
+ * (docs/proofs.md).
+ */
 import { fullSha256 } from '../platform/digest.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -15,19 +18,19 @@ const noProof: MadeProof = { proof: null, spanIds: new Set(), lacksTree: false, 
 
 export class Prover {
   readonly #node: RaftNode;
-  readonly #files: () => Promise<readonly ArchivedFile[]>;
+  readonly #loadFiles: () => Promise<readonly ArchivedFile[]>;
   readonly #reader: ProofReader | null;
 
-  /** `reader`: null without --archive. */
-  constructor(node: RaftNode, files: () => Promise<readonly ArchivedFile[]>, reader: ProofReader | null) {
+  /** `reader` is null without --archive. */
+  constructor(node: RaftNode, loadFiles: () => Promise<readonly ArchivedFile[]>, reader: ProofReader | null) {
     this.#node = node;
-    this.#files = files;
+    this.#loadFiles = loadFiles;
     this.#reader = reader;
   }
 
-  /** One line. Rejects with `not-found` if no trace can be proven. */
-  async checkpoint(): Promise<string> {
-    const files = await this.#files();
+  /** Returns a checkpoint as one line of text. Rejects with `not-found` if no file has a Merkle tree. */
+  async createCheckpoint(): Promise<string> {
+    const files = await this.#loadFiles();
     if (!files.some(hasTree))
       throw new QuorateError(
         'not-found',
@@ -35,7 +38,7 @@ export class Prover {
       );
     const { journal, log, platform } = this.#node.parts;
     const payloads = await journal.readPayloads();
-    const hash = payloads.reduce<Buffer>((before, payload) => chainHash(before, fullSha256(payload)), chainBegin);
+    const hash = payloads.reduce<Buffer>((previous, payload) => chainHash(previous, fullSha256(payload)), chainBegin);
     return checkpointLine({
       epoch: getClusterEpoch(log.clusterId ?? ''),
       entries: payloads.length,
@@ -44,15 +47,19 @@ export class Prover {
     });
   }
 
-  /** The caller makes sure that the trace was not deleted. */
+  /** The caller must ensure that the trace has not been deleted. */
   async prove(traceId: Uint8Array): Promise<MadeProof & { readonly provableFromMs: number | null }> {
-    const files = await this.#files();
+    const files = await this.#loadFiles();
     const payloads = await this.#node.parts.journal.readPayloads();
-    const made = this.#reader === null ? noProof : await makeProof(traceId, { files, payloads, reader: this.#reader });
-    return { ...made, provableFromMs: this.#provableFromMs };
+    const result =
+      this.#reader === null ? noProof : await makeProof(traceId, { files, payloads, reader: this.#reader });
+    return { ...result, provableFromMs: this.#provableFromMs };
   }
 
-  /** What is stored now can be proven from then on: when the file ends that is open, if it gets a hash tree. Otherwise null. */
+  /**
+   * When spans stored now become provable, which is the end of the current period. Null if that file will have no
+   * Merkle tree.
+   */
   get #provableFromMs(): number | null {
     const { journal, log, platform } = this.#node.parts;
     const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);

@@ -1,6 +1,7 @@
 /**
- * Mirrors the holds, the deletions and the file records into the archive's location whenever they change. A cluster that is restored from
- * an older backup learns them there when it takes over the archive. A failure delays no other work.
+ * Mirrors the holds, the deletions and the file records into the archive's location whenever they change. A cluster
+ * that is restored from an older backup reads them from there when it takes over the archive. A failure to publish
+ * delays no other work.
  */
 import { toError } from '../common/errors.ts';
 import { Backoff } from '../platform/backoff.ts';
@@ -11,16 +12,16 @@ import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeDeletions } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
-import { keptFiles } from './kept-files.ts';
+import { listLiveFiles } from './live-files.ts';
 import type { LocationControl, PublishedState } from './location-control.ts';
-import { hasNamedFiles } from './ownership.ts';
+import { hasEverListedFiles } from './ownership.ts';
 
-/** While this node leads. */
+/** An instance lives only as long as this node remains the leader. */
 export class StatePublisher {
   readonly #node: RaftNode;
   readonly #control: LocationControl;
-  /** The log index of the state that was last published. */
-  readonly #published = new Map<PublishedState['kind'], number>();
+  /** For each kind of state, the log index of the version that was last published. */
+  readonly #publishedIndexes = new Map<PublishedState['kind'], number>();
   #retryAtMs = 0;
   readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
   #failure: string | null = null;
@@ -30,15 +31,15 @@ export class StatePublisher {
     this.#control = control;
   }
 
-  /** Why the last attempt failed, or null. */
+  /** The error of the last attempt, or null if it succeeded. */
   get failure(): string | null {
     return this.#failure;
   }
 
-  /** Call this only while the cluster owns the archive, and once the journal is read. Never rejects. */
+  /** Call this only while the cluster owns the archive, and after the journal is loaded. Never rejects. */
   async publish(group: LogGroup): Promise<void> {
     const { logger, platform } = this.#node.parts;
-    // Published state also tells a take-over that every member respects the fence.
+    // The presence of published state also signals to a take-over that every member respects the fence.
     if (group.replica.status.formatLevel < formatLevelOfTakeOver || group.erasures.rebuilding) return;
     if (platform.clock.monotonicMs() < this.#retryAtMs) return;
     try {
@@ -58,11 +59,11 @@ export class StatePublisher {
     const { entries, holds, holdsEntries } = journal;
     const clusterId = log.clusterId ?? '';
     // A new location stays untouched until there is something to store.
-    if (holdsEntries.length === 0 && erased.isEmpty && !hasNamedFiles(entries)) return;
+    if (holdsEntries.length === 0 && erased.isEmpty && !hasEverListedFiles(entries)) return;
     const publish = async (kind: PublishedState['kind'], index: number, build: () => PublishedState): Promise<void> => {
-      if (this.#published.get(kind) === index) return;
+      if (this.#publishedIndexes.get(kind) === index) return;
       await this.#control.publish({ epoch: getClusterEpoch(clusterId), state: build() });
-      this.#published.set(kind, index);
+      this.#publishedIndexes.set(kind, index);
     };
     const asOf = {
       epoch: getClusterEpoch(clusterId),
@@ -71,12 +72,16 @@ export class StatePublisher {
     };
     await publish('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
     if (facts.current.erased !== undefined) {
-      const all = await eraseJournal.upTo(facts.current.erased);
-      await publish('deletions', all.at(-1)?.index ?? 0, () => ({
+      const deletions = await eraseJournal.upTo(facts.current.erased);
+      await publish('deletions', deletions.at(-1)?.index ?? 0, () => ({
         kind: 'deletions',
-        list: encodeDeletions({ clusterId, atMs: all.at(-1)?.atMs ?? 0, parts: groupCompleteDeletions(all).flat() }),
+        list: encodeDeletions({
+          clusterId,
+          atMs: deletions.at(-1)?.atMs ?? 0,
+          parts: groupCompleteDeletions(deletions).flat(),
+        }),
       }));
     }
-    await publish('files', entries.at(-1)?.index ?? 0, () => ({ kind: 'files', files: keptFiles(entries) }));
+    await publish('files', entries.at(-1)?.index ?? 0, () => ({ kind: 'files', files: listLiveFiles(entries) }));
   }
 }

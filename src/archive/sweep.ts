@@ -1,63 +1,70 @@
 /**
- * Deletes archive files that the log does not name. They appear when a writer dies before the log records its files, or
- * is paused and finishes an upload after another leader has taken over. A DuckDB query would find duplicate spans in
- * them, and deleted traces.
+ * Deletes orphans: archive files that the log does not list. They appear when a writer crashes before the log records
+ * its files, or is paused and finishes an upload after another leader has taken over. A DuckDB query would find
+ * duplicate spans and deleted traces in them.
  *
- * The leader sweeps. It may itself be the node that was paused, so it deletes only what no later entry can name (rule
- * J4): a file of an already archived range gets its name from an entry applied after the newest `archive` entry.
+ * The leader runs the sweep. It may itself be the node that was paused, so it deletes only files that no later entry
+ * can list (rule J4): a new file for an already archived range has a revision at or above the index of the latest
+ * `archive` entry.
  *
- * Files of other clusters are swept only if they are obsolete revisions or copies of a file that this cluster has adopted.
+ * Files of other clusters are swept only if they are obsolete revisions or copies of a file that this cluster has
+ * adopted.
  */
 import type { LogIndex } from '../raft/types.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import {
   filterKey,
-  isRenamed,
-  type RangeInName,
-  rangeInName,
-  revisionOf,
+  hasAdoptedPrefix,
+  type FileNameRange,
+  parseFileRange,
+  parseRevision,
   spansKey,
-  stemOf,
-  traceInName,
+  toStem,
+  parseHeldTraceId,
 } from './file-name.ts';
 import { FilterReader } from './filter-file.ts';
 
 export interface SweepTask {
   readonly epoch: string;
-  /** The log is archived up to here. */
+  /** The log is archived up to this index. */
   readonly to: LogIndex;
-  /** The newest `archive` entry. */
+  /** The index of the latest `archive` entry. */
   readonly newest: LogIndex;
-  /** All files that the log names. */
+  /** The names of all live files. */
   readonly names: ReadonlySet<string>;
-  /** The archive counts as clean afterwards, so even recent temporary files must go: their writer may be dead. */
-  readonly endsDeletion?: boolean;
+  /**
+   * True if a deletion completes after this sweep. Even recent temporary files must then be removed, because their
+   * writer may have crashed.
+   */
+  readonly completesDeletion?: boolean;
   readonly adopted?: AdoptedFiles;
 }
 
 /** The files that this cluster has inherited or adopted, by stem. */
 export interface AdoptedFiles {
-  /** The name that the log has for each stem, or null if the file has expired or lost all its traces. */
+  /** The live name for each stem, or null if the file has expired or all its traces were deleted. */
   readonly current: ReadonlyMap<string, string | null>;
   /** Stems that are never swept: their files were missing or unreadable, and a later take-over can adopt them. */
-  readonly spared: ReadonlySet<string>;
+  readonly exempt: ReadonlySet<string>;
 }
 
-/** The operations of an `ArchivePlace` that a sweep needs. */
+/** The operations of an `ObjectStore` that a sweep needs. */
 export interface SweepStore {
   list(prefix: string): AsyncIterable<{ readonly key: string }>;
   read(key: string, start: number, end: number): Promise<Uint8Array | null>;
   remove(key: string): Promise<void>;
   removeLeftDrafts(isAll: boolean): Promise<void>;
-  removeVersions?(isMeant: (key: string) => Promise<boolean>, newest: string | null): Promise<void>;
+  removeVersions?(predicate: (key: string) => Promise<boolean>, newest: string | null): Promise<void>;
 }
 
 /** Larger than any filter file. */
-const filterBytesMax = 2 ** 30;
+const maxFilterBytes = 2 ** 30;
 
-/** Deletes the files that the log will never name, including filters without a Parquet file. Throws `DamagedError`. */
+/**
+ * Deletes the files that the log will never list, including filters without a Parquet file. Throws `CorruptionError`.
+ */
 export async function sweep(store: SweepStore, task: SweepTask): Promise<void> {
-  await store.removeLeftDrafts(task.endsDeletion ?? false);
+  await store.removeLeftDrafts(task.completesDeletion ?? false);
   await removeMatching(store, (name) => isOrphan(store, name, task));
   const newest = [...task.names].at(-1);
   const isOrphanKey = async (key: string): Promise<boolean> => {
@@ -68,63 +75,66 @@ export async function sweep(store: SweepStore, task: SweepTask): Promise<void> {
 }
 
 /** Deletes every file that covers exactly one of these ranges. */
-export function removeRanges(store: SweepStore, ranges: readonly RangeInName[]): Promise<void> {
+export function removeRanges(store: SweepStore, ranges: readonly FileNameRange[]): Promise<void> {
   return removeMatching(store, (name) => {
-    const { epoch, first, last } = rangeInName(name) ?? {};
+    const { epoch, first, last } = parseFileRange(name) ?? {};
     return ranges.some((range) => range.epoch === epoch && range.first === first && range.last === last);
   });
 }
 
 async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promise<boolean> {
   const { epoch, to, newest, names, adopted } = task;
-  const range = rangeInName(name);
+  const range = parseFileRange(name);
   if (adopted !== undefined && range !== null && !names.has(name)) {
-    if (adopted.spared.has(stemOf(name))) return false;
-    if (range.epoch !== epoch || adopted.current.has(stemOf(name)))
+    if (adopted.exempt.has(toStem(name))) return false;
+    if (range.epoch !== epoch || adopted.current.has(toStem(name)))
       return isAdoptedOrphan(store, name, adopted, newest);
   }
-  const isOld = range?.epoch === epoch && range.last <= to && range.cleanTo < newest;
-  if (!isOld || names.has(name)) return false;
-  const traceId = traceInName(name);
+  const isSweepable = range?.epoch === epoch && range.last <= to && range.cleanTo < newest;
+  if (!isSweepable || names.has(name)) return false;
+  const traceId = parseHeldTraceId(name);
   if (traceId === null) return true;
-  // A copy of a held trace is named by the entry that expires its source file, so it must stay while a possible source
-  // has the trace. Its name matches the files of every retention rule with that range.
+  // A copy of a held trace is listed by the entry that expires its source file, so it must stay while a possible source
+  // contains the trace. Its name matches the files of every retention rule for that range.
   const suffix = name.slice(name.indexOf('/'), -traceId.length - 1);
   for (const source of names) if (source.endsWith(suffix) && (await mayHaveTrace(store, source, traceId))) return false;
   return true;
 }
 
-/** `name` is not in the log. A later entry can name only a revision above both the current one and `newest`. */
+/** `name` is not a live file. A later entry can list only a revision above both the current one and `newest`. */
 async function isAdoptedOrphan(
   store: SweepStore,
   name: string,
   { current }: AdoptedFiles,
   newest: LogIndex,
 ): Promise<boolean> {
-  const stem = stemOf(name);
-  const traceId = traceInName(name);
+  const stem = toStem(name);
+  const traceId = parseHeldTraceId(name);
   if (traceId === null) {
-    const named = current.get(stem);
-    if (named == null) return named === null;
-    return (isRenamed(named) && !isRenamed(name)) || revisionOf(name) < Math.max(newest, revisionOf(named));
+    const liveName = current.get(stem);
+    if (liveName == null) return liveName === null;
+    return (
+      (hasAdoptedPrefix(liveName) && !hasAdoptedPrefix(name)) ||
+      parseRevision(name) < Math.max(newest, parseRevision(liveName))
+    );
   }
   const suffix = stem.slice(stem.indexOf('/'), -traceId.length - 1);
-  const sources = [...current].filter(([other]) => other.endsWith(suffix));
+  const sources = [...current].filter(([otherStem]) => otherStem.endsWith(suffix));
   for (const [, source] of sources) if (source !== null && (await mayHaveTrace(store, source, traceId))) return false;
   return sources.length > 0 || current.has(stem);
 }
 
-/** A file without a filter may have the trace: a later leader has expired that file and named the copy. */
+/** Returns true if the filter is missing, because a later leader may have expired that file and listed the copy. */
 async function mayHaveTrace(store: SweepStore, name: string, traceId: string): Promise<boolean> {
-  const filter = await store.read(filterKey(name), 0, filterBytesMax);
-  const trace = computeFingerprint(Buffer.from(traceId, 'hex'));
-  return filter === null || new FilterReader(filter, `the filter ${name}`).groupsWithTrace(trace).length > 0;
+  const filter = await store.read(filterKey(name), 0, maxFilterBytes);
+  const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
+  return filter === null || new FilterReader(filter, `the filter ${name}`).findGroupsWithTrace(fingerprint).length > 0;
 }
 
 async function removeMatching(store: SweepStore, matches: (name: string) => boolean | Promise<boolean>): Promise<void> {
   const keys: string[] = [];
-  for (const folder of ['spans/', 'filters/'])
-    for await (const { key } of store.list(folder)) {
+  for (const prefix of ['spans/', 'filters/'])
+    for await (const { key } of store.list(prefix)) {
       const name = parseKey(key);
       if (name !== null && (await matches(name))) keys.push(key);
     }

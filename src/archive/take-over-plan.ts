@@ -1,4 +1,4 @@
-/** Surveys the archive's location, and reports what a take-over would do. Any node can do this, and it changes nothing. */
+/** Surveys the archive's location, and reports what a take-over would do. This is read-only, and works on any node. */
 import { QuorateError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -9,16 +9,19 @@ import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/a
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
-import { revisionOf } from './file-name.ts';
-import { filesOf, keptFiles } from './kept-files.ts';
+import { parseRevision } from './file-name.ts';
+import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { LocationSurvey } from './location-control.ts';
 
 export interface TakeOverPlan extends AdoptionPlan, CompliancePlan {
-  /** What the take-over cannot do, apart from the skipped files. */
+  /** Problems that the take-over cannot resolve, other than skipped files. */
   readonly warnings: readonly string[];
 }
 
-/** `from` and `inPlace` are as in the `take-over` record. Rejects with `unavailable` while this node lacks a part of either journal. */
+/**
+ * `from` and `inPlace` are as in the `take-over` record. Rejects with `unavailable` while either journal is incomplete
+ * on this node.
+ */
 export async function planTakeOver(
   node: RaftNode,
   survey: LocationSurvey,
@@ -34,22 +37,22 @@ export async function planTakeOver(
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
   const { entries, holds } = journal;
   const nowMs = platform.clock.nowMs();
-  const files = planAdoption({
+  const adoption = planAdoption({
     entries,
     survey,
     otherRecords: (abandoned?.entries ?? []).flatMap(({ index, payload }) =>
-      filesOf({ ...decodeArchiveRecord(payload), index }),
+      getAddedFiles({ ...decodeArchiveRecord(payload), index }),
     ),
     epoch: getClusterEpoch(cluster),
-    isFromOther: from !== cluster,
-    renames: !inPlace && !survey.hasState,
+    hadOtherOwner: from !== cluster,
+    shouldRename: !inPlace && !survey.hasState,
     nowMs,
   });
   const compliance = planCompliance({
     published: survey.published,
     holds,
     otherHolds: abandoned?.holds ?? [],
-    newNames: files.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
+    newNames: adoption.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
     erased: group.erased,
     inheritedLogs: entries.flatMap((entry) =>
       entry.what === 'inherit' && entry.holdsAsOf !== undefined
@@ -68,7 +71,7 @@ export async function planTakeOver(
       ({ name, reason }) => `${name} is corrupt (${reason}), so the holds, deletions or checksums in it are lost`,
     ),
   ];
-  return { ...files, ...compliance, warnings };
+  return { ...adoption, ...compliance, warnings };
 }
 
 /** The response of `GET /api/v1/cluster/archive/take-over`. */
@@ -82,7 +85,7 @@ export interface TakeOverPreview {
   readonly hasState: boolean;
   readonly newFiles: readonly string[];
   readonly rewrittenFiles: readonly string[];
-  /** New or rewritten files without a recorded checksum. */
+  /** Number of new or rewritten files without a recorded checksum. */
   readonly unverifiedFiles: number;
   readonly renamedFiles: number;
   readonly removedFiles: readonly string[];
@@ -92,7 +95,7 @@ export interface TakeOverPreview {
   readonly endedHolds: readonly Hold[];
   readonly deletedTraces: number;
   readonly warnings: readonly string[];
-  /** What the last completed take-over could not do, or null if there was none. */
+  /** The unresolved problems of the last completed take-over, or null if there was none. */
   readonly last: { readonly skippedFiles: readonly SkippedFile[]; readonly warnings: readonly string[] } | null;
 }
 
@@ -110,21 +113,23 @@ export async function previewTakeOver(
   const owner = survey.owner?.cluster ?? null;
   const plan = await planTakeOver(node, survey, { from: owner, inPlace });
   const { adoptions, addedHolds, endedHolds, warnings } = plan;
-  const namesOf = (files: readonly { readonly name: string }[]): readonly string[] => files.map(({ name }) => name);
+  const getNames = (files: readonly { readonly name: string }[]): readonly string[] => files.map(({ name }) => name);
   const last = journal.entries.findLast((entry) => entry.what === 'taken-over');
   return {
     owner,
     isOwner: owner === log.clusterId,
-    refusal: findRefusal(node, survey, plan, acceptLoss),
+    refusal: findRejectionReason(node, survey, plan, acceptLoss),
     hasState: survey.hasState,
-    newFiles: namesOf(adoptions.filter(({ replaces }) => replaces === null)),
-    rewrittenFiles: namesOf(
-      adoptions.filter(({ name, replaces }) => replaces !== null && revisionOf(replaces.name) !== revisionOf(name)),
+    newFiles: getNames(adoptions.filter(({ replaces }) => replaces === null)),
+    rewrittenFiles: getNames(
+      adoptions.filter(
+        ({ name, replaces }) => replaces !== null && parseRevision(replaces.name) !== parseRevision(name),
+      ),
     ),
     unverifiedFiles: adoptions.filter(({ record }) => record === null).length,
     renamedFiles: adoptions.filter(({ renameTo }) => renameTo !== null).length,
-    removedFiles: namesOf(plan.removed),
-    missingFiles: namesOf(plan.missing),
+    removedFiles: getNames(plan.removed),
+    missingFiles: getNames(plan.missing),
     skippedFiles: plan.skipped,
     addedHolds,
     endedHolds,
@@ -134,7 +139,7 @@ export async function previewTakeOver(
   };
 }
 
-function findRefusal(
+function findRejectionReason(
   node: RaftNode,
   { owner, names }: LocationSurvey,
   plan: TakeOverPlan,
@@ -150,7 +155,7 @@ function findRefusal(
   if (owner !== null || acceptLoss) return null;
   if (plan.missing.length > 0)
     return `the location has no quorate-archive.json and lacks ${plan.missing.length} of the archived files: mount its disk or correct --archive, or drop these files with --accept-loss`;
-  if (names.length > 0 && keptFiles(journal.entries).length === 0)
+  if (names.length > 0 && listLiveFiles(journal.entries).length === 0)
     return "the location has no quorate-archive.json, so its files may be an unrelated cluster's: check --archive, and add --accept-loss to adopt them";
   return null;
 }

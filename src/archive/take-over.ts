@@ -5,7 +5,8 @@
  *   2. add its later holds, and then its later deletions, so that no adopted file expires or exposes a deleted trace
  *   3. adopt files, and drop absent ones from the journal
  *
- * Every step is derived from the journal and the location, so after a failure or a change of leader the take-over simply runs again.
+ * Every step is derived from the journal and the location, so after a failure or a change of leader the take-over
+ * simply runs again.
  */
 import { toError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
@@ -21,59 +22,62 @@ import { createHoldsUpdate } from '../store/log/hold-list.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type Adoption, buildAdoptedFile } from './adoption-plan.ts';
-import type { CarriedDeletion } from './compliance-plan.ts';
-import { traceInName } from './file-name.ts';
+import type { InheritedDeletion } from './compliance-plan.ts';
+import { parseHeldTraceId } from './file-name.ts';
 import type { LocationControl } from './location-control.ts';
-import { epochsIn } from './ownership.ts';
+import { listEpochs } from './ownership.ts';
 import { planTakeOver, type TakeOverPlan } from './take-over-plan.ts';
 
 /** `to` defaults to the current value. `isWhole` marks a list of all holds. */
-type Step<Record = ArchiveRecord> = Record extends ArchiveRecord
+type TakeOverStep<Record = ArchiveRecord> = Record extends ArchiveRecord
   ? Omit<Record, 'epoch' | 'previous' | 'settings' | 'to'> & { readonly to?: LogIndex; readonly isWhole?: boolean }
   : never;
 
-export interface TakeOverParts {
+export interface TakeOverDeps {
   readonly node: RaftNode;
   readonly control: LocationControl;
   readonly settings: ArchiveSettings;
   readonly isStopped: () => boolean;
 }
 
-/** Files per `adopt` entry, if their records are known. */
-const recordsPerEntry = 500;
-/** Files per `adopt` entry that have to be read. A renamed file cannot be found until its entry is applied. */
-const readsPerEntry = 4;
-const pollMs = 20;
+/** Maximum number of files per `adopt` entry. */
+const maxFilesPerEntry = 500;
+/**
+ * Maximum number of files per `adopt` entry that have to be read. This is low because a renamed file cannot be found
+ * until its entry is applied.
+ */
+const maxReadsPerEntry = 4;
+const pollIntervalMs = 20;
 
 export class TakeOver {
-  readonly #parts: TakeOverParts;
+  readonly #deps: TakeOverDeps;
   readonly #group: LogGroup;
   readonly #term: number;
   readonly #epoch: string;
   readonly #skipped: SkippedFile[] = [];
   readonly #warnings: string[] = [];
 
-  /** For one attempt, within one term of this leader. */
-  constructor(parts: TakeOverParts) {
-    this.#parts = parts;
-    this.#group = parts.node.requireGroup();
+  /** An instance covers one attempt, within one term of this leader. */
+  constructor(deps: TakeOverDeps) {
+    this.#deps = deps;
+    this.#group = deps.node.requireGroup();
     this.#term = this.#group.replica.status.term;
-    this.#epoch = getClusterEpoch(parts.node.parts.log.clusterId ?? '');
+    this.#epoch = getClusterEpoch(deps.node.parts.log.clusterId ?? '');
   }
 
   async run(request: JournalEntry & { readonly what: 'take-over' }): Promise<void> {
-    const { node, control } = this.#parts;
+    const { node, control } = this.#deps;
     const { journal, log, logger } = node.parts;
     const epoch = this.#epoch;
-    const previous = journal.entries.flatMap((entry) =>
+    const previousEpochs = journal.entries.flatMap((entry) =>
       entry.what === 'inherit' ? [getClusterEpoch(entry.cluster)] : [],
     );
-    const epochs = [...previous, ...epochsIn((await control.survey({ epoch })).names)];
+    const epochs = [...previousEpochs, ...listEpochs((await control.survey({ epoch })).names)];
     await control.fence({ cluster: log.clusterId ?? '', from: request.from, epochs });
 
     const plan = await planTakeOver(node, await control.survey({ epoch }), request);
     await this.#changeHolds(plan);
-    for (const deletion of plan.deletions) await this.#erase(deletion);
+    for (const deletion of plan.deletions) await this.#proposeDeletion(deletion);
     await this.#adoptAll(plan.adoptions);
     await this.#dropAbsent(plan);
 
@@ -93,7 +97,7 @@ export class TakeOver {
 
   async #changeHolds({ addedHolds: added, endedHolds: ended }: TakeOverPlan): Promise<void> {
     if (added.length === 0 && ended.length === 0) return;
-    const { journal } = this.#parts.node.parts;
+    const { journal } = this.#deps.node.parts;
     await this.#commit(() => ({
       what: 'holds',
       holdsBack: true,
@@ -101,8 +105,8 @@ export class TakeOver {
     }));
   }
 
-  async #erase(deletion: CarriedDeletion): Promise<void> {
-    const { eraseJournal, journal } = this.#parts.node.parts;
+  async #proposeDeletion(deletion: InheritedDeletion): Promise<void> {
+    const { eraseJournal, journal } = this.#deps.node.parts;
     const { facts, replica } = this.#group;
     const traces = toTraceSet(deletion.traceIds);
     await this.#append(async () => {
@@ -119,23 +123,24 @@ export class TakeOver {
 
   async #adoptAll(adoptions: readonly Adoption[]): Promise<void> {
     let [names, files, reads] = [[] as string[], [] as ArchivedFile[], 0];
-    for (const [at, adoption] of adoptions.entries()) {
+    for (const [index, adoption] of adoptions.entries()) {
       this.#assertLeading();
       const file = await this.#adopt(adoption);
       if (file !== null) files.push(file);
       if (file !== null && adoption.replaces !== null) names.push(adoption.replaces.name);
       if (adoption.record === null || adoption.renameTo !== null) reads += 1;
-      const isDue = files.length >= recordsPerEntry || reads >= readsPerEntry || at === adoptions.length - 1;
-      if (!isDue || files.length === 0) continue;
+      const shouldFlush =
+        files.length >= maxFilesPerEntry || reads >= maxReadsPerEntry || index === adoptions.length - 1;
+      if (!shouldFlush || files.length === 0) continue;
       const step = { what: 'adopt', names, files, holdsBack: true } as const;
       await this.#commit(() => step);
       [names, files, reads] = [[], [], 0];
     }
   }
 
-  /** Returns null if the file cannot be read. One such file does not keep the others from being adopted. */
+  /** Returns null if the file cannot be read, which does not prevent other files from being adopted. */
   async #adopt(adoption: Adoption): Promise<ArchivedFile | null> {
-    const { node, control, settings } = this.#parts;
+    const { node, control, settings } = this.#deps;
     const { record, renameTo } = adoption;
     let { name } = adoption;
     const contents =
@@ -177,22 +182,25 @@ export class TakeOver {
     }));
   }
 
-  /** Returns the entry after which archiving continues, so that spans of missing files that the log still has are archived again. */
+  /**
+   * Returns the index after which archiving resumes. If the log still has the spans of missing files, they are archived
+   * again.
+   */
   #rewind(to: LogIndex, missing: readonly ArchivedFile[]): LogIndex {
-    const { entries } = this.#parts.node.parts.journal;
-    // This cluster's own files would get the same names again.
+    const { entries } = this.#deps.node.parts.journal;
+    // Do not rewind past files that this cluster wrote, because they would get the same names again.
     if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return to;
     const base = this.#group.replica.base.position.index;
-    const inLog = missing.filter(({ name, last }) => last > base && traceInName(name) === null);
-    return asIndex(inLog.reduce((least: number, { first }) => Math.min(least, Math.max(base, first - 1)), to));
+    const inLog = missing.filter(({ name, last }) => last > base && parseHeldTraceId(name) === null);
+    return asIndex(inLog.reduce((min: number, { first }) => Math.min(min, Math.max(base, first - 1)), to));
   }
 
   /** Appends an `archive` entry, which `build` derives from the current journal (rule J2). */
-  #commit(build: (archive: ArchiveState) => Step): Promise<void> {
-    const { journal } = this.#parts.node.parts;
+  #commit(build: (archive: ArchiveState) => TakeOverStep): Promise<void> {
+    const { journal } = this.#deps.node.parts;
     return this.#append(async () => {
       const archive = await this.#readJournal();
-      const settings = journal.entries.at(-1)?.settings ?? this.#parts.settings;
+      const settings = journal.entries.at(-1)?.settings ?? this.#deps.settings;
       const { isWhole = false, ...step } = build(archive);
       const links = isWhole ? { previous: journal.links.previous } : journal.links;
       const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };
@@ -200,25 +208,25 @@ export class TakeOver {
     });
   }
 
-  /** Repeats `propose` while the replica is busy, and resolves once the entry is applied. */
+  /** Retries `propose` while the replica is busy, and resolves once the entry is applied. */
   async #append(propose: () => Promise<boolean>): Promise<void> {
-    const { clock } = this.#parts.node.parts.platform;
+    const { clock } = this.#deps.node.parts.platform;
     const { replica } = this.#group;
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (let isAppended = false; !isAppended;) {
       this.#assertLeading();
       isAppended = await propose();
       const { last } = replica.status;
-      const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollMs;
-      const isSettled = (): boolean => replica.status.applied >= last && clock.monotonicMs() >= notBeforeMs;
-      if (!(await waitUntil(clock, isSettled, { deadlineMs, pollIntervalMs: pollMs })))
+      const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollIntervalMs;
+      const isReady = (): boolean => replica.status.applied >= last && clock.monotonicMs() >= notBeforeMs;
+      if (!(await waitUntil(clock, isReady, { deadlineMs, pollIntervalMs })))
         throw new Error('a step of the take-over was not committed in time');
     }
     this.#assertLeading();
   }
 
   async #readJournal(): Promise<ArchiveState> {
-    const { journal, log } = this.#parts.node.parts;
+    const { journal, log } = this.#deps.node.parts;
     for (;;) {
       const archive = getArchiveState(this.#group.facts.current, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
@@ -229,7 +237,7 @@ export class TakeOver {
 
   #assertLeading(): void {
     const { role, term } = this.#group.replica.status;
-    if (this.#parts.isStopped() || role !== 'leader' || term !== this.#term)
+    if (this.#deps.isStopped() || role !== 'leader' || term !== this.#term)
       throw new Error('this node stopped leading during the take-over');
   }
 }

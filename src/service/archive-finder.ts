@@ -7,7 +7,7 @@
  */
 import type { ArchiveReader } from '../archive/archive-reader.ts';
 import { spansKey } from '../archive/file-name.ts';
-import { spanSql } from '../archive/span-sql.ts';
+import { buildSpanSql } from '../archive/span-sql.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { nsPerMs } from '../common/units.ts';
@@ -35,7 +35,7 @@ const proposalsUsual = 1_000;
 
 export interface SearchedArchive {
   readonly files: readonly ArchivedFile[];
-  readonly reader: Pick<ArchiveReader, 'propose'>;
+  readonly reader: Pick<ArchiveReader, 'findCandidates'>;
   /** Receives the files that could not be searched, by name. They are not tried again. */
   readonly skipped: Map<string, FileFault>;
 }
@@ -65,17 +65,22 @@ async function* finding(
     const nextNs = parts[at]?.toNs ?? null;
     const fromNs = batch.reduce((least, part) => (part.fromNs < least ? part.fromNs : least), time.toNs);
     const batchFiles = [...new Set(batch.map(({ file }) => file))];
-    let most = usual;
+    let limit = usual;
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
       const asked = batchFiles.filter(({ name }) => !skipped.has(spansKey(name)));
-      const proposal = await reader.propose({ files: asked, where: spanSql(spans, { fromNs, toNs }), most, signal });
+      const proposal = await reader.findCandidates({
+        files: asked,
+        where: buildSpanSql(spans, { fromNs, toNs }),
+        limit,
+        signal,
+      });
       for (const fault of proposal.skipped) skipped.set(fault.name, fault);
       const found = proposal.traces;
-      const leftNs: bigint | null = found.length < most ? null : (found.at(-1)?.newestNs ?? null);
+      const leftNs: bigint | null = found.length < limit ? null : (found.at(-1)?.newestNs ?? null);
       if (leftNs !== null && leftNs >= toNs) {
         // All of them have their newest span in the same microsecond.
-        most *= 2;
+        limit *= 2;
         continue;
       }
       const endNs = toNs;

@@ -9,8 +9,8 @@
 import {
   type ReadableArchive,
   requireStillArchived,
-  type TracePlace,
-  UnknownFilesError,
+  type TraceLocation,
+  UnindexedFilesError,
 } from '../archive/archive-reader.ts';
 import { spansKey } from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
@@ -77,7 +77,7 @@ export async function withArchive<Page extends TracePage>(
       (block) => !files.some(({ first, last }) => first <= block && block <= last),
     );
     unknown = filesFor(files, page, lookup);
-    const found = await inTime(knownPlaces(archive.reader.placesOf(traceId, unknown)), clock);
+    const found = await inTime(knownPlaces(archive.reader.locateTrace(traceId, unknown)), clock);
     const { places } = found;
     if (places.length === 0 && after === null)
       return { ...page, expired, ...describeGaps(page.trace, { found, skipped: [], visibility }) };
@@ -125,17 +125,17 @@ export async function withArchive<Page extends TracePage>(
 }
 
 interface KnownPlaces {
-  readonly places: readonly TracePlace[];
+  readonly places: readonly TraceLocation[];
   readonly unknown: readonly ArchivedFile[];
-  readonly error: UnknownFilesError | null;
+  readonly error: UnindexedFilesError | null;
 }
 
-async function knownPlaces(found: Promise<readonly TracePlace[]>): Promise<KnownPlaces> {
+async function knownPlaces(found: Promise<readonly TraceLocation[]>): Promise<KnownPlaces> {
   try {
     return { places: await found, unknown: [], error: null };
   } catch (error) {
-    if (!(error instanceof UnknownFilesError)) throw error;
-    return { places: error.places, unknown: error.unknown, error };
+    if (!(error instanceof UnindexedFilesError)) throw error;
+    return { places: error.locations, unknown: error.unindexedFiles, error };
   }
 }
 
@@ -186,7 +186,7 @@ interface ArchivePage {
 /** Reads row groups in the order of the log, until a page is full. */
 async function readPage(
   { traceId, visibility, after }: ArchivedLookup,
-  places: readonly TracePlace[],
+  places: readonly TraceLocation[],
   { archive: { reader }, clock, executor }: Omit<ArchivedMeans, 'large'>,
 ): Promise<ArchivePage> {
   // A trace in many files takes longer than one answer may.
@@ -204,7 +204,7 @@ async function readPage(
     // Files with other rules can have the same number, and belong to the same page.
     const last = left[Math.min(read + atOnce, left.length) - 1]?.at ?? asIndex(0);
     const some = left.slice(read).filter(({ at }) => at <= last);
-    const wanted = some.map(({ file, group }): TracePlace => ({ file, groups: [group] }));
+    const wanted = some.map(({ file, group }): TraceLocation => ({ file, groups: [group] }));
     // Some clients learn only from the first page that a trace is partial.
     const found = await (after === null
       ? readIntact(reader, traceId, wanted, skipped)
@@ -226,7 +226,7 @@ async function readPage(
 async function readIntact(
   reader: ReadableArchive['reader'],
   traceId: Uint8Array,
-  places: readonly TracePlace[],
+  places: readonly TraceLocation[],
   skipped: FileFault[],
 ): Promise<readonly Uint8Array[]> {
   const intact = places.filter(({ file }) => !skipped.some(({ name }) => name === spansKey(file.name)));

@@ -4,7 +4,7 @@
  */
 import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.ts';
 import { Archive } from '../archive/archive.ts';
-import type { ArchiveOptions } from '../archive/archivist.ts';
+import type { ArchiveOptions } from '../archive/archiver.ts';
 import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
@@ -144,7 +144,7 @@ export class TraceStore {
     const node = await RaftNode.open(options);
     const store = new TraceStore(node, options);
     await node.start(store.#ingest);
-    store.archive.begin();
+    store.archive.start();
     return store;
   }
 

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { buildAdoptedFile, planAdoption } from '../../src/archive/adoption-plan.ts';
 import { planCompliance } from '../../src/archive/compliance-plan.ts';
-import { nameOfClean, nameOfHeld, nameOfRenamed, revisionOf } from '../../src/archive/file-name.ts';
-import { filesToDelete, keptFiles } from '../../src/archive/kept-files.ts';
+import { toPurgedName, toHeldCopyName, toAdoptedName, parseRevision } from '../../src/archive/file-name.ts';
+import { listFilesToDelete, listLiveFiles } from '../../src/archive/live-files.ts';
 import { findAdoptedFiles } from '../../src/archive/ownership.ts';
 import { sweep } from '../../src/archive/sweep.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
@@ -18,7 +18,7 @@ const dayMs = 86_400_000;
 const dateMs = Date.parse('2026-12-17');
 const known = `keep=30d/date=2026-12-17/${previous}-000000000010-000000000019`;
 const newer = `keep=30d/date=2026-12-17/${previous}-000000000020-000000000029`;
-const revision = (name: string, number: number): string => nameOfClean(name, asIndex(number));
+const revision = (name: string, number: number): string => toPurgedName(name, asIndex(number));
 const traceId = '1'.repeat(32);
 
 const fileNamed = (name: string): ArchivedFile => ({
@@ -30,11 +30,14 @@ const journalOf = (...steps: readonly object[]): readonly JournalEntry[] =>
 const written = { what: 'files', files: [fileNamed(known)] };
 const dropped = { what: 'adopt', names: [known], files: [] };
 
-function plan(names: readonly string[], { entries = journalOf(written), renames = false, nowMs = dateMs } = {}) {
+function plan(
+  names: readonly string[],
+  { entries = journalOf(written), renames: shouldRename = false, nowMs = dateMs } = {},
+) {
   const owner = { cluster: 'c', writer: 'nodes' } as const;
   const survey = { owner, names, namesWithoutFilter: [], hasState: false, published: [], unreadableState: [] };
   const { adoptions, removed, missing } = planAdoption({
-    ...{ entries, survey, otherRecords: [], epoch, isFromOther: true, renames, nowMs },
+    ...{ entries, survey, otherRecords: [], epoch, hadOtherOwner: true, shouldRename, nowMs },
   });
   return {
     adopted: adoptions.map(({ name, renameTo }) => (renameTo === null ? name : `rename ${name}`)),
@@ -63,13 +66,13 @@ test.each<[string, Parameters<typeof plan>, Partial<ReturnType<typeof plan>>]>([
   ['a known file is renamed', [[known], { renames: true }], { adopted: [`rename ${known}`] }],
   [
     'an interrupted copy is repeated',
-    [[nameOfRenamed(known), known], { renames: true }],
+    [[toAdoptedName(known), known], { renames: true }],
     { adopted: [`rename ${known}`] },
   ],
   [
     'an unrecorded rename is recorded',
-    [[nameOfRenamed(known)], { renames: true }],
-    { adopted: [nameOfRenamed(known)] },
+    [[toAdoptedName(known)], { renames: true }],
+    { adopted: [toAdoptedName(known)] },
   ],
 ])('%s', (_, input, expected) => {
   expect(plan(...input)).toEqual({ adopted: [], removed: 0, missing: 0, ...expected });
@@ -87,7 +90,7 @@ test('a file without a record is not tied to this log, and does not expire early
 });
 
 test.each([50, 900, 901])('a rewrite at entry %i of a file with revision 900 gets a higher revision', (cleanTo) => {
-  expect(revisionOf(revision(revision(known, 900), cleanTo))).toBeGreaterThan(900);
+  expect(parseRevision(revision(revision(known, 900), cleanTo))).toBeGreaterThan(900);
 });
 
 test('a name that ended and was adopted again is kept, and not deleted', () => {
@@ -96,7 +99,7 @@ test('a name that ended and was adopted again is kept, and not deleted', () => {
     { what: 'clean', names: [known], files: [] },
     { ...written, what: 'adopt', names: [] },
   );
-  expect([keptFiles(entries).length, filesToDelete(entries, null).length]).toEqual([1, 0]);
+  expect([listLiveFiles(entries).length, listFilesToDelete(entries, null).length]).toEqual([1, 0]);
 });
 
 describe('the sweep after a take-over', () => {
@@ -106,16 +109,16 @@ describe('the sweep after a take-over', () => {
 
   test.each<[string, string, readonly object[], boolean]>([
     ['removes an obsolete revision', revision(known, 800), [adopted], false],
-    ['removes a copy of a held trace that no source has', nameOfHeld(current, traceId), [adopted], false],
+    ['removes a copy of a held trace that no source has', toHeldCopyName(current, traceId), [adopted], false],
     ['removes a revision of an expired file', known, [adopted, { what: 'expire', names: [current], held: [] }], false],
     ['keeps a revision that the log may still name', revision(current, 200), [adopted], true],
     ['keeps a file that was never adopted', newer, [adopted], true],
-    ['keeps a copy out of a file that was never adopted', nameOfHeld(newer, traceId), [adopted], true],
+    ['keeps a copy out of a file that was never adopted', toHeldCopyName(newer, traceId), [adopted], true],
     ['keeps a file that was missing and has returned', known, [dropped], true],
     ['keeps a revision that could not be read', revision(known, 50), [skipped], true],
   ])('%s', async (_, name, steps, isKept) => {
     const entries = journalOf(written, { what: 'take-over' }, ...steps);
-    const names = new Set(keptFiles(entries).map((file) => file.name));
+    const names = new Set(listLiveFiles(entries).map((file) => file.name));
     const stored = new Set([...names, name]);
     const store = createMemoryStore({
       names: () => stored,

@@ -38,7 +38,7 @@ test('an archive that lacks entries that have expired goes on with the first one
   const worker = new MemoryWorker();
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
-    archive: { place: 'memory', settings, worker },
+    archive: { location: 'memory', settings, worker },
     retention: { ageMs: 2_000, bytes: null },
     tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveAroundMs: 1_000 },
   });
@@ -82,7 +82,7 @@ test.each([
   const worker = new MemoryWorker();
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
-    archive: { place: 'memory', settings: { everyMs: 5_000, keep }, worker },
+    archive: { location: 'memory', settings: { everyMs: 5_000, keep }, worker },
     retention: { ageMs: 8_000, bytes: null },
     tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveAroundMs: 2_000 },
   });

@@ -26,7 +26,7 @@ test('an archive entry names the files of a range, and comes back as it was', as
       cleanTo: asIndex(0),
       blocks,
     },
-    around: () => blocks(4),
+    adjacentBlocks: () => blocks(4),
   });
   expect(files).toMatchObject([
     { name: 'keep=always/date=1970-01-01/687f40c2-000000000002-000000000004', firstMs: 2_000 },

@@ -1,10 +1,10 @@
 /** An archive for tests: its files are ranges of a log, and SQL proposes every trace with a span in the time that it asks for. */
 import type {
   ArchiveReader,
-  Proposal,
-  ProposalTask,
+  CandidateResult,
+  CandidateQuery,
   ReadableArchive,
-  TracePlace,
+  TraceLocation,
 } from '../../src/archive/archive-reader.ts';
 import { ArchiveFileError, type FileFault } from '../../src/common/archive-faults.ts';
 import { spansKey } from '../../src/archive/file-name.ts';
@@ -56,7 +56,7 @@ export class ArchivedRanges implements ArchiveReader, ReadableArchive {
 
   readonly files = async (): Promise<readonly ArchivedFile[]> => this.all;
 
-  readonly leavesOf = async (): Promise<null> => null;
+  readonly readLeaves = async (): Promise<null> => null;
 
   readonly inspect = async (): Promise<null> => null;
 
@@ -69,20 +69,20 @@ export class ArchivedRanges implements ArchiveReader, ReadableArchive {
   }
 
   /** Each file has one row group. */
-  async placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TracePlace[]> {
+  async locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
     const id = Buffer.from(traceId).toString('hex');
     const places = files.filter(({ name }) => this.#ranges.get(name)?.spans.some((span) => span.traceId === id));
     return places.map((file) => ({ file, groups: [0] }));
   }
 
-  async readTrace(_traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]> {
+  async readTrace(_traceId: Uint8Array, places: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
     this.#note(places.map(({ file }) => file));
     const faults = places.flatMap(({ file }) => this.#faultsOf(file));
     if (faults.length > 0) throw new ArchiveFileError(faults.slice(0, 1));
     return places.flatMap(({ file }) => this.#ranges.get(file.name)?.stored ?? []);
   }
 
-  async propose({ files, where, most }: ProposalTask): Promise<Proposal> {
+  async findCandidates({ files, where, limit }: CandidateQuery): Promise<CandidateResult> {
     this.#note(files);
     const [from = 0n, to = 0n] = [...where.matchAll(/TIMESTAMPTZ '([^']+)'/g)].map(([, text = '']) => microsOf(text));
     const newest = new Map<string, bigint>();
@@ -93,7 +93,7 @@ export class ArchivedRanges implements ArchiveReader, ReadableArchive {
       }
     const traces = [...newest].map(([traceId, us]) => ({ traceId, newestNs: us * 1_000n + 999n }));
     return {
-      traces: traces.toSorted((a, b) => (a.newestNs > b.newestNs ? -1 : 1)).slice(0, most),
+      traces: traces.toSorted((a, b) => (a.newestNs > b.newestNs ? -1 : 1)).slice(0, limit),
       skipped: files.flatMap((file) => this.#faultsOf(file)),
     };
   }

@@ -11,7 +11,7 @@ async function started(
   logVerifyBytes = 1e6,
 ): Promise<{ readonly cluster: StoreCluster; readonly worker: MemoryWorker }> {
   const worker = new MemoryWorker();
-  const archive = { place: 'memory', settings: { everyMs: 20_000, keep: [] }, worker };
+  const archive = { location: 'memory', settings: { everyMs: 20_000, keep: [] }, worker };
   const cluster = new StoreCluster({ logVerifyBytes, archive });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();

@@ -1,7 +1,7 @@
 /** A leader begins its archive shortly after the first election. Holds can arrive before that. */
 import { expect, test } from 'vitest';
-import { beginChange } from '../../src/archive/archive-changes.ts';
-import type { Archiver } from '../../src/archive/archivist.ts';
+import { proposeArchiveChange } from '../../src/archive/archive-changes.ts';
+import type { Archiver } from '../../src/archive/archiver.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { emptyLog } from '../../src/raft/types.ts';
 
@@ -12,6 +12,6 @@ const newLeader = {
 const hold = { what: 'hold', traceId: '1'.repeat(32), ticket: 'case 12', by: 'ada', seen: emptyLog.index } as const;
 
 test('a hold waits for the archive to begin, and is rejected only if the leader has no --archive', async () => {
-  expect(await beginChange(newLeader, {} as Archiver, hold)).toMatchObject({ outcome: 'waits' });
-  expect(await beginChange(newLeader, null, hold)).toMatchObject({ outcome: 'refused', code: 'conflict' });
+  expect(await proposeArchiveChange(newLeader, {} as Archiver, hold)).toMatchObject({ outcome: 'waits' });
+  expect(await proposeArchiveChange(newLeader, null, hold)).toMatchObject({ outcome: 'refused', code: 'conflict' });
 });

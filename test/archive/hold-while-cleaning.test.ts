@@ -10,7 +10,7 @@ test('a hold that comes while a file is written again leaves no deleted trace be
   const place = new MemoryWorker();
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
-    archive: { place: 'memory', settings: { everyMs: 5_000, keep: [] }, worker: place },
+    archive: { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker: place },
     tuning: { archiveAroundMs: 1_000 },
   });
   await cluster.start(...cluster.nodes);
@@ -29,7 +29,13 @@ test('a hold that comes while a file is written again leaves no deleted trace be
     cleanings += 1;
     if (cleanings > 1) return;
     const { archive } = node.opened;
-    await archive.change({ what: 'hold', traceId: idOf(3), ticket: 'case 12', by: 'ada', seen: archive.newest });
+    await archive.change({
+      what: 'hold',
+      traceId: idOf(3),
+      ticket: 'case 12',
+      by: 'ada',
+      seen: archive.latestEntryIndex,
+    });
   };
   await cluster.scheduler.complete(
     node.opened.deletions.erase({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),

@@ -1,6 +1,6 @@
 /** A held trace stays in the archive, whatever the rules say, until it is released. */
 import { expect, test } from 'vitest';
-import { traceInName } from '../../src/archive/file-name.ts';
+import { parseHeldTraceId } from '../../src/archive/file-name.ts';
 import { toError } from '../../src/common/errors.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { Hold } from '../../src/store/log/archive-record.ts';
@@ -20,7 +20,7 @@ class Held extends StoreCluster {
   constructor(place: MemoryWorker, options: Partial<StoreClusterOptions> = {}) {
     const settings = { everyMs, keep: [{ service: '*', days: 2 }] };
     super({
-      ...{ logVerifyBytes: 1e6, archive: { place: 'memory', settings, worker: place } },
+      ...{ logVerifyBytes: 1e6, archive: { location: 'memory', settings, worker: place } },
       ...options,
       tuning: { archiveAroundMs: 1_000, ...options.tuning },
     });
@@ -40,7 +40,7 @@ class Held extends StoreCluster {
   /** Resolves with the refusal; null: it was done. */
   async hold(trace: number, ticket: string, at = this.follower): Promise<string | null> {
     const { archive } = at.opened;
-    const change = { what: 'hold', traceId: idOf(trace), ticket, by: 'ada', seen: archive.newest } as const;
+    const change = { what: 'hold', traceId: idOf(trace), ticket, by: 'ada', seen: archive.latestEntryIndex } as const;
     return this.scheduler.complete(archive.change(change).then(() => null, messageOf));
   }
 
@@ -90,7 +90,7 @@ test('a held trace outlives its files, also with spans that come later, and expi
   await cluster.pass(1, 12);
   expect(cluster.filesWith(3)).toEqual([]);
   const held = cluster.filesWith(1);
-  expect(held.map(traceInName)).toEqual([idOf(1), idOf(1)]);
+  expect(held.map(parseHeldTraceId)).toEqual([idOf(1), idOf(1)]);
   for (const { opened } of cluster.nodes) {
     const files = await cluster.scheduler.complete(opened.archive.whole());
     expect(files.map(({ name }) => name)).toEqual(expect.arrayContaining([...held]));
@@ -138,10 +138,10 @@ test('a file that cannot be read stays until held traces can be copied out of it
   const copy = place.copyTraces.bind(place);
   place.copyTraces = () => Promise.reject(new Error('the disk is broken'));
   await cluster.pass(3, 10);
-  expect(cluster.filesWith(1).map(traceInName)).toEqual([null]);
+  expect(cluster.filesWith(1).map(parseHeldTraceId)).toEqual([null]);
   place.copyTraces = copy;
   await cluster.pass(1, 11);
-  expect(cluster.filesWith(1).map(traceInName)).toEqual([idOf(1)]);
+  expect(cluster.filesWith(1).map(parseHeldTraceId)).toEqual([idOf(1)]);
 });
 
 test('an operator gives up nothing of a held trace', async () => {

@@ -1,6 +1,6 @@
 /** Files that were on their way when a deletion came, and that the log names only after it. */
 import { expect, test } from 'vitest';
-import type { CleanTask, WriteTask } from '../../src/archive/archive-worker.ts';
+import type { PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { traceIdOf } from '../store/exports.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
@@ -23,8 +23,8 @@ class TwoFiles extends MemoryWorker {
     return [file, { ...file, name }];
   }
 
-  override clean(task: CleanTask): Promise<readonly ArchivedFile[]> {
-    if (this.refusals > 0 || !task.file.name.startsWith('keep=400d')) return super.clean(task);
+  override purge(task: PurgeTask): Promise<readonly ArchivedFile[]> {
+    if (this.refusals > 0 || !task.file.name.startsWith('keep=400d')) return super.purge(task);
     this.refusals += 1;
     return Promise.reject(new Error('the bucket is busy'));
   }
@@ -34,7 +34,7 @@ test('the entry that replaces one late file does not call the other one clean', 
   const place = new TwoFiles();
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
-    archive: { place: 'memory', settings: { everyMs: 5_000, keep: [] }, worker: place },
+    archive: { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker: place },
     tuning: { archiveAroundMs: 1_000 },
   });
   await cluster.start(...cluster.nodes);

@@ -1,6 +1,6 @@
 /** An archive in memory, for tests: a file is a list of the entries that it has. */
-import type { ArchiveWorker, CleanTask, WriteTask } from '../../src/archive/archive-worker.ts';
-import { nameOfClean, nameOfFile, nameOfHeld, type RangeInName } from '../../src/archive/file-name.ts';
+import type { ArchiveWorker, PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
+import { toPurgedName, formatFileName, toHeldCopyName, type FileNameRange } from '../../src/archive/file-name.ts';
 import { removeRanges, sweep, type SweepTask } from '../../src/archive/sweep.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
@@ -34,7 +34,15 @@ export class MemoryWorker implements ArchiveWorker {
     delay: () => Promise.resolve(),
   });
 
-  async write({ epoch, first, last, keep, cleanTo, blocks, around }: WriteTask): Promise<readonly ArchivedFile[]> {
+  async write({
+    epoch,
+    first,
+    last,
+    keep,
+    cleanTo,
+    blocks,
+    adjacentBlocks,
+  }: WriteTask): Promise<readonly ArchivedFile[]> {
     if (this.fault !== null) throw new Error(this.fault);
     this.writes += 1;
     await this.delay();
@@ -43,9 +51,9 @@ export class MemoryWorker implements ArchiveWorker {
     const [begin, end] = [entries[0], entries.at(-1)];
     if (begin === undefined || end === undefined) return [];
     const folder = keep[0] === undefined ? 'always' : `${keep[0].days}d`;
-    const name = nameOfFile({ epoch, keep: folder, firstMs: begin.timeMs, first, last, cleanTo });
+    const name = formatFileName({ epoch, keep: folder, firstMs: begin.timeMs, first, last, cleanTo });
     const beside: Entry[] = [];
-    for await (const some of around()) beside.push(...some);
+    for await (const some of adjacentBlocks()) beside.push(...some);
     this.files.set(name, entries);
     this.beside.set(name, beside);
     const bytes = entries.reduce((sum, { payload }) => sum + payload.length, 0);
@@ -59,7 +67,7 @@ export class MemoryWorker implements ArchiveWorker {
     ];
   }
 
-  async clean({ file, traceIds, cleanTo }: CleanTask): Promise<readonly ArchivedFile[]> {
+  async purge({ file, traceIds, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
     if (this.fault !== null) throw new Error(this.fault);
     await this.delay();
     const before = this.files.get(file.name) ?? [];
@@ -70,7 +78,7 @@ export class MemoryWorker implements ArchiveWorker {
     if (entries.every(({ payload }, at) => payload === before[at]?.payload)) return [file];
     const left = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);
     if (left.length === 0) return [];
-    const name = nameOfClean(file.name, cleanTo);
+    const name = toPurgedName(file.name, cleanTo);
     this.files.set(name, left);
     return [{ ...file, name, cleanTo }];
   }
@@ -87,14 +95,14 @@ export class MemoryWorker implements ArchiveWorker {
         const own = entries.filter(({ payload }) => hasTrace(payload, traceId));
         const last = own.at(-1);
         if (last === undefined) return [];
-        const name = nameOfHeld(file.name, traceId);
+        const name = toHeldCopyName(file.name, traceId);
         this.files.set(name, own);
         return [{ ...file, name, sha256: last.hash, spans: own.length }];
       }),
     );
   }
 
-  has(files: readonly ArchivedFile[]): Promise<boolean> {
+  hasFiles(files: readonly ArchivedFile[]): Promise<boolean> {
     return Promise.resolve(files.every(({ name, sha256 }) => this.files.get(name)?.at(-1)?.hash === sha256));
   }
 
@@ -103,7 +111,7 @@ export class MemoryWorker implements ArchiveWorker {
     return Promise.resolve();
   }
 
-  removeRanges(ranges: readonly RangeInName[]): Promise<void> {
+  removeRanges(ranges: readonly FileNameRange[]): Promise<void> {
     return removeRanges(this.#store, ranges);
   }
 

@@ -11,7 +11,7 @@ test('the archive is not called clean while such a file has the trace', async ()
     await write(task);
     throw new Error('the answer was lost');
   });
-  const archive = { place: 'memory', settings: { everyMs: 5_000, keep: [] }, worker: place };
+  const archive = { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker: place };
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, archive });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
@@ -23,7 +23,7 @@ test('the archive is not called clean while such a file has the trace', async ()
   await cluster.until(isStored);
   const { deletions } = node.opened;
   await cluster.scheduler.complete(deletions.erase({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }));
-  const state = () => deletions.all.map(({ index }) => node.opened.archive.cleaned(index))[0];
+  const state = () => deletions.all.map(({ index }) => node.opened.archive.getPurgeProgress(index))[0];
   await cluster.runFor(20_000);
   expect([isStored(), state()]).toMatchObject([true, { sinceMs: null }]);
   losing.mockRestore();

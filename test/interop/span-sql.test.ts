@@ -9,7 +9,7 @@ import { expect, test } from 'vitest';
 import { askDuckDb } from '../../src/archive/process/duckdb.ts';
 import { writeFile } from '../../src/archive/process/parquet/file-writer.ts';
 import { spansOfBlocks } from '../../src/archive/process/parquet/row-groups.ts';
-import { spanSql } from '../../src/archive/span-sql.ts';
+import { buildSpanSql } from '../../src/archive/span-sql.ts';
 import type { SpanCondition } from '../../src/query/language/query.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { naiveMatches, type NaiveSpan } from '../query/naive-search.ts';
@@ -58,7 +58,7 @@ test.for(['bundled', 'installed'])(
         const generated = Array.from({ length: queries }, () => generateQuery(random, traces.flat()));
         const statements = generated.map(
           ({ condition, time }, query) =>
-            `SELECT DISTINCT ${query} AS query, TraceId FROM '${file}' WHERE ${spanSql(condition, time)}`,
+            `SELECT DISTINCT ${query} AS query, TraceId FROM '${file}' WHERE ${buildSpanSql(condition, time)}`,
         );
         const signal = AbortSignal.timeout(60_000);
         const candidates = new Set<string>();
@@ -73,7 +73,7 @@ test.for(['bundled', 'installed'])(
           const expected = traces.filter((trace) => trace.some(matches)).map(([span]) => `${query} ${span?.traceId}`);
           expect(
             expected.filter((key) => !candidates.has(key)),
-            spanSql(condition, time),
+            buildSpanSql(condition, time),
           ).toEqual([]);
           count.expected += expected.length;
         }

@@ -1,7 +1,7 @@
 /** A lookup of a trace of which the log has a part, or nothing: the archive gives the rest. */
 import { beforeEach, expect, test } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
-import { UnknownFilesError } from '../../src/archive/archive-reader.ts';
+import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { Services } from '../../src/otlp/services.ts';
@@ -145,16 +145,16 @@ test('while the archive is away, a part is called a part, and a trace of which t
 
 test('files of which nothing is known make a trace a part only if they can have more of it', async () => {
   const [first, ...others] = archive.all as readonly [ArchivedFile, ...ArchivedFile[]];
-  const placesOf = archive.placesOf.bind(archive);
-  archive.placesOf = async (id) => {
-    throw new UnknownFilesError(new Error('the disk is full'), await placesOf(id, [first]), others);
+  const placesOf = archive.locateTrace.bind(archive);
+  archive.locateTrace = async (id) => {
+    throw new UnindexedFilesError(new Error('the disk is full'), await placesOf(id, [first]), others);
   };
   // What is known is there all the same.
   const part = await lookUp({ trace: slice('four') });
   expect([namesOf(part), part.lacksArchive]).toEqual([['four', 'one'], true]);
   await expect(lookUp({ trace: null, traceId: traceIdB })).rejects.toMatchObject({ code: 'unavailable' });
 
-  archive.placesOf = () => Promise.reject(new UnknownFilesError(new Error('the disk is full'), [], others));
+  archive.locateTrace = () => Promise.reject(new UnindexedFilesError(new Error('the disk is full'), [], others));
   const twoHoursNs = 7_200_000_000_000n;
   const whole = await lookUp({ trace: slice('four', 'cart', 0, twoHoursNs) });
   expect([namesOf(whole), whole.lacksArchive]).toEqual([['four'], undefined]);
@@ -217,8 +217,8 @@ test('a corrupt file is skipped and named, and a trace that is only there is nev
 test('a file whose traces are unknown is named, even if a filter wrongly suggests another file', async () => {
   const [first, second] = archive.all as readonly [ArchivedFile, ArchivedFile];
   const fault = { name: 'spans/10.parquet', problem: 'cold', reason: '' } as const;
-  const error = new UnknownFilesError(new ArchiveFileError([fault]), [{ file: first, groups: [0] }], [second]);
-  archive.placesOf = () => Promise.reject(error);
+  const error = new UnindexedFilesError(new ArchiveFileError([fault]), [{ file: first, groups: [0] }], [second]);
+  archive.locateTrace = () => Promise.reject(error);
   expect(await lookUp({ trace: null })).toMatchObject({ lacksArchive: true, skippedFiles: [fault] });
   await expect(lookUp({ trace: null, traceId: traceIdB })).rejects.toMatchObject({
     details: { skippedFiles: [fault] },
@@ -228,7 +228,7 @@ test('a file whose traces are unknown is named, even if a filter wrongly suggest
 test('a client that may read only some services does not learn which trace is held', async () => {
   const file = { ...archive.all[0], name: `keep=hold/date=2026-12-17/687f40c2-1-2-${'a'.repeat(32)}` } as ArchivedFile;
   const cause = new ArchiveFileError([{ name: `spans/${file.name}.parquet`, problem: 'missing', reason: '' }]);
-  archive.placesOf = () => Promise.reject(new UnknownFilesError(cause, [], [file]));
+  archive.locateTrace = () => Promise.reject(new UnindexedFilesError(cause, [], [file]));
   const services = new Set(['cart']);
   const masked = [{ name: 'spans/keep=hold/date=2026-12-17/687f40c2-1-2-*.parquet' }];
   expect(await lookUp({ trace: slice('four'), services })).toMatchObject({ skippedFiles: masked });

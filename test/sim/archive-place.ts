@@ -2,9 +2,9 @@
  * A simulated bucket for the archive, and whether the log keeps its promises about it (invariants V1 to V4). It knows no conditions. Uploads
  * fail, come late, even after the death of their process, or end without an answer.
  */
-import type { ArchiveOptions } from '../../src/archive/archivist.ts';
-import type { CleanTask, WriteTask } from '../../src/archive/archive-worker.ts';
-import { nameOfClean, nameOfFile, nameOfHeld, traceInName } from '../../src/archive/file-name.ts';
+import type { ArchiveOptions } from '../../src/archive/archiver.ts';
+import type { PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
+import { toPurgedName, formatFileName, toHeldCopyName, parseHeldTraceId } from '../../src/archive/file-name.ts';
 import { removeRanges, sweep } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
@@ -137,12 +137,12 @@ export class ArchivePlace {
       delay: () => pause(latency.between(5, 100)),
     });
     return {
-      place: 'simulated',
+      location: 'simulated',
       settings: { everyMs: 1_000 * (2 + random.below(7)), keep: this.#hasRules ? [{ service: '*', days: 1 }] : [] },
       worker: {
         write: async (task) => upload(await fileOf(task, this.#expires ? '0d' : 'always')),
-        clean: async (task) => {
-          const held = traceInName(task.file.name);
+        purge: async (task) => {
+          const held = parseHeldTraceId(task.file.name);
           // A copy of a held trace has nothing else.
           if (held !== null) return toTraceSet(task.traceIds).has(Buffer.from(held, 'hex')) ? [] : [task.file];
           const stored = this.#files.get(task.file.name);
@@ -153,7 +153,7 @@ export class ArchivePlace {
           return written === null ? [task.file] : upload(written);
         },
         sweep: (task) => sweep(bucket, task),
-        has: (files) => Promise.resolve(files.every(({ name }) => this.#files.has(name))),
+        hasFiles: (files) => Promise.resolve(files.every(({ name }) => this.#files.has(name))),
         copyTraces: async (file, traceIds) => {
           await pause(random.between(10, 400));
           if (random.chance(0.2)) throw new Error('a copy was refused');
@@ -213,7 +213,7 @@ export class ArchivePlace {
     return traceIds.flatMap((traceId) => {
       const blocks = this.#blocksWith(file.name, traceId);
       if (blocks === '') return [];
-      const name = nameOfHeld(file.name, traceId);
+      const name = toHeldCopyName(file.name, traceId);
       this.#copies.set(name, blocks);
       return [{ ...file, name }];
     });
@@ -282,9 +282,9 @@ export class ArchivePlace {
       this.#expired.add(name);
       for (const { traceId, ticket } of this.#holds) {
         const blocks = this.#blocksWith(name, traceId);
-        const copy = held.find((one) => one.name === nameOfHeld(name, traceId));
+        const copy = held.find((one) => one.name === toHeldCopyName(name, traceId));
         const isLost = blocks !== '' && (copy === undefined || this.#copies.get(copy.name) !== blocks);
-        if (isLost || traceInName(name) === traceId)
+        if (isLost || parseHeldTraceId(name) === traceId)
           this.#options.broken(`V2: entry ${index} lets ${name} expire, and ${traceId} is held for ${ticket}`);
       }
     }
@@ -304,27 +304,27 @@ interface Written {
 }
 
 /** null: the file has none of these traces. */
-function cleaned({ file, traceIds, cleanTo }: CleanTask, stored: StoredFile): readonly Written[] | null {
+function cleaned({ file, traceIds, cleanTo }: PurgeTask, stored: StoredFile): readonly Written[] | null {
   const deleted = toTraceSet(traceIds);
   const payloads = stored.payloads.map((payload) => withoutTraces(payload, deleted, simCodec));
   if (payloads.every((payload, at) => payload === stored.payloads[at])) return null;
   if (payloads.every((payload) => new BlockReader(payload, simCodec).slices().next().done)) return [];
-  return [{ file: { ...file, name: nameOfClean(file.name, cleanTo), cleanTo }, stored: { ...stored, payloads } }];
+  return [{ file: { ...file, name: toPurgedName(file.name, cleanTo), cleanTo }, stored: { ...stored, payloads } }];
 }
 
 async function fileOf(
-  { epoch, first, last, cleanTo, blocks, around }: WriteTask,
+  { epoch, first, last, cleanTo, blocks, adjacentBlocks }: WriteTask,
   keep: string,
 ): Promise<readonly Written[]> {
   const entries: Entry[] = [];
   for await (const some of blocks(first)) entries.push(...some);
   const beside: string[] = [];
-  for await (const some of around()) beside.push(...some.map(({ hash }) => hash));
+  for await (const some of adjacentBlocks()) beside.push(...some.map(({ hash }) => hash));
   const [begin, end] = [entries[0], entries.at(-1)];
   if (begin === undefined || end === undefined) return [];
   const file: ArchivedFile = {
     ...{
-      name: nameOfFile({ epoch, keep, firstMs: begin.timeMs, first, last, cleanTo }),
+      name: formatFileName({ epoch, keep, firstMs: begin.timeMs, first, last, cleanTo }),
       first,
       last,
       firstMs: begin.timeMs,

@@ -35,6 +35,9 @@ export class HoldClients {
     }
     const ticket = `case ${random.below(3)}`;
     const traceId = random.pick(traces);
-    await ask(target, archive.change({ what: 'hold', traceId, ticket, by: 'a client', seen: archive.newest }));
+    await ask(
+      target,
+      archive.change({ what: 'hold', traceId, ticket, by: 'a client', seen: archive.latestEntryIndex }),
+    );
   }
 }

@@ -17,7 +17,7 @@ export interface PlantedBug extends Plant {
 }
 
 const core = 'src/raft/raft.ts';
-const archivist = 'src/archive/archivist.ts';
+const archivist = 'src/archive/archiver.ts';
 const leader = 'src/raft/leader.ts';
 const replica = 'src/replication/replica/replica.ts';
 const inbox = 'src/replication/replica/inbox.ts';
@@ -63,7 +63,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'bucket-not-swept',
     name: 'nobody deletes files of the archive that came late',
     from: 'rule J4',
-    file: 'src/archive/cleaner.ts',
+    file: 'src/archive/archive-purger.ts',
     find: 'await this.#sweep(archive, !isDone);',
     replace: '',
     caughtBy: ['V3'],
@@ -81,7 +81,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'only-files-found-at-first',
     name: 'a deletion cleans only the files that the log named when it came',
     from: 'invariant V4',
-    file: 'src/archive/cleaner.ts',
+    file: 'src/archive/archive-purger.ts',
     find: 'uncleanFiles(entries, erasedTo);',
     replace: "uncleanFiles(entries.filter(({ index, what }) => index < erasedTo || what !== 'files'), erasedTo);",
     caughtBy: ['V4'],
@@ -90,7 +90,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'upload-counts-as-clean',
     name: 'a file that was being uploaded when a deletion came counts as clean',
     from: 'invariant V4',
-    file: 'src/archive/archivist.ts',
+    file: 'src/archive/archiver.ts',
     find: "{ what: 'files', first: range.first, to: range.last, files }",
     replace:
       "{ what: 'files', first: range.first, to: range.last, files: files.map((file) => ({ ...file, cleanTo: group.erased.newest })) }",

@@ -1,5 +1,5 @@
 /** One machine of a simulation: its disk and clock outlive its processes; each boot is a TraceStore of its own. */
-import type { ArchiveOptions } from '../../src/archive/archivist.ts';
+import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import { toError } from '../../src/common/errors.ts';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger, type Logger } from '../../src/common/logger.ts';

@@ -48,11 +48,11 @@ async function writeArchiveFile(exports: readonly Uint8Array[]): Promise<Archive
 
 test('returns a trace as it was sent, and rules out files with locally cached filters', async () => {
   const file = await writeArchiveFile([body, smallExport(random, { spans: 5 }).body]);
-  const [match] = await reader.placesOf(id, [file]);
+  const [match] = await reader.locateTrace(id, [file]);
   expect(match).toEqual({ file, groups: [0] });
 
   renameSync(location, `${location}-away`);
-  expect(await reader.placesOf(Buffer.alloc(16, 7), [file])).toEqual([]);
+  expect(await reader.locateTrace(Buffer.alloc(16, 7), [file])).toEqual([]);
   await expect(reader.readTrace(id, [{ file, groups: [0] }])).rejects.toMatchObject({ code: 'unavailable' });
   renameSync(`${location}-away`, location);
   expect(mergeTraceSync(await reader.readTrace(id, match === undefined ? [] : [match]), id)).toEqual(
@@ -61,10 +61,10 @@ test('returns a trace as it was sent, and rules out files with locally cached fi
 
   // A filter that is missing from the cache is fetched from the archive again.
   rmSync(join(directory, 'node/filters'), { recursive: true });
-  expect(await reader.placesOf(id, [file])).toHaveLength(1);
+  expect(await reader.locateTrace(id, [file])).toHaveLength(1);
 
-  const search = { files: [file], where: 'true', most: 1, signal: new AbortController().signal };
-  await expect(reader.propose(search)).rejects.toMatchObject({
+  const search = { files: [file], where: 'true', limit: 1, signal: new AbortController().signal };
+  await expect(reader.findCandidates(search)).rejects.toMatchObject({
     code: 'conflict',
     message: expect.stringContaining('correct --duckdb') as string,
   });
@@ -73,7 +73,7 @@ test('returns a trace as it was sent, and rules out files with locally cached fi
 test('rejects a file that was replaced by another valid file, and reports its name', async () => {
   const others = Array.from({ length: 20 }, () => smallExport(random, { spans: 5 }).body);
   const file = await writeArchiveFile([...others, body]);
-  const [match] = await reader.placesOf(id, [file]);
+  const [match] = await reader.locateTrace(id, [file]);
   const smallerFile = await writeArchiveFile([body]);
   renameSync(join(location, spansKey(smallerFile.name)), join(location, spansKey(file.name)));
   await expect(reader.readTrace(id, match === undefined ? [] : [match])).rejects.toMatchObject({
@@ -85,7 +85,7 @@ test('rejects a file that was replaced by another valid file, and reports its na
 test('one process serves 16 concurrent lookups', async () => {
   const otherExports = Array.from({ length: 40 }, () => smallExport(random, { spans: 500 }).body);
   const file = await writeArchiveFile([...otherExports, body]);
-  const [match] = await reader.placesOf(id, [file]);
+  const [match] = await reader.locateTrace(id, [file]);
   const matches = match === undefined ? [] : [match];
   const results = await Promise.all(Array.from({ length: 16 }, () => reader.readTrace(id, matches)));
   for (const spans of results) expect(mergeTraceSync(spans, id)).toEqual(mergeTraceSync([body], id));
@@ -121,7 +121,7 @@ test.runIf(process.platform === 'linux')(
     const stoppingReader = new ReadingProcess({ place: location, duckdb: program, directory: nodeDirectory });
     const file = await writeArchiveFile([body]);
     const { signal } = new AbortController();
-    const outcome = stoppingReader.propose({ files: [file], where: 'true', most: 1, signal }).then(
+    const outcome = stoppingReader.findCandidates({ files: [file], where: 'true', limit: 1, signal }).then(
       () => null,
       (error: unknown) => error,
     );

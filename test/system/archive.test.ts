@@ -5,7 +5,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { rangeInName } from '../../src/archive/file-name.ts';
+import { parseFileRange } from '../../src/archive/file-name.ts';
 import { readTrace } from '../../src/archive/process/parquet/read-trace.ts';
 import { archiveProcess } from '../../src/archive/process/writing-process.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
@@ -81,7 +81,7 @@ test(
       for await (const entry of (await readSegment(body as unknown as AsyncIterable<Uint8Array>)).entries)
         entries.push(entry);
       for (const name of globSync('spans/**/*.parquet', { cwd: location }).toSorted()) {
-        const range = rangeInName(name.replace('.parquet', ''));
+        const range = parseFileRange(name.replace('.parquet', ''));
         if (range === null) throw new Error(`${name} names no range`);
         const blocksInRange = entries.filter(
           ({ index, kind }) => kind === 'block' && index >= range.first && index <= range.last,
@@ -89,7 +89,7 @@ test(
         const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
           yield blocksInRange;
         };
-        await worker.write({ ...range, cluster: clusterId, isNew: true, keep: [], blocks, around: blocks });
+        await worker.write({ ...range, cluster: clusterId, isNew: true, keep: [], blocks, adjacentBlocks: blocks });
       }
     } finally {
       await worker.close();

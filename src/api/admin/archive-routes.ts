@@ -24,16 +24,16 @@ export async function archiveRoutes(
   });
 
   serve(routes.downloadArchiveJournal, async (_input, reply) => {
-    const journal = await archive.succession.copyJournal();
+    const journal = await archive.takeOverService.copyJournal();
     return reply.type('application/octet-stream').send(journal);
   });
 
   serve(routes.previewArchiveTakeOver, async ({ query: { acceptLoss, inPlace } }) =>
-    archive.succession.preview({ acceptLoss, inPlace }),
+    archive.takeOverService.preview({ acceptLoss, inPlace }),
   );
 
   serve(routes.takeOverArchive, async ({ body, principal }) => {
-    await archive.succession.takeOver({ ...body, by: principal.name.slice(0, limits.ticketCharactersMax) });
+    await archive.takeOverService.takeOver({ ...body, by: principal.name.slice(0, limits.ticketCharactersMax) });
     return archive.status;
   });
 

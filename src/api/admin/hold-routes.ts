@@ -27,7 +27,7 @@ export async function holdRoutes(
   });
 
   serve(routes.placeHold, async ({ body: { traceId, ticket }, principal, query }) => {
-    const seen = archive.newest;
+    const seen = archive.latestEntryIndex;
     const isMissing = !query.allowMissing && !(await isStored(traceId));
     // If there is no archive, let the leader report that instead of the missing trace.
     const { holdsBack = false, place = null } = archive.status ?? {};

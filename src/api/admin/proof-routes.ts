@@ -15,7 +15,7 @@ export async function proofRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
 
-  serve(routes.getCheckpoint, async () => ({ checkpoint: await archive.proofs.checkpoint() }));
+  serve(routes.getCheckpoint, async () => ({ checkpoint: await archive.proofs.createCheckpoint() }));
 
   serve(routes.proveTrace, async ({ params, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');

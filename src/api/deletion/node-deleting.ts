@@ -29,7 +29,7 @@ export function nodeDeleting({ archive, cluster, store, deletions, redaction }: 
       .map(({ index, ...deletion }) => ({
         ...deletion,
         nodes: deletions.nodesOf(deletion.deletion),
-        archive: archive.cleaned(index),
+        archive: archive.getPurgeProgress(index),
       }))
       .toReversed();
   /** A search reads only the files whose entries have expired, but the others have to be rewritten, too. */

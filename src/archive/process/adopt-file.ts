@@ -28,7 +28,7 @@ export async function inspectFile(place: ObjectStore, name: string): Promise<Fil
   for await (const chunk of readChunks(place, filterKey(name))) chunks.push(chunk);
   const filter = Buffer.concat(chunks);
   // The leaves of the hash tree follow the last part, which is that of the highest attribute hash.
-  const leaves = filter.subarray(new FilterReader(filter, `the filter ${name}`).partOf(0xffff_ffff).end);
+  const leaves = filter.subarray(new FilterReader(filter, `the filter ${name}`).getPartRange(0xffff_ffff).end);
   const hash = createHash('sha256');
   let bytes = 0;
   for await (const chunk of readChunks(place, spansKey(name))) {

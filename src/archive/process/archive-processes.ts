@@ -1,7 +1,7 @@
 /** Sets up the child processes that write and search the archive, and cleans their working directories under `--data`. */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { ArchiveOptions } from '../archivist.ts';
+import type { ArchiveOptions } from '../archiver.ts';
 import { ReadingProcess, searchesFolder } from './reading-process.ts';
 import { archiveProcess } from './writing-process.ts';
 import { toError } from '../../common/errors.ts';
@@ -21,13 +21,13 @@ const writerDirectory = 'archive-drafts';
 const readerDirectory = 'archive';
 
 export function createArchiveOptions(
-  { place, everyMs, keep, proofs = false }: ArchiveProcessConfig,
+  { place: location, everyMs, keep, proofs = false }: ArchiveProcessConfig,
   dataDir: string,
 ): ArchiveOptions {
   return {
-    place,
+    location,
     settings: { everyMs, keep, ...(proofs ? { proofs } : {}) },
-    worker: archiveProcess({ place, directory: join(dataDir, writerDirectory) }),
+    worker: archiveProcess({ place: location, directory: join(dataDir, writerDirectory) }),
   };
 }
 

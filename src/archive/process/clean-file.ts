@@ -10,9 +10,9 @@ import { toError } from '../../common/errors.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { AcceptedContents, CleanTask } from '../archive-worker.ts';
+import type { AcceptedContents, PurgeTask } from '../archive-worker.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
-import { nameOfClean, spansKey, traceInName } from '../file-name.ts';
+import { toPurgedName, spansKey, parseHeldTraceId } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
 import { writeFile, type WrittenFile } from './parquet/file-writer.ts';
@@ -21,7 +21,7 @@ import { storedSpans } from './parquet/stored-spans.ts';
 import { filterObject, spansObject, type VerifiedFiles } from './object-store/verified-files.ts';
 
 /** See `ArchiveWorker.clean`. The same file and traces give the same bytes. */
-export async function cleanFile(files: VerifiedFiles, task: CleanTask): Promise<readonly ArchivedFile[]> {
+export async function cleanFile(files: VerifiedFiles, task: PurgeTask): Promise<readonly ArchivedFile[]> {
   const { file, traceIds, cleanTo, accepted } = task;
   const { place } = files;
   const [source, path] = [await place.draft(), await place.draft()];
@@ -45,7 +45,7 @@ export async function cleanFile(files: VerifiedFiles, task: CleanTask): Promise<
 }
 
 /** Returns false if the file does not exist and its loss was accepted. */
-async function downloadSource(files: VerifiedFiles, { file, accepted }: CleanTask, path: string): Promise<boolean> {
+async function downloadSource(files: VerifiedFiles, { file, accepted }: PurgeTask, path: string): Promise<boolean> {
   const object = spansObject(file);
   const copy = await open(path, 'wx');
   const append = (piece: Uint8Array): Promise<void> => copy.writeFile(piece);
@@ -64,11 +64,11 @@ async function downloadSource(files: VerifiedFiles, { file, accepted }: CleanTas
 }
 
 /** The trace ID stays at the end of the name of a held copy. */
-function nextName({ file: { name }, cleanTo }: CleanTask): string {
-  const traceId = traceInName(name);
+function nextName({ file: { name }, cleanTo }: PurgeTask): string {
+  const traceId = parseHeldTraceId(name);
   return traceId === null
-    ? nameOfClean(name, cleanTo)
-    : `${nameOfClean(name.slice(0, -traceId.length - 1), cleanTo)}-${traceId}`;
+    ? toPurgedName(name, cleanTo)
+    : `${toPurgedName(name.slice(0, -traceId.length - 1), cleanTo)}-${traceId}`;
 }
 
 /** A filter that is lost for good does not stop a deletion. One that is in cold storage or unreadable can come back. */
@@ -92,7 +92,7 @@ async function requireHeldTraces(
   const after = tracesIn(written?.filter);
   const lost = heldTraceIds.find((traceId) => {
     const trace = computeFingerprint(Buffer.from(traceId, 'hex'));
-    return (before.has(trace) || traceInName(file.name) === traceId) && !after.has(trace);
+    return (before.has(trace) || parseHeldTraceId(file.name) === traceId) && !after.has(trace);
   });
   if (lost !== undefined)
     throw new Error(

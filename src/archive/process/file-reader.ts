@@ -5,7 +5,13 @@ import { parquetMetadataAsync } from 'hyparquet';
 import { MiB, nsPerUs } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
+import type {
+  ArchiveReader,
+  CandidateResult,
+  CandidateQuery,
+  StoredContents,
+  TraceLocation,
+} from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
@@ -25,7 +31,7 @@ export interface FileReaderOptions {
   readonly scratch: string;
 }
 
-export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' | 'propose' | 'inspect'> {
+export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves' | 'findCandidates' | 'inspect'> {
   readonly #options: FileReaderOptions;
   readonly #kept = new BoundedCache<string, Promise<Uint8Array>>(keptBytesMax);
   #reading: Promise<unknown> = Promise.resolve();
@@ -47,7 +53,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' 
   }
 
   /** One trace after the other: the rows of a few row groups would fill the memory. */
-  async readTrace(traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]> {
+  async readTrace(traceId: Uint8Array, places: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
     // Before it is this lookup's turn, so that other lookups do not wait for the download of a large file.
     await Promise.all(places.map(({ file }) => this.#options.files.prepare(spansObject(file))));
     const found = this.#reading.then(() =>
@@ -57,7 +63,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' 
     return (await found).filter((message) => message !== null);
   }
 
-  leavesOf(file: ArchivedFile): Promise<Uint8Array | null> {
+  readLeaves(file: ArchivedFile): Promise<Uint8Array | null> {
     return leavesOf(this.#options.files, file);
   }
 
@@ -74,7 +80,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' 
   }
 
   /** DuckDB reads copies of the columns that the condition needs, also for a directory, because it cannot verify a file. */
-  async propose({ files, where, most, signal }: ProposalTask): Promise<Proposal> {
+  async findCandidates({ files, where, limit, signal }: CandidateQuery): Promise<CandidateResult> {
     const program = await findDuckDb(this.#options.duckdb);
     const { scratch } = this.#options;
     await mkdir(scratch, { recursive: true });
@@ -98,7 +104,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' 
       const list = paths.map((path) => `'${path.replaceAll("'", "''")}'`).join(', ');
       const sql = `SELECT TraceId, max(epoch_us(Timestamp)) AS newest
         FROM read_parquet([${list}], hive_partitioning = false) WHERE ${where}
-        GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${most}`;
+        GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${limit}`;
       const rows = await askDuckDb({ program, sql, directory, signal });
       const traces = rows.map(([traceId = '', us = '0']) => ({
         traceId,

@@ -6,7 +6,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { BlockBuilder } from '../../store/blocks/block-builder.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { filterKey, nameOfHeld, spansKey, traceInName } from '../file-name.ts';
+import { filterKey, toHeldCopyName, spansKey, parseHeldTraceId } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { FileReader } from './file-reader.ts';
 import { writeFile } from './parquet/file-writer.ts';
@@ -38,7 +38,7 @@ export async function copyTraces(
       proofs: file.tree !== undefined,
     });
     if (written === null) continue;
-    copies.push(await storeFile(place, { ...file, name: nameOfHeld(file.name, traceId) }, { path, written }));
+    copies.push(await storeFile(place, { ...file, name: toHeldCopyName(file.name, traceId) }, { path, written }));
   }
   return copies;
 }
@@ -53,7 +53,7 @@ export async function removeStrays(
   copies: ReadonlySet<string>,
 ): Promise<readonly string[]> {
   const { place } = files;
-  const beginning = nameOfHeld(file.name, '');
+  const beginning = toHeldCopyName(file.name, '');
   const strays: string[] = [];
   for await (const { key } of place.list(`${dirname(filterKey(beginning))}/`)) {
     const name = key.replace(/^filters\/|\.filter$/g, '');
@@ -64,7 +64,7 @@ export async function removeStrays(
   const own = new Set<Fingerprint>();
   for (const [trace] of await tracesIn(readerOf(files), file).catch(() => [])) own.add(trace);
   const keys = strays
-    .filter((name) => own.has(computeFingerprint(Buffer.from(traceInName(name) ?? '', 'hex'))))
+    .filter((name) => own.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
     .flatMap((name) => [spansKey(name), filterKey(name)]);
   for (const key of keys) await place.remove(key);
   return keys;

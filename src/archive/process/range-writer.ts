@@ -4,7 +4,7 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile, KeepRule } from '../../store/log/archive-record.ts';
-import { filterKey, nameOfFile, spansKey } from '../file-name.ts';
+import { filterKey, formatFileName, spansKey } from '../file-name.ts';
 import { treeOf } from '../proofs/hash-tree.ts';
 import { writeFile, type WrittenFile } from './parquet/file-writer.ts';
 import { keepName, KeptTraces } from './kept-traces.ts';
@@ -69,7 +69,7 @@ async function writeOne(place: ObjectStore, { keep, ...options }: One, range: Lo
   const [firstMs, lastMs] = times;
   if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined) return null;
   const { cleanTo } = range;
-  const name = nameOfFile({ epoch: range.epoch, keep, first, last, firstMs, cleanTo });
+  const name = formatFileName({ epoch: range.epoch, keep, first, last, firstMs, cleanTo });
   return storeFile(place, { name, first, last, firstMs, lastMs, cleanTo }, { path, written });
 }
 

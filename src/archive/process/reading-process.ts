@@ -7,14 +7,20 @@ import type { ArchiveListener, FileFault } from '../../common/archive-faults.ts'
 import { QuorateError } from '../../common/errors.ts';
 import { archiveReader } from '../../common/program-files.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
+import type {
+  ArchiveReader,
+  CandidateResult,
+  CandidateQuery,
+  StoredContents,
+  TraceLocation,
+} from '../archive-reader.ts';
 import { TraceFilters } from './trace-filters.ts';
 import { WorkerClient } from './worker-rpc.ts';
 
 export type ReaderRequest =
   | { readonly kind: 'filter' | 'leaves' | 'verify' | 'inspect'; readonly file: ArchivedFile }
-  | { readonly kind: 'trace'; readonly traceId: Uint8Array; readonly places: readonly TracePlace[] }
-  | ({ readonly kind: 'propose' } & Omit<ProposalTask, 'signal'>);
+  | { readonly kind: 'trace'; readonly traceId: Uint8Array; readonly places: readonly TraceLocation[] }
+  | ({ readonly kind: 'propose' } & Omit<CandidateQuery, 'signal'>);
 
 /** In `directory`: parts of files, while DuckDB reads them. */
 export const searchesFolder = 'searches';
@@ -44,19 +50,19 @@ export class ReadingProcess implements ArchiveReader {
     });
   }
 
-  placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TracePlace[]> {
+  locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
     return this.#filters.placesOf(traceId, files);
   }
 
-  readTrace(traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]> {
+  readTrace(traceId: Uint8Array, places: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
     return this.#request({ kind: 'trace', traceId, places });
   }
 
-  leavesOf(file: ArchivedFile): Promise<Uint8Array | null> {
+  readLeaves(file: ArchivedFile): Promise<Uint8Array | null> {
     return this.#request({ kind: 'leaves', file });
   }
 
-  propose({ signal, ...task }: ProposalTask): Promise<Proposal> {
+  findCandidates({ signal, ...task }: CandidateQuery): Promise<CandidateResult> {
     return this.#request({ kind: 'propose', ...task }, signal);
   }
 

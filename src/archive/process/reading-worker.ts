@@ -32,7 +32,7 @@ function handleRequest(request: ReaderRequest, { signal }: RequestContext): Prom
     case 'filter':
       return reader.filter(request.file);
     case 'leaves':
-      return reader.leavesOf(request.file);
+      return reader.readLeaves(request.file);
     case 'verify':
       return files.verify(request.file);
     case 'inspect':
@@ -40,6 +40,6 @@ function handleRequest(request: ReaderRequest, { signal }: RequestContext): Prom
     case 'trace':
       return reader.readTrace(request.traceId, request.places);
     default:
-      return reader.propose({ ...request, signal });
+      return reader.findCandidates({ ...request, signal });
   }
 }

@@ -1,7 +1,7 @@
 /** Deletes archive files that have expired or were replaced, including their old versions in a versioned bucket. */
 import { toError } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { filterKey, spansKey, traceInName } from '../file-name.ts';
+import { filterKey, spansKey, parseHeldTraceId } from '../file-name.ts';
 import { removeStrays } from './held-copies.ts';
 import { ObjectStoreError, UnreachableError } from './object-store/place.ts';
 import type { VerifiedFiles } from './object-store/verified-files.ts';
@@ -21,7 +21,8 @@ export async function removeFiles(
   let failure: Error | null = null;
   for (const file of files)
     try {
-      const strays = named !== null && traceInName(file.name) === null ? await removeStrays(archive, file, named) : [];
+      const strays =
+        named !== null && parseHeldTraceId(file.name) === null ? await removeStrays(archive, file, named) : [];
       const keys = [spansKey(file.name), filterKey(file.name)];
       for (const key of keys) await place.remove(key);
       for (const key of [...keys, ...strays])

@@ -19,7 +19,7 @@ import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
-import { type TracePlace, UnknownFilesError } from '../archive-reader.ts';
+import { type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { entriesOf, groupsIn, lengthOf, openRun, type Run, writeRun } from './trace-run.ts';
@@ -77,7 +77,7 @@ export class TraceFilters {
     this.#nowMs = nowMs;
   }
 
-  async placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TracePlace[]> {
+  async placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
     for (let isAgain = false; ; isAgain = true) {
       const { names, numbers, runs, faulty, failure } = await this.#complete(files).then(
         (table) => ({ ...table, failure: null }),
@@ -92,13 +92,13 @@ export class TraceFilters {
         });
         if (failure === null && faulty.size === 0) return places;
         const unknown = files.filter(({ name }) => !numbers.has(name));
-        if (failure !== null) throw new UnknownFilesError(failure, places, unknown);
+        if (failure !== null) throw new UnindexedFilesError(failure, places, unknown);
         if (unknown.length === 0) return places;
         void this.#retrySome(unknown);
         const faults = unknown.flatMap(({ name }) => faulty.get(name)?.fault ?? []);
-        throw new UnknownFilesError(new ArchiveFileError(faults), places, unknown);
+        throw new UnindexedFilesError(new ArchiveFileError(faults), places, unknown);
       } catch (error) {
-        if (error instanceof UnknownFilesError) throw error;
+        if (error instanceof UnindexedFilesError) throw error;
         const isReplaced = this.#table.runs !== runs;
         if (isAgain || !(isReplaced || error instanceof CorruptionError)) throw error;
         // Another lookup can have found the damage before.

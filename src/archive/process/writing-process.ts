@@ -7,8 +7,8 @@ import type { ArchiveListener } from '../../common/archive-faults.ts';
 import { archiveWriter } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveWorker, CleanTask, WriteTask } from '../archive-worker.ts';
-import type { RangeInName } from '../file-name.ts';
+import type { ArchiveWorker, PurgeTask, WriteTask } from '../archive-worker.ts';
+import type { FileNameRange } from '../file-name.ts';
 import {
   createLocationControl,
   type LocationControl,
@@ -20,12 +20,12 @@ import type { BlockEntry } from './range-writer.ts';
 import { WorkerClient } from './worker-rpc.ts';
 
 type WriterCall =
-  | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'blocks' | 'around'> }
-  | { readonly kind: 'clean'; readonly task: CleanTask }
+  | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'blocks' | 'adjacentBlocks'> }
+  | { readonly kind: 'clean'; readonly task: PurgeTask }
   | { readonly kind: 'sweep'; readonly task: SweepTask; readonly files: readonly ArchivedFile[] }
   | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traceIds: readonly string[] }
   | { readonly kind: 'remove'; readonly files: readonly ArchivedFile[]; readonly copies: readonly string[] | null }
-  | { readonly kind: 'remove-ranges'; readonly ranges: readonly RangeInName[] }
+  | { readonly kind: 'remove-ranges'; readonly ranges: readonly FileNameRange[] }
   /** Returns those of the files that the object store holds intact. */
   | { readonly kind: 'find'; readonly files: readonly ArchivedFile[] }
   | { readonly kind: 'control'; readonly request: LocationRequest };
@@ -72,7 +72,7 @@ class WritingProcess implements ArchiveWorker {
   }
 
   async write(source: WriteTask): Promise<readonly ArchivedFile[]> {
-    const { blocks: _, around: __, isUrgent = false, ...task } = source;
+    const { blocks: _, adjacentBlocks: __, isUrgent = false, ...task } = source;
     // Only root may raise the priority of a running process, so a change of priority takes a restart.
     if (this.#isUrgent !== isUrgent && this.#worker.isIdle) {
       void this.#worker.stop();
@@ -81,7 +81,7 @@ class WritingProcess implements ArchiveWorker {
     let batches: AsyncIterator<readonly Entry[]> | undefined;
     const readBlocks: BlockReader = async (stream) => {
       if (stream !== 'next')
-        batches = (stream === 'blocks' ? source.blocks(source.first) : source.around())[Symbol.asyncIterator]();
+        batches = (stream === 'blocks' ? source.blocks(source.first) : source.adjacentBlocks())[Symbol.asyncIterator]();
       const batch = await batches?.next();
       if (batch === undefined || batch.done === true) return null;
       return batch.value.map(({ index, kind, timeMs, payload }) => ({ index, kind, timeMs, payload }));
@@ -93,7 +93,7 @@ class WritingProcess implements ArchiveWorker {
     }
   }
 
-  clean(task: CleanTask): Promise<readonly ArchivedFile[]> {
+  purge(task: PurgeTask): Promise<readonly ArchivedFile[]> {
     return this.#request({ kind: 'clean', task });
   }
 
@@ -109,11 +109,11 @@ class WritingProcess implements ArchiveWorker {
     await this.#request({ kind: 'remove', files, copies });
   }
 
-  async removeRanges(ranges: readonly RangeInName[]): Promise<void> {
+  async removeRanges(ranges: readonly FileNameRange[]): Promise<void> {
     await this.#request({ kind: 'remove-ranges', ranges });
   }
 
-  async has(files: readonly ArchivedFile[]): Promise<boolean> {
+  async hasFiles(files: readonly ArchivedFile[]): Promise<boolean> {
     return (await this.#request<readonly ArchivedFile[]>({ kind: 'find', files })).length === files.length;
   }
 

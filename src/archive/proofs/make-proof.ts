@@ -7,7 +7,7 @@ import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
-import { type ArchiveReader, UnknownFilesError } from '../archive-reader.ts';
+import { type ArchiveReader, UnindexedFilesError } from '../archive-reader.ts';
 import { spansKey } from '../file-name.ts';
 import { chainBegin, chainHash } from './checkpoint.ts';
 import { hashBytes, pathOf } from './hash-tree.ts';
@@ -15,7 +15,7 @@ import { scopeHash, spanHash, traceLeaf } from './trace-leaves.ts';
 import { encodeProof, type TraceProof } from './trace-proof.ts';
 import { type FileWithTree, hasTree, treesIn } from './trees-in.ts';
 
-export type ProofReader = Pick<ArchiveReader, 'placesOf' | 'readTrace' | 'leavesOf'>;
+export type ProofReader = Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'>;
 type Part = TraceProof['parts'][number];
 type FoundPart = Omit<Part, 'entry' | 'file'> & { readonly of: FileWithTree };
 
@@ -41,14 +41,14 @@ export async function makeProof(traceId: Uint8Array, { files, payloads, reader }
   const found: FoundPart[] = [];
   const spanIds = new Set<string>();
   let [bytes, lacksTree] = [0, false];
-  const { places, faults: skippedFiles } = await reader.placesOf(traceId, files).then(
-    (all) => ({ places: all, faults: [] }),
+  const { locations, faults: skippedFiles } = await reader.locateTrace(traceId, files).then(
+    (all) => ({ locations: all, faults: [] }),
     (error: unknown) => {
-      if (error instanceof UnknownFilesError && error.faults.length > 0) return error;
+      if (error instanceof UnindexedFilesError && error.faults.length > 0) return error;
       throw error;
     },
   );
-  for (const { file, groups } of places) {
+  for (const { file, groups } of locations) {
     const messages = await reader.readTrace(traceId, [{ file, groups }]);
     // Another trace can have the same fingerprint.
     if (messages.length === 0) continue;
@@ -98,7 +98,7 @@ async function placeIn(
     return spans.map((span) => spanHash(ofScope, span));
   });
   const own = traceLeaf(traceId, hashes);
-  const leaves = Buffer.from((await reader.leavesOf(file)) ?? []);
+  const leaves = Buffer.from((await reader.readLeaves(file)) ?? []);
   for (let leaf = 0; hashBytes * leaf < leaves.length; leaf += 1)
     if (own.equals(leaves.subarray(hashBytes * leaf, hashBytes * (leaf + 1))))
       return { leaf, path: pathOf(leaves, leaf).map((hash) => Buffer.from(hash)) };

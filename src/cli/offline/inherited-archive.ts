@@ -3,7 +3,7 @@
  * cluster continues it, so checkpoints and proofs stay valid. Otherwise it starts a new journal with the files that are still known, and a
  * take-over adopts the rest.
  */
-import { keptFiles } from '../../archive/kept-files.ts';
+import { listLiveFiles } from '../../archive/live-files.ts';
 import { type ArchiveState, emptyLog, type LogIndex, type EntryRef } from '../../raft/types.ts';
 import { getClusterEpoch } from '../../store/epoch.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
@@ -75,7 +75,7 @@ export function filterHolds(holds: readonly Hold[], deletions: readonly Tombston
 }
 
 export const listInheritedFiles = ({ chain }: InheritedArchive): readonly ArchivedFile[] =>
-  keptFiles((chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchiveRecord(payload), index })));
+  listLiveFiles((chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchiveRecord(payload), index })));
 
 export function appendInheritance(
   appended: AppendedEntries,

@@ -29,7 +29,7 @@ function entryWith(...traces: readonly number[]): Entry {
 const write = (entry: Entry, cleanTo = 0): ReturnType<typeof worker.write> =>
   worker.write({
     ...{ cluster: 'c1', isNew: true, epoch: '687f40c2', first: asIndex(4), last: asIndex(9), keep: [] },
-    ...{ cleanTo: asIndex(cleanTo), blocks: () => streamOf([[entry]]), around: () => streamOf([]) },
+    ...{ cleanTo: asIndex(cleanTo), blocks: () => streamOf([[entry]]), adjacentBlocks: () => streamOf([]) },
   });
 const names = (): string[] => globSync('{spans,filters}/**/*.*', { cwd: place }).toSorted();
 /** Without compression, because the files are so small. */
@@ -41,14 +41,14 @@ test('a file is written again under a new name, and the sweep deletes the old on
   expect(bytesOf(`spans/${file.name}.parquet`)).toContain('user2');
 
   const task = { file, cleanTo: asIndex(20) };
-  expect(await worker.clean({ ...task, traceIds: idOf(7) })).toEqual([file]);
-  expect(await worker.clean({ ...task, traceIds: Buffer.concat([1, 2, 3].map(idOf)) })).toEqual([]);
-  const [clean, ...others] = await worker.clean({ ...task, traceIds: Buffer.concat([idOf(2), idOf(7)]) });
+  expect(await worker.purge({ ...task, traceIds: idOf(7) })).toEqual([file]);
+  expect(await worker.purge({ ...task, traceIds: Buffer.concat([1, 2, 3].map(idOf)) })).toEqual([]);
+  const [clean, ...others] = await worker.purge({ ...task, traceIds: Buffer.concat([idOf(2), idOf(7)]) });
   expect(others).toEqual([]);
   expect(clean).toMatchObject({ name: `${file.name}-c000000000020`, spans: 2, cleanTo: 20, first: 4, last: 9 });
   const written = bytesOf(`spans/${clean?.name}.parquet`);
   expect([1, 2, 3].map((trace) => written.includes(`user${trace}`))).toEqual([true, false, true]);
-  expect(await worker.has(clean === undefined ? [] : [clean])).toBe(true);
+  expect(await worker.hasFiles(clean === undefined ? [] : [clean])).toBe(true);
   expect(readdirSync(join(place, 'unfinished'))).toEqual([]);
 
   const sweep = { epoch: '687f40c2', to: asIndex(9), newest: asIndex(21), names: new Set([clean?.name ?? '']) };
@@ -67,12 +67,12 @@ test('a damaged file is no source for a new one', async () => {
   const bytes = readFileSync(path);
   bytes[60] = (bytes[60] ?? 0) ^ 1;
   writeFileSync(path, bytes);
-  await expect(worker.clean({ file, traceIds: idOf(1), cleanTo: asIndex(20) })).rejects.toThrow(
+  await expect(worker.purge({ file, traceIds: idOf(1), cleanTo: asIndex(20) })).rejects.toThrow(
     `${file.name}.parquet is corrupt`,
   );
   expect(existsSync(path)).toBe(true);
   rmSync(path);
-  await expect(worker.clean({ file, traceIds: idOf(1), cleanTo: asIndex(20) })).rejects.toThrow('is missing');
+  await expect(worker.purge({ file, traceIds: idOf(1), cleanTo: asIndex(20) })).rejects.toThrow('is missing');
 });
 
 test('a file that was rewritten by hand is cleaned only once its exact contents are accepted', async () => {
@@ -81,11 +81,11 @@ test('a file that was rewritten by hand is cleaned only once its exact contents 
   const [other] = await write(entryWith(1, 3, 4, 5, 6), 14);
   if (file === undefined || other === undefined) throw new Error('the blocks have spans');
   const task = { file, traceIds: Buffer.concat([idOf(1), idOf(2)]), cleanTo: asIndex(20) };
-  await expect(worker.clean(task)).rejects.toThrow(`${file.name}.parquet is corrupt`);
+  await expect(worker.purge(task)).rejects.toThrow(`${file.name}.parquet is corrupt`);
   for (const sha256 of [file.sha256, null])
-    await expect(worker.clean({ ...task, accepted: { sha256, heldTraceIds: [] } })).rejects.toThrow('has changed');
+    await expect(worker.purge({ ...task, accepted: { sha256, heldTraceIds: [] } })).rejects.toThrow('has changed');
 
-  const [clean] = await worker.clean({ ...task, accepted: { sha256: other.sha256, heldTraceIds: [] } });
+  const [clean] = await worker.purge({ ...task, accepted: { sha256: other.sha256, heldTraceIds: [] } });
   expect(clean).toMatchObject({ name: file.name.replace('-c000000000014', '-c000000000020'), spans: 4 });
   expect(bytesOf(`spans/${clean?.name}.parquet`)).not.toContain('user1');
   expect(readdirSync(join(place, 'unfinished'))).toEqual([]);
@@ -96,7 +96,7 @@ test('the sweep deletes a late copy of a held trace, unless a file that the log 
   const fileWith = async (trace: number, days: number): Promise<ArchivedFile> => {
     const [file] = await worker.write({
       ...{ cluster: 'c1', isNew: true, ...range, keep: [{ service: '*', days }] },
-      ...{ blocks: () => streamOf([[entryWith(trace)]]), around: () => streamOf([]) },
+      ...{ blocks: () => streamOf([[entryWith(trace)]]), adjacentBlocks: () => streamOf([]) },
     });
     if (file === undefined) throw new Error('the block has spans');
     await worker.copyTraces(file, [idOf(trace).toString('hex')]);
@@ -126,6 +126,12 @@ test('the sweep deletes what a writer left that was killed, and what another one
   utimesSync(join(drafts, 'quorate-draft-left'), 0, 0);
   await worker.sweep({ epoch: '687f40c2', to: asIndex(0), newest: asIndex(0), names: new Set() });
   expect(readdirSync(drafts)).toEqual(['quorate-draft-new']);
-  await worker.sweep({ epoch: '687f40c2', to: asIndex(0), newest: asIndex(0), names: new Set(), endsDeletion: true });
+  await worker.sweep({
+    epoch: '687f40c2',
+    to: asIndex(0),
+    newest: asIndex(0),
+    names: new Set(),
+    completesDeletion: true,
+  });
   expect(readdirSync(drafts)).toEqual([]);
 });

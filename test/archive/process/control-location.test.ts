@@ -2,7 +2,7 @@
 import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import { nameOfRenamed, spansKey } from '../../../src/archive/file-name.ts';
+import { toAdoptedName, spansKey } from '../../../src/archive/file-name.ts';
 import type { OwnerClaim } from '../../../src/archive/location-control.ts';
 import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
@@ -37,7 +37,7 @@ const write = (first: number): Promise<readonly ArchivedFile[]> =>
   worker.write({
     ...{ cluster: claim.cluster, isNew: claim.isNew, epoch: getClusterEpoch(claim.cluster), keep: [], proofs: true },
     ...{ first: asIndex(first), last: asIndex(first + 5), cleanTo: asIndex(0) },
-    ...{ blocks: () => streamOf([[entry]]), around: () => streamOf([]) },
+    ...{ blocks: () => streamOf([[entry]]), adjacentBlocks: () => streamOf([]) },
   });
 const listFiles = (): readonly string[] =>
   globSync(['*.json', '{spans,filters}/*/*/*', '{state,fences}/*'], { cwd: location }).toSorted();
@@ -53,12 +53,12 @@ beforeEach(async () => {
 describe('a fenced cluster changes nothing', () => {
   const changes: Record<string, () => Promise<unknown>> = {
     write: () => write(10),
-    clean: () => worker.clean({ file, traceIds: Buffer.from(traceIds[0], 'hex'), cleanTo: asIndex(20) }),
+    clean: () => worker.purge({ file, traceIds: Buffer.from(traceIds[0], 'hex'), cleanTo: asIndex(20) }),
     sweep: () => worker.sweep({ epoch, to: asIndex(99), newest: asIndex(99), names: new Set() }),
     copyTraces: () => worker.copyTraces(file, traceIds),
     remove: () => worker.remove([file], null),
     removeRanges: () => worker.removeRanges([{ epoch, first: file.first, last: file.last }]),
-    rename: () => control.rename({ from: file.name, to: nameOfRenamed(file.name) }),
+    rename: () => control.rename({ from: file.name, to: toAdoptedName(file.name) }),
     publish: () => control.publish({ epoch, state: { kind: 'holds', holds: [], asOf } }),
   };
 
@@ -104,7 +104,7 @@ test('repeating a fence does not undo a later take-over, but a new request does'
 });
 
 test('the record of a file is derived from its bytes, also after a rename', async () => {
-  const name = nameOfRenamed(file.name);
+  const name = toAdoptedName(file.name);
   await control.rename({ from: file.name, to: name });
   expect((await control.survey({ epoch })).names).toEqual([name]);
   const { latestNanos, ...contents } = await control.inspect({ name });

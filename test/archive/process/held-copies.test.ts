@@ -2,7 +2,7 @@
 import { globSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { filterKey, rangeInName, spansKey, traceInName } from '../../../src/archive/file-name.ts';
+import { filterKey, parseFileRange, spansKey, parseHeldTraceId } from '../../../src/archive/file-name.ts';
 import { copyTraces, removeStrays } from '../../../src/archive/process/held-copies.ts';
 import { placeAt } from '../../../src/archive/process/object-store/open-place.ts';
 import { type BlockEntry, writeFiles } from '../../../src/archive/process/range-writer.ts';
@@ -38,18 +38,18 @@ test('each held trace gets a file of its own with the very spans that it had', a
 
   const unknown = 'f'.repeat(32);
   const copies = await copyTraces(verified, realCodec, file, [first.traceId, unknown, other.traceId]);
-  expect(copies.map(({ name, spans }) => [traceInName(name), spans])).toEqual([
+  expect(copies.map(({ name, spans }) => [parseHeldTraceId(name), spans])).toEqual([
     [first.traceId, 43],
     [other.traceId, 2],
   ]);
   for (const [at, sent] of [[first.body, more.body], [other.body]].entries()) {
     const { name, ...copy } = copies[at] as ArchivedFile;
     expect(name).toMatch(/^keep=hold\/date=2026-12-17\//);
-    expect(rangeInName(name)).toMatchObject({ epoch: range.epoch, first: range.first, last: range.last });
+    expect(parseFileRange(name)).toMatchObject({ epoch: range.epoch, first: range.first, last: range.last });
     expect(copy).toMatchObject({ first: file.first, last: file.last, firstMs: file.firstMs, lastMs: file.lastMs });
     const { buffer } = new Uint8Array(readFileSync(join(directory, spansKey(name))));
     const bytes = { byteLength: buffer.byteLength, slice: async (from: number, to?: number) => buffer.slice(from, to) };
-    const id = Buffer.from(traceInName(name) ?? '', 'hex');
+    const id = Buffer.from(parseHeldTraceId(name) ?? '', 'hex');
     expect(mergeTraceSync([(await readTrace(bytes, id, [0])) ?? new Uint8Array(0)], id)).toEqual(
       mergeTraceSync(sent, id),
     );

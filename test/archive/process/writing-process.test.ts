@@ -40,7 +40,7 @@ const task: WriteTask = {
     cleanTo: asIndex(0),
   },
   blocks: () => streamOf(entries.map((entry) => [entry])),
-  around: () => streamOf([]),
+  adjacentBlocks: () => streamOf([]),
 };
 const filesIn = (folder: string): string[] =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
@@ -70,8 +70,8 @@ test('a repeated task gives the same files, and rules sort whole traces into fol
     // A span of `payment` just before or after the file counts for its own trace.
     const foldersBeside = async (trace: number): Promise<readonly string[]> => {
       const blocks = (): AsyncGenerator<Entry[]> => streamOf([[blockWith('cart', 1)]]);
-      const around = (): AsyncGenerator<Entry[]> => streamOf([[blockWith('payment', trace)]]);
-      const files = await worker.write({ ...task, keep, blocks, around });
+      const adjacentBlocks = (): AsyncGenerator<Entry[]> => streamOf([[blockWith('payment', trace)]]);
+      const files = await worker.write({ ...task, keep, blocks, adjacentBlocks });
       return files.map(({ name, spans }) => `${name.split('/')[0]} ${spans}`);
     };
     expect(await foldersBeside(1)).toEqual(['keep=400d 1']);
@@ -123,22 +123,22 @@ deepTest('the place has a file only if both parts of it have the right bytes', a
     const files = await worker.write(task);
     const paths = filesIn(place).flatMap((name) => (name.includes('keep=') ? [join(place, name)] : []));
     expect(paths).toHaveLength(2);
-    expect(await worker.has(files)).toBe(true);
+    expect(await worker.hasFiles(files)).toBe(true);
     for (const path of paths) {
       const right = readFileSync(path);
       const wrong = Buffer.from(right);
       wrong[right.length >> 1] = (right[right.length >> 1] ?? 0) ^ 1;
       for (const bytes of [wrong, right.subarray(1), right.subarray(0, -1)]) {
         writeFileSync(path, bytes);
-        expect(await worker.has(files)).toBe(false);
+        expect(await worker.hasFiles(files)).toBe(false);
       }
       writeFileSync(path, right);
       appendFileSync(path, 'more');
-      expect(await worker.has(files)).toBe(false);
+      expect(await worker.hasFiles(files)).toBe(false);
       rmSync(path);
-      expect(await worker.has(files)).toBe(false);
+      expect(await worker.hasFiles(files)).toBe(false);
       writeFileSync(path, right);
-      expect(await worker.has(files)).toBe(true);
+      expect(await worker.hasFiles(files)).toBe(true);
     }
   } finally {
     await worker.close();

@@ -2,7 +2,7 @@
 import { fullSha256 } from '../../../src/platform/digest.ts';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
-import { type ArchiveReader, UnknownFilesError } from '../../../src/archive/archive-reader.ts';
+import { type ArchiveReader, UnindexedFilesError } from '../../../src/archive/archive-reader.ts';
 import { FilterReader } from '../../../src/archive/filter-file.ts';
 import { cleanFile } from '../../../src/archive/process/clean-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
@@ -30,16 +30,18 @@ import { blockOf, streamOf } from '../process/made-blocks.ts';
 
 const place = placeAt(directoryForTest('trace-proofs', afterAll));
 const files = new FileReader({ files: new VerifiedFiles(place), duckdb: null, scratch: '' });
-const reader: Pick<ArchiveReader, 'placesOf' | 'readTrace' | 'leavesOf'> = {
-  placesOf: async (traceId, all) => {
+const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = {
+  locateTrace: async (traceId, all) => {
     const places = all.map(async (file) => {
-      const groups = new FilterReader(await files.filter(file), file.name).groupsWithTrace(computeFingerprint(traceId));
+      const groups = new FilterReader(await files.filter(file), file.name).findGroupsWithTrace(
+        computeFingerprint(traceId),
+      );
       return groups.length === 0 ? [] : [{ file, groups }];
     });
     return (await Promise.all(places)).flat();
   },
   readTrace: (...asked) => files.readTrace(...asked),
-  leavesOf: (file) => files.leavesOf(file),
+  readLeaves: (file) => files.readLeaves(file),
 };
 
 const epoch = '687f40c2';
@@ -214,10 +216,10 @@ test('proofs from several cells are accepted together only if they are of one tr
 test('a file whose traces are unknown is named, and does not prevent the proof', async () => {
   const all = [early, later] as [ArchivedFile, ArchivedFile];
   const faults = [{ name: 'spans/later.parquet', problem: 'cold', reason: '' }] as const;
-  const placesOf: typeof reader.placesOf = async (traceId) => {
-    throw new UnknownFilesError(new ArchiveFileError(faults), await reader.placesOf(traceId, [all[0]]), [all[1]]);
+  const locateTrace: typeof reader.locateTrace = async (traceId) => {
+    throw new UnindexedFilesError(new ArchiveFileError(faults), await reader.locateTrace(traceId, [all[0]]), [all[1]]);
   };
-  const made = await makeProof(idOf(2), { files: all, payloads, reader: { ...reader, placesOf } });
+  const made = await makeProof(idOf(2), { files: all, payloads, reader: { ...reader, locateTrace } });
   expect(made).toMatchObject({ proof: await prove(2), skippedFiles: faults });
 });
 

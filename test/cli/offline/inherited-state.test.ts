@@ -1,7 +1,7 @@
 /** Holds, deletions and the archive survive every kind of recovery and restore, and a take-over catches up with the previous cluster. */
 import { describe, expect, test } from 'vitest';
 import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
-import { traceInName } from '../../../src/archive/file-name.ts';
+import { parseHeldTraceId } from '../../../src/archive/file-name.ts';
 import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
 import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
@@ -29,7 +29,7 @@ class Disaster extends StoreCluster {
   constructor(location = new MemoryLocation()) {
     super({
       logVerifyBytes: 1e6,
-      archive: { place: 'memory', settings: { everyMs, keep: [{ service: '*', days: 2 }] }, worker: location },
+      archive: { location: 'memory', settings: { everyMs, keep: [{ service: '*', days: 2 }] }, worker: location },
       retention: { ageMs: 2_000, bytes: null },
       tuning: { archiveAroundMs: 200, archiveExpireEveryMs: 1_000, trimEveryMs: 1_000, retentionWindowBytesMin: 100 },
     });
@@ -60,7 +60,13 @@ class Disaster extends StoreCluster {
   }
 
   hold({ opened: { archive } }: ClusterNode, trace: number): Promise<void> {
-    const change = { what: 'hold', traceId: idOf(trace), ticket: 'case 12', by: 'ada', seen: archive.newest } as const;
+    const change = {
+      what: 'hold',
+      traceId: idOf(trace),
+      ticket: 'case 12',
+      by: 'ada',
+      seen: archive.latestEntryIndex,
+    } as const;
     return this.scheduler.complete(archive.change(change));
   }
 
@@ -77,7 +83,7 @@ class Disaster extends StoreCluster {
   async backUp(): Promise<Backup> {
     const { archive, cluster } = this.first.opened;
     const files = [await backup(this, this.first)];
-    const journal = decodeJournal(await this.scheduler.complete(archive.succession.copyJournal()), 'the journal');
+    const journal = decodeJournal(await this.scheduler.complete(archive.takeOverService.copyJournal()), 'the journal');
     return { files, journal, deletions: await this.scheduler.complete(cluster.copyDeletions()) };
   }
 
@@ -112,7 +118,7 @@ class Disaster extends StoreCluster {
   }
 
   async takeOver({ opened: { archive } }: ClusterNode, acceptLoss = false): Promise<void> {
-    await this.scheduler.complete(archive.succession.takeOver({ acceptLoss, inPlace: false, by: 'ada' }));
+    await this.scheduler.complete(archive.takeOverService.takeOver({ acceptLoss, inPlace: false, by: 'ada' }));
     await this.until(() => archive.status?.ownership === 'owned');
   }
 
@@ -255,7 +261,7 @@ describe('the previous cluster held a trace after the backup, and its file expir
     await cluster.runFor(5_000);
     expect(node.opened.archive.holds).toMatchObject([{ traceId: idOf(1) }, { traceId: idOf(10), ticket }]);
     expect(namesIn(node)).toEqual([...cluster.location.files.keys()].toSorted());
-    expect(namesIn(node).flatMap((name) => traceInName(name) ?? [])).toEqual([idOf(1), idOf(10)]);
+    expect(namesIn(node).flatMap((name) => parseHeldTraceId(name) ?? [])).toEqual([idOf(1), idOf(10)]);
   });
 });
 
@@ -311,7 +317,7 @@ test('a take-over resumes after a crash, and reports a file that it cannot read'
   let isInspecting = false;
   location.beforeInspect = () => new Promise(() => void (isInspecting = true));
   await cluster.scheduler.complete(
-    node.opened.archive.succession.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
+    node.opened.archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
   );
   await cluster.until(() => isInspecting);
   node.crash();

@@ -114,7 +114,7 @@ describe('a cluster of which one disk is left', () => {
 
   test('takes over the archive, though the base knows a later entry of the old one than the log has', async () => {
     const worker = new MemoryLocation();
-    const archive = { place: 'memory', settings: { everyMs: 5_000, keep: [] }, worker };
+    const archive = { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker };
     const cluster = await lost({ archive });
     const [node] = cluster.nodes;
     // As after a restore from a backup up to a time.
@@ -127,7 +127,7 @@ describe('a cluster of which one disk is left', () => {
     const first = await alone(cluster, node);
     await cluster.until(() => first.opened.ready);
     await cluster.scheduler.complete(
-      first.opened.archive.succession.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
+      first.opened.archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
     );
     await cluster.write(first, [6]);
     await cluster.runFor(15_000);

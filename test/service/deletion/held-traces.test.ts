@@ -7,7 +7,7 @@ import { StoreCluster } from '../store-cluster.ts';
 
 test('a deletion of a held trace refuses with its ticket, hides nothing, and works once the trace is released', async () => {
   const settings = { everyMs: 5_000, keep: [] };
-  const archive = { place: 'memory', settings, worker: new MemoryWorker() };
+  const archive = { location: 'memory', settings, worker: new MemoryWorker() };
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, archive });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
@@ -15,7 +15,7 @@ test('a deletion of a held trace refuses with its ticket, hides nothing, and wor
   const [{ opened: node }, { opened: other }] = cluster.nodes;
   await cluster.write(cluster.nodes[0], [1, 2]);
   const traceId = Buffer.from(traceIdOf(1)).toString('hex');
-  const hold = { what: 'hold', traceId, ticket: 'case 12', by: 'ada', seen: node.archive.newest } as const;
+  const hold = { what: 'hold', traceId, ticket: 'case 12', by: 'ada', seen: node.archive.latestEntryIndex } as const;
   await cluster.scheduler.complete(node.archive.change(hold));
 
   const order = { traceIds: Buffer.concat([traceIdOf(1), traceIdOf(2)]), spans: 2, ticket: null, by: 'bob' };

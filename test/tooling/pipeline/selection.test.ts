@@ -88,7 +88,7 @@ it.each<[string, Stage, string, Relevance]>([
   ['test/interop/jaeger.test.ts', 'interop', 'src/api/jaeger/routes.ts', 'module'],
   ['test/interop/jaeger.test.ts', 'interop', 'src/api/zipkin/routes.ts', 'none'],
   ['test/system/archive.test.ts', 'deep', 'test/system/archive.test.ts', 'direct'],
-  ['test/system/archive.test.ts', 'deep', 'src/archive/archivist.ts', 'module'],
+  ['test/system/archive.test.ts', 'deep', 'src/archive/archiver.ts', 'module'],
 ])('rates %s (%s) after a change to %s as %s', (id, stage, path, relevance) => {
   expect(assessRelevance({ id, stage }, [path])).toBe(relevance);
 });

@@ -11,7 +11,7 @@ import { lostAndFound } from '../../../platform/real/new-directory.ts';
 import { ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { LocationOperations, OwnerClaim } from '../../location-control.ts';
-import { epochsIn } from '../../ownership.ts';
+import { listEpochs } from '../../ownership.ts';
 import { parseKey } from '../../sweep.ts';
 import { BucketPlace } from './bucket-place.ts';
 import { DirectoryPlace, unfinished } from './directory-place.ts';
@@ -99,7 +99,7 @@ export async function claimPlace(
     throw new ObjectStoreError(
       `${place.name} has no ${markerKey}, although spans were archived there. Mount its disk, or correct the place. If a lifecycle rule deleted the files, remove the rule and run \`quorate archive take-over\`.`,
     );
-  if (epochsIn(names).some((epoch) => !epochs.includes(epoch)))
+  if (listEpochs(names).some((epoch) => !epochs.includes(epoch)))
     throw new ObjectStoreError(
       `${place.name} has no ${markerKey}, and has files of another cluster. Choose another place, or run \`quorate archive take-over\` if this cluster replaces that one.`,
     );

@@ -2,7 +2,7 @@
  * Copies the spans of a running cluster into Parquet files, and adds only what the archive does not have
  * yet. A file ends with the hour in which its spans were stored, or when it is large.
  */
-import { rangeInName } from '../../../archive/file-name.ts';
+import { parseFileRange } from '../../../archive/file-name.ts';
 import { claimPlace, markerOf, placeAt } from '../../../archive/process/object-store/open-place.ts';
 import type { ObjectStore } from '../../../archive/process/object-store/place.ts';
 import { writeFiles } from '../../../archive/process/range-writer.ts';
@@ -78,7 +78,7 @@ async function endOfArchive(place: ObjectStore): Promise<LogIndex | null> {
   const epoch = getClusterEpoch(marker.cluster);
   let end: LogIndex | null = null;
   for await (const { key } of place.list('spans/')) {
-    const range = rangeInName(key.replace(/\.parquet$/, ''));
+    const range = parseFileRange(key.replace(/\.parquet$/, ''));
     if (range?.epoch === epoch && range.last > (end ?? 0)) end = range.last;
   }
   return end;

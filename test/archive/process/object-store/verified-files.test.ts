@@ -3,7 +3,7 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type ArchiveEvent, type FileProblem, listSkippedFiles } from '../../../../src/common/archive-faults.ts';
-import { filterKey, spansKey, traceInName } from '../../../../src/archive/file-name.ts';
+import { filterKey, spansKey, parseHeldTraceId } from '../../../../src/archive/file-name.ts';
 import { FilterReader } from '../../../../src/archive/filter-file.ts';
 import { blockBytes } from '../../../../src/archive/process/object-store/block-digests.ts';
 import type { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
@@ -100,8 +100,13 @@ const lookUp = (files: VerifiedFiles): Promise<readonly Uint8Array[]> =>
   readerOf(files).readTrace(idOf(first), [{ file, groups: [0] }]);
 const copyHeld = (files: VerifiedFiles): Promise<readonly ArchivedFile[]> =>
   copyTraces(files, realCodec, file, [first.traceId]);
-const search = (files: VerifiedFiles): ReturnType<FileReader['propose']> =>
-  readerOf(files).propose({ files: [file, other], where: 'true', most: 9, signal: new AbortController().signal });
+const search = (files: VerifiedFiles): ReturnType<FileReader['findCandidates']> =>
+  readerOf(files).findCandidates({
+    files: [file, other],
+    where: 'true',
+    limit: 9,
+    signal: new AbortController().signal,
+  });
 
 describe.each(damages)('a Parquet file that $name', ({ problem, apply }) => {
   const fault = (): object => ({ name: spansKey(file.name), problem });
@@ -137,14 +142,14 @@ describe.each(damages)('a filter that $name', ({ problem, apply }) => {
 
   test('hides no trace from lookups or holds, and is reported', async () => {
     const filter = new FilterReader(await readerOf(open()).filter(file), 'the filter');
-    const groups = [first, second, third].map((trace) => filter.groupsWithTrace(computeFingerprint(idOf(trace))));
+    const groups = [first, second, third].map((trace) => filter.findGroupsWithTrace(computeFingerprint(idOf(trace))));
     expect(groups).toEqual([[0], [0], []]);
     expect(reported()).toMatchObject([{ name: filterKey(file.name), problem }]);
     expect(await copyHeld(open())).toMatchObject([{ spans: 2 }]);
   });
 
   test('never gives a deletion or a proof other leaves than the log records', async () => {
-    const leaves = await readerOf(open()).leavesOf(file).catch(listSkippedFiles);
+    const leaves = await readerOf(open()).readLeaves(file).catch(listSkippedFiles);
     const cleaned = await deleteFirst(open()).catch(listSkippedFiles);
     const fault = [{ name: filterKey(file.name), problem }];
     if (leaves instanceof Uint8Array) expect(cleaned).toMatchObject([{ spans: 3, tree: file.tree }]);
@@ -255,7 +260,7 @@ describe('accepting a file', () => {
     const [copy] = (await copyHeld(open())) as [ArchivedFile];
     bucket.put(filterKey(copy.name), null);
     const [accepted] = (await accept(copy, copy.sha256, [first])) as [ArchivedFile];
-    expect([accepted.name === copy.name, traceInName(accepted.name)]).toEqual([false, first.traceId]);
+    expect([accepted.name === copy.name, parseHeldTraceId(accepted.name)]).toEqual([false, first.traceId]);
     expect(await open().verify(accepted)).toEqual([]);
   });
 });

@@ -2,7 +2,7 @@
 import { openAsBlob, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { attributeHash, FilterReader } from '../../../../src/archive/filter-file.ts';
+import { hashAttribute, FilterReader } from '../../../../src/archive/filter-file.ts';
 import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
 import { type FileBytes, readTrace } from '../../../../src/archive/process/parquet/read-trace.ts';
 import { storedSpans } from '../../../../src/archive/process/parquet/stored-spans.ts';
@@ -44,16 +44,16 @@ test('each trace comes back byte for byte, and the filter names its row groups',
   const file = bytesOf(path);
   const filter = new FilterReader(written?.filter ?? Buffer.alloc(0), 'the filter');
   for (const id of bodies.flatMap(traceIdsOf).slice(0, 12)) {
-    const groups = filter.groupsWithTrace(computeFingerprint(id));
+    const groups = filter.findGroupsWithTrace(computeFingerprint(id));
     const found = await readTrace(file, id, groups);
     expect(mergeTraceSync([found ?? Buffer.alloc(0)], id)).toEqual(mergeTraceSync(bodies, id));
   }
   expect(await readTrace(file, Buffer.alloc(16, 1), [0, 1, 2])).toBeNull();
 
   const rowGroupsWith = (key: string, value: string): number[] => {
-    const hash = attributeHash(Buffer.from(key), Buffer.from(value));
-    const { start, end } = filter.partOf(hash);
-    return filter.groupsWithAttribute(hash, written?.filter.subarray(start, end) ?? Buffer.alloc(0));
+    const hash = hashAttribute(Buffer.from(key), Buffer.from(value));
+    const { start, end } = filter.getPartRange(hash);
+    return filter.findGroupsWithAttribute(hash, written?.filter.subarray(start, end) ?? Buffer.alloc(0));
   };
   expect(rowGroupsWith('db.system', 'postgresql')).toEqual([0, 1, 2]);
   const strangers = Array.from({ length: 100 }, (_, n) => rowGroupsWith('db.system', `stranger${n}`).length);
@@ -88,7 +88,7 @@ test('a file is written again without some traces, and the others come back byte
   const filter = new FilterReader(written?.filter ?? Buffer.alloc(0), 'the filter');
   for (const id of ids.slice(0, 30)) {
     const bytes = Buffer.from(id, 'hex');
-    const groups = filter.groupsWithTrace(computeFingerprint(bytes));
+    const groups = filter.findGroupsWithTrace(computeFingerprint(bytes));
     const found = await readTrace(file, bytes, erased.has(id) ? [0, 1] : groups);
     if (erased.has(id)) expect([found, groups]).toEqual([null, []]);
     else expect(mergeTraceSync([found ?? Buffer.alloc(0)], bytes)).toEqual(mergeTraceSync(bodies, bytes));

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { askDuckDb } from '../../../../src/archive/process/duckdb.ts';
 import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
 import { readTrace } from '../../../../src/archive/process/parquet/read-trace.ts';
-import { spanSql } from '../../../../src/archive/span-sql.ts';
+import { buildSpanSql } from '../../../../src/archive/span-sql.ts';
 import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { exportOf, spanFields, traceIdA } from '../../../otlp/bytes.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
@@ -26,7 +26,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
 
   const time = { fromNs: 0n, toNs: 2n ** 64n - 1n };
   const isFound = ['ada', 'bob', 'fay', 'nobody'].map((text) =>
-    spanSql({ kind: 'attribute', key: 'user', test: { kind: 'equals', text, isString: true } }, time),
+    buildSpanSql({ kind: 'attribute', key: 'user', test: { kind: 'equals', text, isString: true } }, time),
   );
   const keys = ['SpanAttributes', 'Events[1].Attributes'].map((column) => `array_to_string(map_keys(${column}), ' ')`);
   const sql = `SELECT ${[...keys, ...isFound].join(', ')} FROM '${path}'`;

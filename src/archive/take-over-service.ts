@@ -1,4 +1,7 @@
-/** The requests through which an archive passes to a restored or recovered cluster: a copy of the journal for backups, and the take-over. */
+/**
+ * Serves the requests that transfer an archive to a restored or recovered cluster: copying the journal for a backup,
+ * and previewing or requesting a take-over.
+ */
 import { toError, QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
@@ -8,7 +11,7 @@ import type { ArchiveChange } from '../replication/transport/transport.ts';
 import type { LocationControl } from './location-control.ts';
 import { previewTakeOver, type TakeOverOptions, type TakeOverPreview } from './take-over-plan.ts';
 
-export class Succession {
+export class TakeOverService {
   readonly #node: RaftNode;
   readonly #control: LocationControl | null;
   readonly #change: (change: ArchiveChange) => Promise<void>;
@@ -20,7 +23,10 @@ export class Succession {
     this.#change = change;
   }
 
-  /** Returns the journal and the holds in the format of journal-chain.ts. It is empty if there never was an archive. */
+  /**
+   * Returns the journal and the holds in the format of journal-chain.ts. The journal is empty if the cluster never had
+   * an archive.
+   */
   async copyJournal(): Promise<Uint8Array> {
     const { journal, log } = this.#node.parts;
     const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);

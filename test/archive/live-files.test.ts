@@ -1,6 +1,11 @@
 /** What the journal says of deletions: which files may still have a deleted trace. */
 import { expect, test } from 'vitest';
-import { cleanedFor, filesToDelete, keptFiles, uncleanFiles } from '../../src/archive/kept-files.ts';
+import {
+  computePurgeProgress,
+  listFilesToDelete,
+  listLiveFiles,
+  listUnpurgedFiles,
+} from '../../src/archive/live-files.ts';
 import { asIndex, zeroHash } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
@@ -23,25 +28,25 @@ const clean = (
   ...{ cleanTo: asIndex(cleanTo), atMs: 1_000 * index },
 });
 const unclean = (entries: readonly JournalEntry[], erasedTo: number): string[] =>
-  uncleanFiles(entries, asIndex(erasedTo)).map(({ file: { name }, cleanTo }) => `${name} ${cleanTo}`);
+  listUnpurgedFiles(entries, asIndex(erasedTo)).map(({ file: { name }, cleanTo }) => `${name} ${cleanTo}`);
 
 test('a deletion is done once an entry says so, and a file that was being written meanwhile is looked at again', () => {
   const before = [files(20, file('a', 1), file('b', 1)), files(30, file('c', 11))];
   expect(unclean(before, 40)).toEqual(['c 0', 'a 0', 'b 0']);
-  expect(cleanedFor(before, asIndex(40))).toEqual({ files: 0, left: 3, sinceMs: null });
+  expect(computePurgeProgress(before, asIndex(40))).toEqual({ files: 0, left: 3, sinceMs: null });
 
   const begun = [...before, clean(50, 0, ['b'], file('b-c45', 1, 45))];
-  expect(keptFiles(begun).map(({ name }) => name)).toEqual(['a', 'b-c45', 'c']);
-  expect(filesToDelete(begun, asIndex(30)).map(({ name }) => name)).toEqual(['b']);
+  expect(listLiveFiles(begun).map(({ name }) => name)).toEqual(['a', 'b-c45', 'c']);
+  expect(listFilesToDelete(begun, asIndex(30)).map(({ name }) => name)).toEqual(['b']);
   expect(unclean(begun, 40)).toEqual(['c 0', 'a 0']);
 
   const done = [...begun, clean(60, 40)];
   expect(unclean(done, 40)).toEqual([]);
-  expect(cleanedFor(done, asIndex(40))).toEqual({ files: 1, left: 0, sinceMs: 60_000 });
+  expect(computePurgeProgress(done, asIndex(40))).toEqual({ files: 1, left: 0, sinceMs: 60_000 });
   const late = [...done, files(70, file('d', 21, 35), file('e', 21, 40))];
   expect(unclean(late, 40)).toEqual(['d 35']);
-  expect(cleanedFor(late, asIndex(40))).toEqual({ files: 1, left: 1, sinceMs: null });
+  expect(computePurgeProgress(late, asIndex(40))).toEqual({ files: 1, left: 1, sinceMs: null });
   // The next deletion looks at all files, from where each of them is clean.
   expect(unclean(late, 65)).toEqual(['d 35', 'e 40', 'b-c45 45', 'c 40', 'a 40']);
-  expect(cleanedFor([], asIndex(40))).toBeNull();
+  expect(computePurgeProgress([], asIndex(40))).toBeNull();
 });

@@ -1,7 +1,7 @@
 /** Each writer of a file sees the same spans beside it, whatever has expired by then (rule J1), and in the end everything expires. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { blocksAround } from '../../src/archive/traces-around.ts';
+import { readAdjacentBlocks } from '../../src/archive/adjacent-blocks.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../../src/raft/types.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
@@ -91,9 +91,16 @@ class Node {
         yield (await read(next, next)).filter(({ kind }) => kind === 'block');
     }
     const range = { first, last, seenTo: last, settings };
-    const options = { aroundMs, begins: emptyLog.index, base: base.position.index, windows, read, blocks };
+    const options = {
+      marginMs: aroundMs,
+      archiveStart: emptyLog.index,
+      base: base.position.index,
+      windows,
+      read,
+      blocks,
+    };
     const found: LogIndex[] = [];
-    for await (const some of blocksAround(range, options)) found.push(...some.map(({ index }) => index));
+    for await (const some of readAdjacentBlocks(range, options)) found.push(...some.map(({ index }) => index));
     return found;
   }
 }

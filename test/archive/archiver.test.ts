@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Archive } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
-import type { ArchiveOptions } from '../../src/archive/archivist.ts';
+import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import { toError } from '../../src/common/errors.ts';
 import { runToCompletion } from '../../src/platform/executor.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
@@ -26,7 +26,7 @@ class Archived extends StoreCluster {
     options: Partial<StoreClusterOptions> = {},
     keep: ArchiveOptions['settings']['keep'] = [],
   ) {
-    const archive: ArchiveOptions = { place: 'memory', settings: { everyMs, keep }, worker: place };
+    const archive: ArchiveOptions = { location: 'memory', settings: { everyMs, keep }, worker: place };
     super({ logVerifyBytes: 1e6, archive, ...options, tuning: { archiveAroundMs, ...options.tuning } });
     this.place = place;
   }
@@ -301,7 +301,7 @@ test('followers write the next files, and one that is late, or writes something 
       return files;
     };
     const worker = Object.assign(Object.create(place) as MemoryWorker, { write });
-    node.archive = { place: 'memory', settings: { everyMs, keep: [] }, worker };
+    node.archive = { location: 'memory', settings: { everyMs, keep: [] }, worker };
   }
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
@@ -348,7 +348,7 @@ test('followers write the next files, and one that is late, or writes something 
   expect(new Set(cluster.spans).size).toBe(77);
   const files = cluster.leader?.opened.archive.files ?? [];
   expect(files.map(({ name }) => name)).toEqual([...place.files.keys()].toSorted());
-  expect(await place.has(files)).toBe(true);
+  expect(await place.hasFiles(files)).toBe(true);
 });
 
 test('a deleted trace vanishes from all files, also from one that a dead leader brings late', async () => {
@@ -365,8 +365,8 @@ test('a deleted trace vanishes from all files, also from one that a dead leader 
     const order = { traceIds, spans: traces.length, ticket: null, by: null };
     await cluster.scheduler.complete(node.opened.deletions.erase(order));
   };
-  const cleaned = (): ReturnType<Archive['cleaned']> =>
-    node.opened.archive.cleaned(node.opened.deletions.all.at(-1)?.index ?? asIndex(0));
+  const cleaned = (): ReturnType<Archive['getPurgeProgress']> =>
+    node.opened.archive.getPurgeProgress(node.opened.deletions.all.at(-1)?.index ?? asIndex(0));
 
   await erase(2);
   await cluster.until(() => cleaned()?.sinceMs != null);
@@ -388,7 +388,9 @@ test('a deleted trace vanishes from all files, also from one that a dead leader 
   place.fault = 'the bucket does not answer';
   await erase(3, 4);
   await cluster.until(
-    () => cluster.leader?.opened.archive.cleaned(node.opened.deletions.all[1]?.index ?? asIndex(0))?.failure != null,
+    () =>
+      cluster.leader?.opened.archive.getPurgeProgress(node.opened.deletions.all[1]?.index ?? asIndex(0))?.failure !=
+      null,
   );
   place.fault = null;
   await cluster.until(() => cleaned()?.sinceMs != null);

@@ -1,6 +1,6 @@
 /** A wrong clock must not delete the archive, even where no other clock tells that it is wrong. */
 import { expect, test } from 'vitest';
-import { ExpiryPace } from '../../src/archive/expiry-pace.ts';
+import { ArchiveExpiryClock } from '../../src/archive/expiry-clock.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 
@@ -9,7 +9,7 @@ const startMs = 1_797_516_000_000;
 const file = (days: number, lastMs: number): ArchivedFile => ({ name: `keep=${days}d/x`, lastMs }) as ArchivedFile;
 
 test('the time goes on from the newest span at a limited pace, and never passes the clock', () => {
-  const pace = new ExpiryPace();
+  const pace = new ArchiveExpiryClock();
   const files = (): ArchivedFile[] => [file(30, startMs - dayMs), file(30, startMs)];
   expect(pace.timeMs(0, startMs + 500 * dayMs, files)).toBe(startMs);
   expect(pace.timeMs(1_000, startMs + 500 * dayMs, files)).toBe(startMs + 1_000 * limits.expiryPaceMax);
@@ -21,9 +21,9 @@ test('the time goes on from the newest span at a limited pace, and never passes 
 
 test('if the log has times of a wrong clock too, only the oldest file goes at once', () => {
   const files = (): ArchivedFile[] => [file(30, startMs), file(30, startMs + dayMs), file(30, startMs + 500 * dayMs)];
-  expect(new ExpiryPace().timeMs(0, startMs + 500 * dayMs, files)).toBe(startMs + 30 * dayMs);
+  expect(new ArchiveExpiryClock().timeMs(0, startMs + 500 * dayMs, files)).toBe(startMs + 30 * dayMs);
 });
 
 test('without files there is no time', () => {
-  expect(new ExpiryPace().timeMs(0, startMs, () => [])).toBeNull();
+  expect(new ArchiveExpiryClock().timeMs(0, startMs, () => [])).toBeNull();
 });

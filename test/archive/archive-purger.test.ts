@@ -1,11 +1,11 @@
 /** The entries that the cleaner proposes for a given journal (rule J5). */
 import { expect, test } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
-import { UnknownFilesError } from '../../src/archive/archive-reader.ts';
-import type { CleanTask } from '../../src/archive/archive-worker.ts';
-import { Cleaner, type CleanerOptions, type CleanStep } from '../../src/archive/cleaner.ts';
-import { nameOfClean } from '../../src/archive/file-name.ts';
-import { cleanedFor, uncleanFiles } from '../../src/archive/kept-files.ts';
+import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
+import type { PurgeTask } from '../../src/archive/archive-worker.ts';
+import { ArchivePurger, type PurgerOptions, type PurgeStep } from '../../src/archive/archive-purger.ts';
+import { toPurgedName } from '../../src/archive/file-name.ts';
+import { computePurgeProgress, listUnpurgedFiles } from '../../src/archive/live-files.ts';
 import type { SweepTask } from '../../src/archive/sweep.ts';
 import type { LogGroup } from '../../src/replication/log-group.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
@@ -31,17 +31,17 @@ class RewritingWorker extends MemoryWorker {
     this.sweeps.push(task);
   }
 
-  override clean({ file, cleanTo }: CleanTask): Promise<readonly ArchivedFile[]> {
+  override purge({ file, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
     if (this.corrupt.has(file.name)) return Promise.reject(corruptError([file]));
     if (this.busy.delete(file.name)) return Promise.reject(new Error('the bucket is busy'));
-    return Promise.resolve([{ ...file, name: nameOfClean(file.name, cleanTo), cleanTo }]);
+    return Promise.resolve([{ ...file, name: toPurgedName(file.name, cleanTo), cleanTo }]);
   }
 }
 
 function createCleaner(
   entries: readonly JournalEntry[],
-  options: Omit<CleanerOptions, 'node'>,
-): { readonly cleaner: Cleaner; readonly work: () => Promise<CleanStep | null> } {
+  options: Omit<PurgerOptions, 'node'>,
+): { readonly cleaner: ArchivePurger; readonly work: () => Promise<PurgeStep | null> } {
   const clock = { monotonicMs: () => 0, nowMs: () => 0 };
   const eraseJournal = {
     upTo: async () => [{ index: erasedTo, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
@@ -54,8 +54,8 @@ function createCleaner(
     facts: { current: { erased: {} } },
   };
   const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveState;
-  const cleaner = new Cleaner({ node: node as unknown as RaftNode, ...options });
-  return { cleaner, work: () => cleaner.work(group as unknown as LogGroup, archive, asIndex(20)) };
+  const cleaner = new ArchivePurger({ node: node as unknown as RaftNode, ...options });
+  return { cleaner, work: () => cleaner.runStep(group as unknown as LogGroup, archive, asIndex(20)) };
 }
 
 test.each([
@@ -75,11 +75,11 @@ test.each([
   };
 
   await applyStep(21);
-  expect(uncleanFiles(entries, erasedTo).map(({ file }) => file.name)).toEqual(scenario.remaining);
-  expect(cleanedFor(entries, erasedTo)).toMatchObject({ left: 1, sinceMs: null });
+  expect(listUnpurgedFiles(entries, erasedTo).map(({ file }) => file.name)).toEqual(scenario.remaining);
+  expect(computePurgeProgress(entries, erasedTo)).toMatchObject({ left: 1, sinceMs: null });
 
   await applyStep(22);
-  expect(uncleanFiles(entries, erasedTo)).toEqual([]);
+  expect(listUnpurgedFiles(entries, erasedTo)).toEqual([]);
 });
 
 test('files with faults keep a deletion unfinished and are named, while all other files are cleaned and swept', async () => {
@@ -89,7 +89,7 @@ test('files with faults keep a deletion unfinished and are named, while all othe
   const worker = new RewritingWorker();
   for (const { name } of corrupt) worker.corrupt.add(name);
   const places = intact.map((file) => ({ file, groups: [0] }));
-  const reader = { placesOf: () => Promise.reject(new UnknownFilesError(corruptError(corrupt), places, corrupt)) };
+  const reader = { locateTrace: () => Promise.reject(new UnindexedFilesError(corruptError(corrupt), places, corrupt)) };
   const { cleaner, work } = createCleaner(entries, { worker, reader });
 
   const step = await work();
@@ -97,5 +97,5 @@ test('files with faults keep a deletion unfinished and are named, while all othe
   entries.push({ ...step, index: 21 } as JournalEntry);
   expect(await work()).toBeNull();
   expect(cleaner.failure).toMatch(/file-0 is corrupt.*and 5 more/);
-  expect(worker.sweeps).toMatchObject([{ endsDeletion: false }]);
+  expect(worker.sweeps).toMatchObject([{ completesDeletion: false }]);
 });

@@ -1,0 +1,40 @@
+/**
+ * Reads the blocks in the minute before and after an archive range. They also count when the retention of the range's
+ * traces is decided (--archive-keep), so that both halves of a trace that crosses a file boundary are kept as long as
+ * any of its services requires.
+ *
+ * If no spans arrived in the first minute of a range, the minute before it is ignored. The result depends only on the
+ * log, and retention preserves these blocks (rule J1).
+ */
+import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
+import type { WindowSeen } from '../store/index/window-list.ts';
+import { spansFollow } from '../replication/maintenance/spans-follow.ts';
+import type { ArchiveRange } from './range-splitter.ts';
+
+export interface AdjacentBlockOptions {
+  readonly marginMs: number;
+  /** The archive starts after this entry. */
+  readonly archiveStart: LogIndex;
+  /** The log starts after this entry. */
+  readonly base: LogIndex;
+  readonly windows: readonly WindowSeen[];
+  /** Returns a batch of entries that starts at `first`. */
+  readonly read: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
+  /** Streams the block entries in [from, last]. */
+  readonly blocks: (from: LogIndex, last: LogIndex) => AsyncIterable<readonly Entry[]>;
+}
+
+export async function* readAdjacentBlocks(
+  { first, last, seenTo, settings }: Omit<ArchiveRange, 'dueMs'>,
+  { marginMs, archiveStart, base, windows, read, blocks }: AdjacentBlockOptions,
+): AsyncGenerator<readonly Entry[], void, undefined> {
+  if (settings.keep.length === 0) return;
+  if (await spansFollow(first, last, marginMs, read)) {
+    const fromMs = ((await read(first, first))[0]?.timeMs ?? 0) - marginMs;
+    // Windows differ between nodes, so they are used only to skip reads and never affect the result.
+    const skipTo = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;
+    for await (const batch of blocks(asIndex(Math.max(archiveStart, base, skipTo) + 1), asIndex(first - 1)))
+      yield batch.filter(({ timeMs }) => timeMs > fromMs);
+  }
+  yield* blocks(asIndex(last + 1), seenTo);
+}

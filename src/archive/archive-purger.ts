@@ -1,0 +1,285 @@
+/**
+ * Purges deleted traces from archive files. Runs on the leader, on nodes with --archive (docs/deletion.md).
+ *
+ * - A deletion is complete in the archive once a `clean` entry declares that all files are purged up to it. That entry
+ *   directly follows the latest `archive` entry (rule J2), so no file can be added in between. A file that was being
+ *   written during the deletion carries its own purge watermark (`cleanTo`).
+ * - A rewritten file gets a new name with a higher revision (rule J4), so files never change while they are being read.
+ * - Files that the log does not list are swept before the deletion completes, again an hour later, and then daily,
+ *   because an upload may finish late (sweep.ts).
+ * - A faulty file is never rewritten unless an operator accepts it. It keeps the deletion unfinished, but all other
+ *   files are purged.
+ */
+import { toError } from '../common/errors.ts';
+import { traceIdBytes } from '../otlp/constants.ts';
+import { Backoff } from '../platform/backoff.ts';
+import type { LogGroup } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
+import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
+import { type TombstonePart, collectDeletedIds } from '../store/log/tombstone-record.ts';
+import { type ArchiveReader, UnindexedFilesError } from './archive-reader.ts';
+import type { ArchiveWorker } from './archive-worker.ts';
+import type { FileAcceptance } from './file-acceptance.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
+import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles } from './live-files.ts';
+import { findAdoptedFiles } from './ownership.ts';
+
+export interface PurgeStep {
+  readonly what: 'clean';
+  readonly to: LogIndex;
+  readonly names: readonly string[];
+  readonly files: readonly ArchivedFile[];
+  readonly cleanTo: LogIndex;
+  readonly atMs: number;
+}
+
+export interface PurgerOptions {
+  readonly node: RaftNode;
+  readonly worker: ArchiveWorker;
+  /** See `ArchiveOptions`. */
+  readonly reader?: Pick<ArchiveReader, 'locateTrace'> | null;
+  readonly acceptance?: Pick<FileAcceptance, 'pending'>;
+}
+
+/** Maximum number of files that one entry replaces. */
+const maxFilesPerEntry = 8;
+/**
+ * Maximum number of faulty files to retry per attempt. New files wait during an attempt, and thousands of files can be
+ * in cold storage.
+ */
+const maxFaultyRetries = 8;
+
+/** An instance lives only as long as this node remains the leader. */
+export class ArchivePurger {
+  readonly #options: PurgerOptions;
+  /** By file name: whether the file may contain traces that were deleted up to `#checkedUpTo`. */
+  readonly #mayHaveDeletedTraces = new Map<string, boolean>();
+  #checkedUpTo: LogIndex | null = null;
+  /** Keyed by file name, least recently tried first. */
+  readonly #faultyFiles = new Map<string, readonly FileFault[]>();
+  /**
+   * The indexes of the latest deletion and the latest `archive` entry at the last sweep that ran despite a faulty file.
+   */
+  #lastSweepWithFaults: string | null = null;
+  #nextSweepAtMs: number;
+  /** The archived index at the last sweep. */
+  #sweptTo: LogIndex | null = null;
+  #retryAtMs = 0;
+  readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
+  #failure: string | null = null;
+
+  constructor(options: PurgerOptions) {
+    this.#options = options;
+    this.#nextSweepAtMs = this.#nowMs + this.#nodeLimits.archiveSweepAfterMs;
+  }
+
+  /** The error of the last attempt, or null if it succeeded. */
+  get failure(): string | null {
+    return this.#failure;
+  }
+
+  get #nowMs(): number {
+    return this.#options.node.parts.platform.clock.monotonicMs();
+  }
+  get #nodeLimits(): RaftNode['parts']['limits'] {
+    return this.#options.node.parts.limits;
+  }
+
+  /**
+   * Performs a bounded amount of purge work. Returns the entry to propose, or null. Failures are recorded instead of
+   * thrown, so that new files never wait for a failing deletion. The next new file ends at or after `dueTo`.
+   */
+  async runStep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
+    if (group.erasures.rebuilding) return null;
+    const accepted = await this.#rewriteAcceptedFile(group, archive);
+    if (accepted !== null || group.erased.isEmpty) return accepted;
+    // A new deletion does not wait for the backoff that a faulty file has caused.
+    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedUpTo !== group.erased.newest;
+    if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;
+    try {
+      const step = await this.#purgeOrSweep(group, archive, dueTo);
+      this.#failure = null;
+      this.#backoff.reset();
+      return step;
+    } catch (error) {
+      const { message } = toError(error);
+      if (error instanceof ArchiveFileError) await this.#sweepDespiteFaults(group, archive);
+      if (message !== this.#failure)
+        this.#options.node.parts.logger.warn(
+          { error: message },
+          'deleted traces are still in the archive: it is tried again',
+        );
+      this.#failure = message;
+      this.#retryAtMs = this.#nowMs + this.#backoff.next();
+      return null;
+    }
+  }
+
+  /** Rewrites the file that an operator has accepted, if there is one. */
+  async #rewriteAcceptedFile(group: LogGroup, archive: ArchiveState): Promise<PurgeStep | null> {
+    const { acceptance, node, worker } = this.#options;
+    const pending = acceptance?.pending ?? null;
+    if (pending === null) return null;
+    const { file, sha256 } = pending;
+    const cleanTo = group.replica.status.applied;
+    try {
+      // Apply all deletions, because the contents may come from an old copy.
+      const traceIds = collectDeletedIds(await this.#loadDeletions(group), { after: emptyLog.index, upTo: cleanTo });
+      const heldTraceIds = node.parts.journal.holds.map(({ traceId }) => traceId);
+      const files = await worker.purge({ file, traceIds, cleanTo, accepted: { sha256, heldTraceIds } });
+      this.#retryAtMs = 0;
+      const atMs = node.parts.platform.clock.nowMs();
+      return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
+    } catch (error) {
+      pending.fail(toError(error));
+      return null;
+    }
+  }
+
+  /** Orphans and old versions can contain deleted traces too, and removing them need not wait for a faulty file. */
+  async #sweepDespiteFaults(group: LogGroup, archive: ArchiveState): Promise<void> {
+    const state = `${group.erased.newest} ${archive.newest.index}`;
+    if (this.#lastSweepWithFaults === state) return;
+    try {
+      await this.#sweep(archive, false);
+      this.#lastSweepWithFaults = state;
+    } catch {
+      // The next attempt repeats the sweep. The file's fault is the more useful error to report.
+    }
+  }
+
+  async #purgeOrSweep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
+    const { journal, platform } = this.#options.node.parts;
+    const { entries } = journal;
+    const deletionIndex = group.erased.newest;
+    const watermark = getPurgeWatermark(entries);
+    const unpurged = listUnpurgedFiles(entries, deletionIndex);
+    const isDone = watermark >= deletionIndex && unpurged.length === 0;
+    // An orphan can be deleted only once its range is archived, so schedule a sweep whenever the archive advances.
+    if (archive.to !== this.#sweptTo)
+      this.#nextSweepAtMs = Math.min(this.#nextSweepAtMs, this.#nowMs + this.#nodeLimits.archiveSweepAfterMs);
+    if (isDone && this.#nowMs < this.#nextSweepAtMs) return null;
+    const atMs = platform.clock.nowMs();
+    const changed = isDone ? { names: [], files: [] } : await this.#rewriteFiles(group, unpurged, deletionIndex);
+    // `cleanTo` is 0 rather than `watermark`: it would also cover the files added since that watermark, which may still
+    // contain the traces (rule J5).
+    if (changed.names.length > 0) return { what: 'clean', to: archive.to, ...changed, cleanTo: emptyLog.index, atMs };
+    // A file written before the deletion may exist although the log does not list it yet. It can be swept once its
+    // range is archived.
+    if (!isDone && dueTo < deletionIndex) return null;
+    await this.#sweep(archive, !isDone);
+    const isUnchanged = isDone && archive.to === this.#sweptTo;
+    this.#nextSweepAtMs =
+      this.#nowMs + (isUnchanged ? limits.archiveSweepEveryMs : this.#nodeLimits.archiveSweepAfterMs);
+    this.#sweptTo = archive.to;
+    return isDone ? null : { what: 'clean', to: archive.to, names: [], files: [], cleanTo: deletionIndex, atMs };
+  }
+
+  /**
+   * Rewrites a batch of the unpurged files. An empty `names` result means that none remain. Rejects if every remaining
+   * file fails.
+   */
+  async #rewriteFiles(
+    group: LogGroup,
+    unpurged: readonly UnpurgedFile[],
+    deletionIndex: LogIndex,
+  ): Promise<{ readonly names: readonly string[]; readonly files: readonly ArchivedFile[] }> {
+    // This index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the deletions are
+    // loaded, so they are complete up to it.
+    const cleanTo = group.replica.status.applied;
+    const deletions = await this.#loadDeletions(group);
+    const names: string[] = [];
+    const files: ArchivedFile[] = [];
+    let failure: Error | null = null;
+    await this.#findAffectedFiles(unpurged, deletions, deletionIndex);
+    for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurged)) {
+      this.#faultyFiles.delete(file.name);
+      const traceIds = collectDeletedIds(deletions, { after: previousWatermark, upTo: cleanTo });
+      try {
+        const written = await this.#options.worker.purge({ file, traceIds, cleanTo });
+        if (written[0]?.name === file.name) {
+          this.#mayHaveDeletedTraces.set(file.name, false);
+          continue;
+        }
+        // Until the log lists the new file, the old one remains a candidate.
+        names.push(file.name);
+        files.push(...written);
+      } catch (error) {
+        // A failure of one file does not prevent the others from being purged.
+        if (error instanceof ArchiveFileError) this.#faultyFiles.set(file.name, listSkippedFiles(error));
+        else failure = toError(error);
+      }
+      if (names.length === maxFilesPerEntry) break;
+    }
+    if (failure !== null && names.length === 0) throw failure;
+    if (this.#faultyFiles.size > 0 && names.length === 0)
+      throw new ArchiveFileError(
+        [...this.#faultyFiles.values()].flat().sort((a, b) => a.name.localeCompare(b.name)),
+        'deleted traces remain until these files are restored or accepted: ',
+      );
+    return { names, files };
+  }
+
+  /**
+   * Returns the files that may contain deleted traces: first those without a known fault, then a few faulty ones in
+   * rotation.
+   */
+  #selectCandidates(unpurged: readonly UnpurgedFile[]): readonly UnpurgedFile[] {
+    const affected = unpurged.filter(({ file }) => this.#mayHaveDeletedTraces.get(file.name) === true);
+    const byName = new Map(affected.map((candidate) => [candidate.file.name, candidate]));
+    for (const name of this.#faultyFiles.keys()) if (!byName.has(name)) this.#faultyFiles.delete(name);
+    return [
+      ...affected.filter(({ file }) => !this.#faultyFiles.has(file.name)),
+      ...[...this.#faultyFiles.keys()].slice(0, maxFaultyRetries).flatMap((name) => byName.get(name) ?? []),
+    ];
+  }
+
+  /** Uses this node's archive trace index to determine which files may contain deleted traces. */
+  async #findAffectedFiles(
+    unpurged: readonly UnpurgedFile[],
+    deletions: readonly TombstonePart[],
+    deletionIndex: LogIndex,
+  ): Promise<void> {
+    const { reader = null } = this.#options;
+    if (this.#checkedUpTo !== deletionIndex) this.#mayHaveDeletedTraces.clear();
+    this.#checkedUpTo = deletionIndex;
+    const unchecked = unpurged.filter(({ file }) => !this.#mayHaveDeletedTraces.has(file.name));
+    if (unchecked.length === 0) return;
+    const files = unchecked.map(({ file }) => file);
+    const affectedNames = new Set(reader === null ? files.map(({ name }) => name) : []);
+    const lowestWatermark = unchecked.reduce((min, { cleanTo }) => (cleanTo < min ? cleanTo : min), deletionIndex);
+    const traceIds =
+      reader === null
+        ? new Uint8Array(0)
+        : collectDeletedIds(deletions, { after: lowestWatermark, upTo: deletionIndex });
+    for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes)
+      for (const { name } of await this.#findFilesWithTrace(traceIds.subarray(offset, offset + traceIdBytes), files))
+        affectedNames.add(name);
+    for (const { name } of files) this.#mayHaveDeletedTraces.set(name, affectedNames.has(name));
+  }
+
+  /** A file that could not be indexed because of a fault is assumed to contain every trace. */
+  async #findFilesWithTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
+    try {
+      return ((await this.#options.reader?.locateTrace(traceId, files)) ?? []).map(({ file }) => file);
+    } catch (error) {
+      if (!(error instanceof UnindexedFilesError) || error.faults.length === 0) throw error;
+      return [...error.locations.map(({ file }) => file), ...error.unindexedFiles];
+    }
+  }
+
+  async #loadDeletions({ facts }: LogGroup): Promise<readonly TombstonePart[]> {
+    const { erased } = facts.current;
+    return erased === undefined ? [] : this.#options.node.parts.eraseJournal.upTo(erased);
+  }
+
+  async #sweep({ epoch, to, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {
+    const { entries } = this.#options.node.parts.journal;
+    const files = listLiveFiles(entries);
+    const adopted = findAdoptedFiles(entries, epoch);
+    const names = new Set(files.map(({ name }) => name));
+    await this.#options.worker.sweep({ epoch, to, newest: newest.index, names, completesDeletion, adopted }, files);
+  }
+}

@@ -1,0 +1,608 @@
+/**
+ * Copies the log into the archive. Runs on the leader, on nodes with --archive (docs/archive.md). Each range of the log
+ * is archived exactly once, across any changes of leader:
+ *
+ * - J1: file boundaries depend only on the log (range-splitter.ts).
+ * - J2: an `archive` entry continues where the latest one ended (`ControlProposer.proposeArchive`), so a range that
+ *   another leader has archived in the meantime is not archived again.
+ * - J3: nothing expires before it is archived.
+ *
+ * Deleted traces are not archived, and are purged from existing files (archive-purger.ts).
+ *
+ * A cluster that has inherited the archive does not change it until it has taken it over (rule J8, take-over.ts).
+ *
+ * When more than one file is due, followers write some of them (write-delegator.ts).
+ *
+ * Client reads and writes never wait for the object store: while it is down, the log grows.
+ */
+import { toError } from '../common/errors.ts';
+import { hourMs } from '../common/units.ts';
+import { Backoff } from '../platform/backoff.ts';
+import type { LogGroup } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
+import { Sleeper } from '../platform/timers.ts';
+import {
+  type ArchiveState,
+  asIndex,
+  emptyLog,
+  type Entry,
+  type LogIndex,
+  type NodeId,
+  toNodeId,
+} from '../raft/types.ts';
+import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
+import { formatLevelOfProofs, formatLevelOfTakeOver } from '../raft/format-level.ts';
+import { BlockReader } from '../store/blocks/block-reader.ts';
+import { takingTracesOut } from '../store/blocks/without-traces.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
+import type { ArchivedFile, ArchiveRecord, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
+import { NotInLogError } from '../store/log/block-log.ts';
+import type { HoldChange } from '../store/log/hold-list.ts';
+import { findArchiveSettings } from '../store/log/archive-journal.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
+import { type ArchiverProgress, idleProgress } from './archive-status.ts';
+import type { ArchiveReader } from './archive-reader.ts';
+import type { ArchiveWorker } from './archive-worker.ts';
+import { ArchivePurger, type PurgerOptions, type PurgeStep } from './archive-purger.ts';
+import { ArchiveExpiryClock } from './expiry-clock.ts';
+import { parseHeldTraceId } from './file-name.ts';
+import { listHeldCopies, listExpiredFiles, listFilesToDelete, listLiveFiles, listSkippedRanges } from './live-files.ts';
+import type { LocationControl } from './location-control.ts';
+import { type ArchiveRange, RangeSplitter } from './range-splitter.ts';
+import { buildClaim, hasEverListedFiles, getOwnership } from './ownership.ts';
+import { StatePublisher } from './state-publisher.ts';
+import { TakeOver } from './take-over.ts';
+import { readAdjacentBlocks } from './adjacent-blocks.ts';
+import { WriteDelegator } from './write-delegator.ts';
+
+export interface ArchiveOptions extends Pick<PurgerOptions, 'acceptance'> {
+  /** The value of --archive, for messages and status. */
+  readonly location: string;
+  readonly settings: ArchiveSettings;
+  /** Without `control`, the location has no owner, and cannot be taken over. */
+  readonly worker: ArchiveWorker & { readonly control?: LocationControl };
+  /** Finds the files that may contain a trace. If absent, a purge reads every file. */
+  readonly reader?: ArchiveReader | null;
+}
+
+type RecordStep<Kind> = Omit<
+  Extract<ArchiveRecord, { readonly what: Kind }>,
+  'epoch' | 'previous' | 'holds' | 'settings'
+>;
+
+/** An `archive` record without the fields that all records share (epoch, chain links and settings). */
+export type ArchiveStep =
+  | { readonly what: 'begin' | 'stop'; readonly to: LogIndex }
+  | {
+      readonly what: 'expire';
+      readonly to: LogIndex;
+      readonly names: readonly string[];
+      readonly held: readonly ArchivedFile[];
+    }
+  | ({ readonly what: 'holds'; readonly to: LogIndex; readonly holdsBack: boolean } & HoldChange)
+  | { readonly what: 'skip'; readonly first: LogIndex; readonly to: LogIndex }
+  | RecordStep<'inherit'>
+  | RecordStep<'take-over'>
+  | PurgeStep
+  | {
+      readonly what: 'files';
+      readonly first: LogIndex;
+      readonly to: LogIndex;
+      readonly files: readonly ArchivedFile[];
+    };
+
+export class Archiver {
+  readonly #node: RaftNode;
+  readonly #options: ArchiveOptions;
+  readonly #pollDelay: Sleeper;
+  #isStopped = false;
+  #loop: Promise<void> | null = null;
+  /** Null unless this node is the leader. */
+  #splitter: RangeSplitter | null = null;
+  /** `#splitter` starts after this entry. */
+  #archivedTo = emptyLog.index;
+  /** Files that are written but not yet recorded in the log, keyed by the first index of their range. */
+  readonly #writtenFiles = new Map<LogIndex, readonly ArchivedFile[]>();
+  readonly #delegator: WriteDelegator;
+  /** The write in progress, for this node or for the leader. Writes run one at a time to bound the worker's memory. */
+  #activeWrite: Promise<void> | null = null;
+  /**
+   * Files that were removed or skipped up to this entry have been deleted from the object store. Null until the first
+   * such cleanup by this leader.
+   */
+  #removedUpTo: LogIndex | null = null;
+  #nextExpiryAtMs = 0;
+  #holdsAtLastExpiry: readonly Hold[] = [];
+  #expiryClock = new ArchiveExpiryClock();
+  /** Null unless this node is the leader. */
+  #purger: ArchivePurger | null = null;
+  /** Null unless this node is the leader. */
+  #publisher: StatePublisher | null = null;
+  #isOwnerChecked = false;
+  /** Makes writing due files alternate with purging, so that neither starves the other. */
+  #didPurgeLast = false;
+  #failure: Error | null = null;
+  /** Per node: the spans written since this node became leader, and the time spent writing them. */
+  readonly #writeStats = new Map<NodeId, { readonly spans: number; readonly elapsedMs: number }>();
+  #failingSinceMs: number | null = null;
+  #lastWriteDurationMs = 0;
+  readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
+
+  constructor(node: RaftNode, options: ArchiveOptions) {
+    this.#node = node;
+    this.#options = options;
+    this.#pollDelay = new Sleeper(node.parts.platform.clock);
+    this.#delegator = new WriteDelegator({
+      node,
+      worker: options.worker,
+      onWritten: (range, files, writer, elapsedMs) => this.#recordWritten(range, files, writer, elapsedMs),
+    });
+    const { journal, log } = node.parts;
+    options.worker.control?.guard(() => buildClaim(journal.entries, log.clusterId ?? ''));
+  }
+
+  /** Starts the background loop. Call this once the node is running. */
+  start(): void {
+    this.#loop = this.#run();
+  }
+
+  /** The oldest range that is ready to be written. Null if there is none, or if this node is not the leader. */
+  get nextDueRange(): ArchiveRange | null {
+    const { group, parts } = this.#node;
+    const archivedTo = (group && getArchiveState(group.facts.current, parts.log.clusterId)?.to) ?? emptyLog.index;
+    // The archive may have advanced since the last poll.
+    return this.#splitter?.dueRanges.find(({ first }) => first > archivedTo) ?? null;
+  }
+
+  /** The range that an operator may skip: the next due one, or everything up to an entry that no node can supply. */
+  get skippableRange(): Pick<ArchiveRange, 'first' | 'last'> | null {
+    const { nextDueRange } = this;
+    const nextIndex = this.#splitter?.next;
+    if (nextDueRange !== null || nextIndex === undefined || this.#node.parts.entries.getRepairError(nextIndex) === null)
+      return nextDueRange;
+    return { first: asIndex(this.#archivedTo + 1), last: nextIndex };
+  }
+
+  /** Polls immediately and resets the backoff. Called after an operator has changed something. */
+  wake(): void {
+    this.#backoff.reset();
+    this.#pollDelay.wake();
+  }
+
+  get progress(): ArchiverProgress {
+    const { nextDueRange } = this;
+    const { log, platform } = this.#node.parts;
+    const group = this.#groupIfLeader;
+    if (group === null) return idleProgress;
+    // If no range is due, for example because the log is unreadable, the lag is the duration of the current failure.
+    const lagMs =
+      nextDueRange === null
+        ? platform.clock.monotonicMs() - (this.#failingSinceMs ?? Infinity)
+        : group.expiry.entryTimeMs(log.lastTimeMs) - nextDueRange.dueMs;
+    return {
+      nextMs: this.#splitter?.periodEndMs ?? null,
+      lagMs: Math.max(0, Math.round(lagMs)),
+      failure: this.#failure?.message ?? this.#publisher?.failure ?? null,
+      spansPerHour: this.#spansPerHour,
+    };
+  }
+
+  /** The error of the last purge attempt. Null if it succeeded, or if this node is not the leader. */
+  get purgeFailure(): string | null {
+    return this.#purger?.failure ?? null;
+  }
+
+  /** The combined throughput of all connected nodes. */
+  get #spansPerHour(): number | null {
+    const { peers, self } = this.#node.parts;
+    const rates = [...this.#writeStats].flatMap(([node, { spans, elapsedMs }]) =>
+      node === toNodeId(self) || peers.get(node)?.connected === true ? [(spans * hourMs) / elapsedMs] : [],
+    );
+    return rates.length === 0 ? null : Math.round(rates.reduce((sum, rate) => sum + rate));
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      const delayMs = await this.#poll().then(
+        () => {
+          this.#failure = null;
+          this.#failingSinceMs = null;
+          this.#backoff.reset();
+          return this.#node.parts.limits.archiveLookMs;
+        },
+        (error: unknown) => this.#handleFailure(toError(error)),
+      );
+      // Skip the delay during shutdown.
+      if (!this.#isStopped) await this.#pollDelay.sleep(delayMs);
+    }
+  }
+
+  #handleFailure(error: Error): number {
+    const { logger } = this.#node.parts;
+    // The next leader will retry.
+    if (this.#isStopped || this.#groupIfLeader === null) return this.#node.parts.limits.archiveLookMs;
+    // An operator skipped the range that was being written, and it has expired.
+    if (error instanceof NotInLogError) this.#splitter = null;
+    const isNewError = this.#failure?.message !== error.message;
+    this.#failure = error;
+    this.#failingSinceMs ??= this.#node.parts.platform.clock.monotonicMs();
+    if (isNewError)
+      logger.warn(
+        { error: error.message, place: this.#options.location },
+        'the archive cannot be written: it is tried again, and nothing expires until then',
+      );
+    return this.#backoff.next();
+  }
+
+  get #groupIfLeader(): LogGroup | null {
+    const { group } = this.#node;
+    return group?.replica.status.role === 'leader' ? group : null;
+  }
+
+  async #poll(): Promise<void> {
+    const group = this.#groupIfLeader;
+    if (group === null) {
+      this.#splitter = null;
+      this.#writtenFiles.clear();
+      this.#delegator.reset();
+      this.#removedUpTo = null;
+      this.#expiryClock = new ArchiveExpiryClock();
+      this.#purger = null;
+      this.#publisher = null;
+      return;
+    }
+    const archive = getArchiveState(group.facts.current, this.#node.parts.log.clusterId);
+    if (archive?.holdsBack !== true) {
+      if (archive !== null) await this.#node.parts.journal.upTo(archive);
+      this.#proposeBegin(group, archive);
+      return;
+    }
+    const ownership = getOwnership(await this.#node.parts.journal.upTo(archive));
+    if (ownership !== 'owned')
+      this.#options.acceptance?.pending?.fail(
+        new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
+      );
+    if (ownership === 'taking-over') return this.#takeOver();
+    if (ownership === 'owned' && (await this.#inheritIfForeign(group, archive))) return;
+    if (ownership === 'owned') await this.#publish(group);
+    const splitter = await this.#scanLog(group, archive);
+    // The journal may have advanced in the meantime.
+    if (getOwnership(this.#node.parts.journal.entries) !== 'owned') return;
+    const [range] = splitter.dueRanges;
+    const dueTo = range?.last ?? asIndex(splitter.next - 1);
+    this.#didPurgeLast = (range === undefined || !this.#didPurgeLast) && (await this.#purge(group, archive, dueTo));
+    if (this.#didPurgeLast) return;
+    if (range === undefined) {
+      this.#advanceLogTimeIfIdle(group, splitter);
+      await this.#expireFiles(group, archive);
+      return;
+    }
+    for (const first of this.#writtenFiles.keys()) if (first < range.first) this.#writtenFiles.delete(first);
+    if (!this.#writtenFiles.has(range.first)) await this.#writeDueRanges(splitter.dueRanges);
+    const files = this.#writtenFiles.get(range.first);
+    // The proposal fails harmlessly if another leader has recorded the same range in the meantime.
+    if (files !== undefined)
+      this.#propose(group, archive, { what: 'files', first: range.first, to: range.last, files });
+  }
+
+  /**
+   * A recovered cluster has no `inherit` entry if it was recovered by 0.6.0 or older, or if its log ends before the
+   * archive began. If the location belongs to its predecessor, this appends the entry, so that all nodes report the
+   * files missing from their journal. Returns true in that case.
+   */
+  async #inheritIfForeign(group: LogGroup, archive: ArchiveState): Promise<boolean> {
+    const { control } = this.#options.worker;
+    const cluster = this.#node.parts.log.clusterId ?? '';
+    const mayNeedInherit = isRecovered(cluster) && group.replica.status.formatLevel >= formatLevelOfTakeOver;
+    if (control === undefined || this.#isOwnerChecked || !mayNeedInherit || !this.#isNewArchive) return false;
+    const { owner } = await control.survey({ epoch: this.#epoch });
+    if (owner?.writer !== 'nodes' || owner.cluster === cluster || !isSameLineage(owner.cluster, cluster)) {
+      this.#isOwnerChecked = true;
+      return false;
+    }
+    // `atMs: 0` marks all holds as placed by this cluster.
+    this.#propose(group, archive, {
+      what: 'inherit',
+      to: archive.to,
+      cluster: owner.cluster,
+      atMs: 0,
+      holdsBack: true,
+    });
+    return true;
+  }
+
+  async #takeOver(): Promise<void> {
+    const { settings, worker } = this.#options;
+    const request = this.#node.parts.journal.entries.findLast((entry) => entry.what === 'take-over');
+    if (request === undefined || worker.control === undefined) throw new Error('this archive cannot be taken over');
+    // Discard these, because their backoff and cached state predate the take-over.
+    this.#purger = null;
+    this.#publisher = null;
+    const isStopped = (): boolean => this.#isStopped;
+    await new TakeOver({ node: this.#node, control: worker.control, settings, isStopped }).run(request);
+  }
+
+  async #publish(group: LogGroup): Promise<void> {
+    const { control } = this.#options.worker;
+    if (control === undefined) return;
+    this.#publisher ??= new StatePublisher(this.#node, control);
+    await this.#publisher.publish(group);
+  }
+
+  /** Runs one purge step. Returns whether it proposed an entry. */
+  async #purge(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<boolean> {
+    this.#purger ??= new ArchivePurger({ node: this.#node, ...this.#options });
+    const step = await this.#purger.runStep(group, archive, dueTo);
+    if (step !== null) this.#propose(group, archive, step);
+    return step !== null;
+  }
+
+  /** Writes the first range that no follower is writing, and delegates the following ones. */
+  async #writeDueRanges(nextDueRange: readonly ArchiveRange[]): Promise<void> {
+    const timeoutMs = Math.max(minFollowerTimeoutMs, 2 * this.#lastWriteDurationMs);
+    const [localRange, ...otherRanges] = nextDueRange.filter(
+      (range) => !this.#writtenFiles.has(range.first) && !this.#delegator.isAssigned(range, timeoutMs),
+    );
+    // The very first file is written alone, because it validates the location. While the store is failing, only the
+    // leader retries.
+    if (!this.#isNewArchive && this.#failure === null) this.#delegator.assign(otherRanges);
+    if (localRange === undefined) return;
+    // Wait for any write that the previous leader delegated to this node.
+    await this.#activeWrite;
+    if (this.#isStopped) return;
+    const { platform, self } = this.#node.parts;
+    const startedMs = platform.clock.monotonicMs();
+    const files = await this.#write(localRange, nextDueRange.length > 1);
+    this.#lastWriteDurationMs = Math.max(1, platform.clock.monotonicMs() - startedMs);
+    this.#recordWritten(localRange, files, toNodeId(self), this.#lastWriteDurationMs);
+  }
+
+  #recordWritten({ first }: ArchiveRange, files: readonly ArchivedFile[], writer: NodeId, elapsedMs: number): void {
+    this.#writtenFiles.set(first, files);
+    const stats = this.#writeStats.get(writer) ?? { spans: 0, elapsedMs: 0 };
+    const spans = files.reduce((sum, file) => sum + file.spans, stats.spans);
+    this.#writeStats.set(writer, { spans, elapsedMs: stats.elapsedMs + elapsedMs });
+  }
+
+  /** Writes a range that the leader delegated to this node. Returns null if the node cannot do so now. */
+  async writeForLeader({
+    first,
+    last,
+    seenTo,
+  }: Pick<ArchiveRange, 'first' | 'last' | 'seenTo'>): Promise<readonly ArchivedFile[] | null> {
+    const { group, parts } = this.#node;
+    const archive = group && getArchiveState(group.facts.current, parts.log.clusterId);
+    // Unapplied entries may still change, and an archived range is never written again.
+    if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
+    const settings = findArchiveSettings(await parts.journal.upTo(archive).catch(() => []), first);
+    const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#groupIfLeader === null;
+    if (settings === null || !isAvailable || this.#isNewArchive || getOwnership(parts.journal.entries) !== 'owned')
+      return null;
+    return this.#write({ first, last, seenTo, settings }, true).catch(() => null);
+  }
+
+  get #epoch(): string {
+    return getClusterEpoch(this.#node.parts.log.clusterId ?? '');
+  }
+
+  /**
+   * Proposes the `begin` entry, after which nothing expires before it is archived. Entries that have already expired
+   * are not archived.
+   */
+  #proposeBegin(group: LogGroup, archive: ArchiveState | null): void {
+    const base = group.replica.base.position.index;
+    this.#propose(group, archive, { what: 'begin', to: asIndex(Math.max(base, archive?.to ?? 0)) });
+  }
+
+  #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
+    const { links } = this.#node.parts.journal;
+    const { proofs = false, ...settings } = this.#options.settings;
+    // Older nodes would write the same files without a Merkle tree.
+    const hasProofs = proofs && replica.status.formatLevel >= formatLevelOfProofs;
+    const record: ArchiveRecord = {
+      ...step,
+      ...links,
+      epoch: this.#epoch,
+      settings: hasProofs ? { ...settings, proofs } : settings,
+    };
+    return replica.control.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
+  }
+
+  /** Feeds the entries applied since the last poll to the range splitter. */
+  async #scanLog({ replica }: LogGroup, archive: ArchiveState): Promise<RangeSplitter> {
+    const { journal, limits: nodeLimits, platform } = this.#node.parts;
+    // Read this first: the journal loaded below has the settings only for files that start at or before this index.
+    const { applied } = replica.status;
+    await journal.upTo(archive);
+    let splitter = this.#splitter;
+    if (splitter === null || (this.#archivedTo !== archive.to && !splitter.dropArchived(archive.to)))
+      splitter = new RangeSplitter({
+        // Entries that expired before they were archived are lost, so continue with the first remaining one.
+        first: asIndex(Math.max(archive.to, replica.base.position.index) + 1),
+        getSettings: (first) => findArchiveSettings(journal.entries, first) ?? this.#options.settings,
+        maxRawBytes: nodeLimits.archiveRawBytesMax,
+        marginMs: nodeLimits.archiveAroundMs,
+        getRawBytes: ({ payload }) => new BlockReader(payload, platform.codec).rawBytes,
+      });
+    this.#splitter = splitter;
+    this.#archivedTo = archive.to;
+    while (splitter.next <= applied && splitter.dueRanges.length < maxLookaheadRanges && !this.#isStopped) {
+      const batch = await this.#readEntries(splitter.next, applied).catch((error: unknown) => {
+        if (splitter.dueRanges.length === 0) throw error;
+        return null;
+      });
+      // The ranges before an unreadable entry are written first.
+      if (batch === null) break;
+      for (const entry of batch) splitter.add(entry);
+      await platform.executor.nextTurn();
+    }
+    return splitter;
+  }
+
+  /**
+   * Expires whole files in two steps: the log records the expiry, and then the files are deleted. A new leader repeats
+   * the deletion, in case its predecessor crashed in between.
+   */
+  async #expireFiles(group: LogGroup, archive: ArchiveState): Promise<void> {
+    const { journal, limits: nodeLimits, platform } = this.#node.parts;
+    const { entries } = journal;
+    if (this.#removedUpTo !== archive.newest.index) {
+      const files = listFilesToDelete(entries, this.#removedUpTo);
+      if (files.length > 0) await this.#options.worker.remove(files, listHeldCopies(journal));
+      const skipped = listSkippedRanges(entries);
+      if (skipped.length > 0) await this.#options.worker.removeRanges(skipped);
+      this.#removedUpTo = archive.newest.index;
+    }
+    const nowMs = platform.clock.monotonicMs();
+    const timeMs = this.#expiryClock.timeMs(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
+    const { holds } = journal;
+    // A change of holds bypasses the interval, so that released traces expire immediately.
+    if (timeMs === null || (nowMs < this.#nextExpiryAtMs && this.#holdsAtLastExpiry === holds)) return;
+    const { names, held: heldCopies } = await this.#copyHeldTraces(listExpiredFiles(journal, timeMs), holds);
+    // If the journal has advanced in the meantime, the proposal fails and the next poll retries (rule J2).
+    if (names.length > 0 && !this.#propose(group, archive, { what: 'expire', to: archive.to, names, held: heldCopies }))
+      return;
+    this.#holdsAtLastExpiry = holds;
+    this.#nextExpiryAtMs = heldCopies.length < maxHeldCopiesPerEntry ? nowMs + nodeLimits.archiveExpireEveryMs : nowMs;
+  }
+
+  /**
+   * Copies held traces out of expiring files. Returns the names of the files that may now expire, which excludes
+   * unreadable ones, and the copies.
+   */
+  async #copyHeldTraces(
+    files: readonly ArchivedFile[],
+    holds: readonly Hold[],
+  ): Promise<{ readonly names: readonly string[]; readonly held: readonly ArchivedFile[] }> {
+    const traceIds = [...new Set(holds.map(({ traceId }) => traceId))];
+    const names: string[] = [];
+    const heldCopies: ArchivedFile[] = [];
+    for (const file of files) {
+      if (heldCopies.length >= maxHeldCopiesPerEntry || this.#isStopped) break;
+      try {
+        if (traceIds.length > 0 && parseHeldTraceId(file.name) === null)
+          heldCopies.push(...(await this.#options.worker.copyTraces(file, traceIds)));
+        names.push(file.name);
+      } catch (error) {
+        const { message } = toError(error);
+        this.#node.parts.logger.warn(
+          { error: message, file: file.name },
+          'a file of the archive does not expire, because held traces cannot be copied out of it',
+        );
+      }
+    }
+    return { names, held: heldCopies };
+  }
+
+  /**
+   * Proposes an entry that only advances the log's time. Without new spans, no entry would otherwise mark the end of
+   * the period, or of the minute after it.
+   */
+  #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { next, awaitedTimeMs }: RangeSplitter): void {
+    const { lastTimeMs } = this.#node.parts.log;
+    const isIdle = next > replica.status.last && awaitedTimeMs !== null && lastTimeMs < awaitedTimeMs;
+    if (isIdle && expiry.entryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeTime();
+  }
+
+  /** Whether the log has never listed a file. */
+  get #isNewArchive(): boolean {
+    return !hasEverListedFiles(this.#node.parts.journal.entries);
+  }
+
+  #write(range: Omit<ArchiveRange, 'dueMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
+    const { first, last, settings } = range;
+    const { erased } = this.#node.requireGroup();
+    // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
+    const snapshot = erased.asOf(erased.newest);
+    const blocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> => this.#readBlocks(from, last, snapshot);
+    const { keep, proofs = false } = settings;
+    const files = this.#options.worker.write({
+      cluster: this.#node.parts.log.clusterId ?? '',
+      isNew: this.#isNewArchive,
+      epoch: this.#epoch,
+      first,
+      last,
+      cleanTo: snapshot.newest,
+      keep,
+      proofs,
+      isUrgent,
+      blocks,
+      adjacentBlocks: () => this.#readAdjacentBlocks(range, snapshot),
+    });
+    const clearActiveWrite = (): void => {
+      this.#activeWrite = null;
+    };
+    this.#activeWrite = files.then(clearActiveWrite, clearActiveWrite);
+    return files;
+  }
+
+  #readAdjacentBlocks(range: Omit<ArchiveRange, 'dueMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
+    const { journal, limits: nodeLimits, log } = this.#node.parts;
+    const { facts, index, replica } = this.#node.requireGroup();
+    // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
+    // assigned to different files. The base can be ahead of what this node has applied.
+    const archivedIndexes = [facts.current, replica.base.facts].map(
+      (metadata) => (metadata && getArchiveState(metadata, log.clusterId)?.to) ?? 0,
+    );
+    if (Math.max(...archivedIndexes) >= range.first)
+      throw new NotInLogError(
+        `another node has archived the entries from ${range.first} on, or an operator gave them up`,
+      );
+    return readAdjacentBlocks(range, {
+      marginMs: nodeLimits.archiveAroundMs,
+      archiveStart: journal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
+      base: replica.base.position.index,
+      windows: index.windows,
+      read: (from, last) => this.#readEntries(from, last),
+      blocks: (from, last) => this.#readBlocks(from, last, tombstones),
+    });
+  }
+
+  /** Waits for the repair of a corrupt entry, but only until a deadline, because no node may have a good copy. */
+  async #readEntries(first: LogIndex, last: LogIndex): Promise<readonly Entry[]> {
+    const { entries, platform } = this.#node.parts;
+    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+    return entries.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
+      if (entries.getRepairError(first) === null) throw error;
+      throw new Error(
+        `log entry ${first} is damaged, and no node has sent a copy: start all nodes, or give up what is not archived up to there with \`quorate archive skip\``,
+      );
+    });
+  }
+
+  /** Yields batches of block entries, with deleted traces removed. */
+  async *#readBlocks(first: LogIndex, last: LogIndex, tombstones: TombstoneSet): AsyncGenerator<readonly Entry[]> {
+    const { codec, executor } = this.#node.parts.platform;
+    for (let nextIndex = first; nextIndex <= last;) {
+      const batch = await this.#readEntries(nextIndex, last);
+      // After a new deletion, this node may have started to purge its blocks while another writer has not.
+      if (this.#node.requireGroup().erased.newest !== tombstones.newest)
+        throw new Error('traces were deleted while a file of the archive was written, so it is written again');
+      nextIndex = asIndex(nextIndex + batch.length);
+      const blocks: Entry[] = [];
+      for (const entry of batch.filter(({ kind }) => kind === 'block')) {
+        const payload = tombstones.isEmpty
+          ? entry.payload
+          : await executor.run(takingTracesOut(entry.payload, tombstones, codec));
+        blocks.push({ ...entry, payload });
+      }
+      yield blocks;
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isStopped = true;
+    this.#pollDelay.wake();
+    await this.#options.worker.close();
+    await this.#loop;
+  }
+}
+
+/** Maximum number of due ranges to find in advance. The rest of a long backlog is scanned later. */
+const maxLookaheadRanges = 8;
+/** Soft limit on the copies of held traces in one `expire` entry. The remaining files expire at the next poll. */
+const maxHeldCopiesPerEntry = 1_000;
+/** The minimum time that a follower is given to write a range. */
+const minFollowerTimeoutMs = 10_000;

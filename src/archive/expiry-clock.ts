@@ -1,0 +1,32 @@
+/**
+ * A rate-limited clock that the leader uses to expire archive files. A wrong wall clock must not delete the archive,
+ * even if no other voter can cross-check that clock, and even if its times are already in the log. Invariants:
+ *
+ *   time <= safe time of the clock guard
+ *   time starts at the newest archived span, or at the first file expiry if that is earlier
+ *   time advances at most `expiryPaceMax` times as fast as monotonic time
+ */
+import { limits } from '../common/limits.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
+import { computeExpiryMs } from './live-files.ts';
+
+export class ArchiveExpiryClock {
+  #last: { readonly timeMs: number; readonly atMs: number } | null = null;
+
+  /**
+   * Advances the clock and returns its time, or null while nothing may expire. Call this frequently: allowance that one
+   * call leaves unused does not carry over. `safeMs` comes from `ClockGuard`.
+   */
+  timeMs(nowMs: number, safeMs: number | null, files: () => readonly ArchivedFile[]): number | null {
+    const last = this.#last ?? { timeMs: getInitialTimeMs(files()), atMs: nowMs };
+    if (last.timeMs === Infinity) return null;
+    const rateLimitMs = last.timeMs + (nowMs - last.atMs) * limits.expiryPaceMax;
+    const timeMs = safeMs === null ? null : Math.min(safeMs, rateLimitMs);
+    this.#last = { timeMs: Math.max(last.timeMs, timeMs ?? 0), atMs: nowMs };
+    return timeMs;
+  }
+}
+
+/** Returns Infinity if there are no files. */
+const getInitialTimeMs = (files: readonly ArchivedFile[]): number =>
+  files.reduce((earliest, file) => Math.min(earliest, computeExpiryMs(file)), files.at(-1)?.lastMs ?? Infinity);

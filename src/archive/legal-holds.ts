@@ -1,0 +1,93 @@
+/**
+ * Legal holds: validates `quorate trace hold` and `release`, and finds the held traces that skipping a log range would
+ * lose.
+ */
+import type { LogIndex } from '../raft/types.ts';
+import { limits } from '../common/limits.ts';
+import { computeFingerprint } from '../store/blocks/fingerprint.ts';
+import type { TraceIndexer } from '../store/index/trace-indexer.ts';
+import type { Hold } from '../store/log/archive-record.ts';
+import { createHoldsUpdate } from '../store/log/hold-list.ts';
+import type { ArchiveJournal } from '../store/log/archive-journal.ts';
+import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
+
+type HoldRequest = Extract<ArchiveChange, { readonly what: 'hold' | 'release' }>;
+type Rejection = Extract<ArchiveChangeResult, { readonly outcome: 'refused' }>;
+
+export const createRejection = (code: Rejection['code'], message: string): Rejection => ({
+  outcome: 'refused',
+  code,
+  sentence: message,
+});
+export const createNotHeldRejection = ({ traceId }: Pick<HoldRequest, 'traceId'>): Rejection =>
+  createRejection('not-found', `trace ${traceId} is not held`);
+
+/** Returns the next `holds` entry, a rejection, or null if the trace is already held for this ticket. */
+export function planHoldChange(
+  { entries, holds, holdsEntries }: Pick<ArchiveJournal, 'entries' | 'holds' | 'holdsEntries'>,
+  change: HoldRequest,
+  nowMs: number,
+): ReturnType<typeof createHoldsUpdate> | Rejection | null {
+  const { traceId, ticket } = change;
+  const traceHolds = holds.filter((hold) => hold.traceId === traceId);
+  const matching = traceHolds.filter((hold) => ticket === null || hold.ticket === ticket);
+  if (change.what === 'release') {
+    const [match, secondMatch] = matching;
+    if (traceHolds.length === 0) return createNotHeldRejection(change);
+    if (match === undefined)
+      return createRejection(
+        'conflict',
+        `trace ${traceId} is not held for that ticket, but for ${formatTickets(traceHolds)}`,
+      );
+    if (secondMatch !== undefined)
+      return createRejection(
+        'conflict',
+        `trace ${traceId} is held for ${formatTickets(matching)}: give the ticket that has ended`,
+      );
+    return createHoldsUpdate(holdsEntries, { added: [], ended: [{ traceId, ticket: match.ticket }] });
+  }
+  if (matching.length > 0) return null;
+  // The trace may have been in a file that has expired since the caller looked it up.
+  if (entries.some(({ index, what }) => index > change.seen && (what === 'expire' || what === 'skip')))
+    return createRejection('unavailable', 'a part of the archive has expired in the meantime: retry');
+  if (holds.length >= limits.holdsMax)
+    return createRejection(
+      'conflict',
+      `there are ${limits.holdsMax} holds, and there cannot be more: release some first`,
+    );
+  return createHoldsUpdate(holdsEntries, {
+    added: [{ traceId, ticket: change.ticket, sinceMs: nowMs, by: change.by }],
+    ended: [],
+  });
+}
+
+const lookupConcurrency = 64;
+
+/** Returns the holds whose traces have spans in the log range [first, last]. */
+export async function findHoldsInRange(
+  index: Pick<TraceIndexer, 'lookup'>,
+  holds: readonly Hold[],
+  { first, last }: { readonly first: LogIndex; readonly last: LogIndex },
+): Promise<readonly Hold[]> {
+  const affected: Hold[] = [];
+  for (let start = 0; start < holds.length; start += lookupConcurrency) {
+    const batch = holds.slice(start, start + lookupConcurrency);
+    const blocks = await Promise.all(
+      batch.map(({ traceId }) => index.lookup(computeFingerprint(Buffer.from(traceId, 'hex')))),
+    );
+    affected.push(...batch.filter((_, i) => blocks[i]?.some((block) => block >= first && block <= last)));
+  }
+  return affected;
+}
+
+/** Explains that an operator cannot skip a range or stop the archive, because held traces would lose spans. */
+export const formatHoldConflict = (what: 'skip' | 'stop', affectedHolds: readonly Hold[]): string =>
+  `traces that are held for ${formatTickets(affectedHolds)} would lose spans: ${what === 'stop' ? 'start all nodes with --archive until these are archived, or release the traces' : 'first release them'} (\`quorate trace holds\` lists them)`;
+
+const maxListedTickets = 5;
+
+function formatTickets(holds: readonly Hold[]): string {
+  const tickets = [...new Set(holds.map(({ ticket }) => JSON.stringify(ticket)))];
+  const more = tickets.length > maxListedTickets ? [`${tickets.length - maxListedTickets} more tickets`] : [];
+  return new Intl.ListFormat('en-GB').format([...tickets.slice(0, maxListedTickets), ...more]);
+}

@@ -1,0 +1,150 @@
+/**
+ * Derives from the journal which archive files are live, which still need purging, and which have expired
+ * (--archive-keep).
+ */
+import { dayMs } from '../common/units.ts';
+import { asIndex, type LogIndex } from '../raft/types.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
+import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
+import { type FileNameRange, parseHeldTraceId } from './file-name.ts';
+
+export function getAddedFiles(entry: JournalEntry): readonly ArchivedFile[] {
+  if (entry.what === 'expire') return entry.held;
+  return 'files' in entry ? entry.files : [];
+}
+
+/** Returns the names of the files that an entry removes, because they expired or were rewritten by a purge. */
+const getRemovedNames = (entry: JournalEntry): readonly string[] =>
+  entry.what === 'expire' || entry.what === 'clean' ? entry.names : [];
+
+/** Returns the files that are currently part of the archive, oldest first. */
+export function listLiveFiles(entries: readonly JournalEntry[]): readonly ArchivedFile[] {
+  // Replay in journal order, because a removed name can be added again.
+  const live = new Map<string, ArchivedFile>();
+  for (const entry of entries) {
+    for (const name of 'names' in entry ? entry.names : []) live.delete(name);
+    for (const file of getAddedFiles(entry)) live.set(file.name, file);
+  }
+  return [...live.values()].toSorted((a, b) => a.first - b.first);
+}
+
+export interface UnpurgedFile {
+  readonly file: ArchivedFile;
+  /** The file's effective purge watermark: deletions up to this entry are purged from it. */
+  readonly cleanTo: LogIndex;
+}
+
+/** Returns the highest index up to which a `clean` entry declared all earlier files purged. */
+export const getPurgeWatermark = (entries: readonly JournalEntry[]): LogIndex =>
+  asIndex(entries.reduce((max, entry) => (entry.what === 'clean' ? Math.max(max, entry.cleanTo) : max), 0));
+
+/** Returns the live files that may still contain traces deleted up to `deletionIndex`. */
+export function listUnpurgedFiles(entries: readonly JournalEntry[], deletionIndex: LogIndex): readonly UnpurgedFile[] {
+  const live = new Set(listLiveFiles(entries));
+  const unpurged: UnpurgedFile[] = [];
+  // The watermark of a `clean` entry applies to all files that were added before it.
+  let watermark = asIndex(0);
+  for (const entry of entries.toReversed()) {
+    if (entry.what === 'clean') watermark = asIndex(Math.max(watermark, entry.cleanTo));
+    if (watermark >= deletionIndex) break;
+    for (const file of getAddedFiles(entry)) {
+      const cleanTo = asIndex(Math.max(watermark, file.cleanTo));
+      if (cleanTo < deletionIndex && live.has(file)) unpurged.push({ file, cleanTo });
+    }
+  }
+  return unpurged;
+}
+
+/** The progress of one deletion in the archive. These fields are part of the HTTP API. */
+export interface ArchivePurgeProgress {
+  /** Number of files that were rewritten or removed for this deletion. */
+  readonly files: number;
+  /** Number of files that may still contain the traces. */
+  readonly left: number;
+  /** When the purge completed, or null if a file may still contain the traces. */
+  readonly sinceMs: number | null;
+}
+
+/** `deletionIndex` is the last `erase` entry of the deletion. Returns null if no file is affected. */
+export function computePurgeProgress(
+  entries: readonly JournalEntry[],
+  deletionIndex: LogIndex,
+): ArchivePurgeProgress | null {
+  const left = listUnpurgedFiles(entries, deletionIndex).length;
+  const purgeEntries = entries.filter((entry) => entry.what === 'clean').filter(({ index }) => index > deletionIndex);
+  const completedAt = purgeEntries.findIndex(({ cleanTo }) => cleanTo >= deletionIndex);
+  const relevant = completedAt < 0 ? purgeEntries : purgeEntries.slice(0, completedAt + 1);
+  const files = relevant.reduce((sum, { names }) => sum + names.length, 0);
+  if (files === 0 && completedAt < 0 && left === 0) return null;
+  return { files, left, sinceMs: left > 0 ? null : (purgeEntries[completedAt]?.atMs ?? null) };
+}
+
+/**
+ * Returns when the file expires, or Infinity if it never does. The retention period comes from the file's directory
+ * name.
+ */
+export function computeExpiryMs({ name, lastMs }: ArchivedFile): number {
+  const [, days] = /^keep=(\d+)d\//.exec(name) ?? [];
+  return days === undefined ? Infinity : lastMs + Number(days) * dayMs;
+}
+
+/**
+ * Returns the files that have expired by `timeMs`. The copy of a held trace expires as soon as the trace is released.
+ */
+export function listExpiredFiles(
+  { entries, holds }: Pick<ArchiveJournal, 'entries' | 'holds'>,
+  timeMs: number,
+): readonly ArchivedFile[] {
+  const heldIds = new Set(holds.map(({ traceId }) => traceId));
+  return listLiveFiles(entries).filter((file) => {
+    const traceId = parseHeldTraceId(file.name);
+    return traceId === null ? computeExpiryMs(file) <= timeMs : !heldIds.has(traceId);
+  });
+}
+
+/** Returns the names of all copies of held traces, or null if no trace was ever held. */
+export const listHeldCopies = ({
+  entries,
+  holdsEntries,
+}: Pick<ArchiveJournal, 'entries' | 'holdsEntries'>): string[] | null =>
+  holdsEntries.length === 0
+    ? null
+    : listLiveFiles(entries).flatMap(({ name }) => (parseHeldTraceId(name) === null ? [] : [name]));
+
+/** A skipped range is cleaned up repeatedly for this many journal entries, because an upload may finish late. */
+const skipLookbackEntries = 32;
+
+/**
+ * Returns the ranges that operators skipped recently. A writer may have stored some of their files, which no entry will
+ * ever list, because the next file starts after the range (rule J2).
+ */
+export function listSkippedRanges(entries: readonly JournalEntry[]): readonly FileNameRange[] {
+  return entries.slice(-skipLookbackEntries).flatMap((entry) => {
+    if (entry.what !== 'skip') return [];
+    const { epoch, first, to: last } = entry;
+    const hasLiveFile = listLiveFiles(entries).some((file) => file.first <= last && first <= file.last);
+    return hasLiveFile ? [] : [{ epoch, first, last }];
+  });
+}
+
+/**
+ * Number of recent removal entries that a new leader replays, because its predecessor may have crashed before deleting
+ * their files.
+ */
+const removalLookbackEntries = 32;
+
+/**
+ * Returns the files that were removed from the journal after the entry `after`. If `after` is null, returns those that
+ * a previous leader may have left behind.
+ */
+export function listFilesToDelete(entries: readonly JournalEntry[], after: LogIndex | null): readonly ArchivedFile[] {
+  const names = new Set(
+    entries
+      .filter((entry) => getRemovedNames(entry).length > 0)
+      .slice(-removalLookbackEntries)
+      .filter(({ index }) => index > (after ?? 0))
+      .flatMap(getRemovedNames),
+  );
+  if (names.size > 0) for (const { name } of listLiveFiles(entries)) names.delete(name);
+  return entries.flatMap((entry) => getAddedFiles(entry).filter(({ name }) => names.has(name)));
+}

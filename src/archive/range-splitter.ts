@@ -1,0 +1,122 @@
+/**
+ * Splits the log into the ranges that archive files cover (rule J1). The boundaries depend only on the log, so every
+ * node computes the same ones:
+ *
+ *   A range ends before the first entry outside the period of its first span, or before the block that would make it too large.
+ *
+ * With --archive-keep rules, a range becomes due only after a margin of one more minute of log time
+ * (adjacent-blocks.ts).
+ */
+import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
+import type { ArchiveSettings } from '../store/log/archive-record.ts';
+
+/** The log entries that one file covers, or one file per retention period. */
+export interface ArchiveRange {
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  readonly settings: ArchiveSettings;
+  /** The entry time from which the range can be written. */
+  readonly dueMs: number;
+  /** The last entry of the margin after the range. Equals `last` if there are no retention rules. */
+  readonly seenTo: LogIndex;
+}
+
+export interface RangeSplitterOptions {
+  /** The first entry that is not archived yet. */
+  readonly first: LogIndex;
+  readonly getSettings: (first: LogIndex) => ArchiveSettings;
+  readonly maxRawBytes: number;
+  /** Returns the uncompressed size of a block's spans. */
+  readonly getRawBytes: (block: Entry) => number;
+  /** How much log time must pass after a range with retention rules before it is due. */
+  readonly marginMs: number;
+}
+
+/** Consumes every entry from `first` on, in order, and collects the ranges that are due. */
+export class RangeSplitter {
+  readonly #options: RangeSplitterOptions;
+  readonly #dueRanges: ArchiveRange[] = [];
+  /** Closed ranges whose margin has not elapsed yet, oldest first. */
+  readonly #pendingRanges: Omit<ArchiveRange, 'seenTo'>[] = [];
+  #first: LogIndex;
+  #nextIndex: LogIndex;
+  #settings: ArchiveSettings;
+  /** The time of the entry `#first`, or null if it has not been added yet. */
+  #firstEntryMs: number | null = null;
+  /** When the period of the open range ends, or null while it has no spans. */
+  #periodEndMs: number | null = null;
+  #rawBytes = 0;
+
+  constructor(options: RangeSplitterOptions) {
+    this.#options = options;
+    this.#first = options.first;
+    this.#nextIndex = options.first;
+    this.#settings = options.getSettings(options.first);
+  }
+
+  /** The index of the entry that `add` expects next. */
+  get next(): LogIndex {
+    return this.#nextIndex;
+  }
+  /** When the period of the open range ends, or null while it has no spans. */
+  get periodEndMs(): number | null {
+    return this.#periodEndMs;
+  }
+  /**
+   * The entry time that the next range is waiting for, or null if there are no entries. For a range without spans, this
+   * is the time after which it no longer needs the preceding margin, so that those spans can expire (spans-follow.ts).
+   */
+  get awaitedTimeMs(): number | null {
+    const marginEndMs = this.#firstEntryMs === null ? null : this.#firstEntryMs + this.#options.marginMs;
+    return this.#pendingRanges[0]?.dueMs ?? this.#periodEndMs ?? marginEndMs;
+  }
+  /** The ranges that are ready to be written, oldest first. */
+  get dueRanges(): readonly ArchiveRange[] {
+    return this.#dueRanges;
+  }
+
+  add(entry: Entry): void {
+    const { index, kind, timeMs } = entry;
+    const rawBytes = kind === 'block' ? this.#options.getRawBytes(entry) : 0;
+    const isPeriodOver = this.#periodEndMs !== null && timeMs >= this.#periodEndMs;
+    const isFull = this.#rawBytes > 0 && this.#rawBytes + rawBytes > this.#options.maxRawBytes;
+    if (isPeriodOver || isFull) this.#closeRange(index, timeMs);
+    this.#promoteDueRanges(index, timeMs);
+    this.#firstEntryMs ??= timeMs;
+    if (kind === 'block') {
+      const { everyMs } = this.#settings;
+      this.#periodEndMs ??= (Math.floor(timeMs / everyMs) + 1) * everyMs;
+      this.#rawBytes += rawBytes;
+    }
+    this.#nextIndex = asIndex(index + 1);
+  }
+
+  #closeRange(nextIndex: LogIndex, timeMs: number): void {
+    const settings = this.#settings;
+    const dueMs = timeMs + (settings.keep.length > 0 ? this.#options.marginMs : 0);
+    this.#pendingRanges.push({ first: this.#first, last: asIndex(nextIndex - 1), settings, dueMs });
+    this.#first = nextIndex;
+    this.#firstEntryMs = timeMs;
+    this.#settings = this.#options.getSettings(nextIndex);
+    this.#periodEndMs = null;
+    this.#rawBytes = 0;
+  }
+
+  #promoteDueRanges(nextIndex: LogIndex, timeMs: number): void {
+    for (
+      let [range] = this.#pendingRanges;
+      range !== undefined && range.dueMs <= timeMs;
+      [range] = this.#pendingRanges
+    ) {
+      this.#pendingRanges.shift();
+      this.#dueRanges.push({ ...range, seenTo: range.settings.keep.length > 0 ? asIndex(nextIndex - 1) : range.last });
+    }
+  }
+
+  /** Drops the due ranges up to `index`. Returns false, and drops nothing, unless one of them ends exactly there. */
+  dropArchived(index: LogIndex): boolean {
+    const position = this.#dueRanges.findIndex(({ last }) => last === index);
+    this.#dueRanges.splice(0, position + 1);
+    return position >= 0;
+  }
+}
