@@ -50,7 +50,7 @@ describe('elections and persistence', () => {
     const replica = createReplica();
     replica.step(voteRequest({ from: '2', term: 4, last: [0, 0] }));
     const [held] = replica.takeOutput().sent;
-    expect(replica.holds(held?.requiredVersion ?? 0)).toBe(true);
+    expect(replica.isAwaitingSync(held?.requiredVersion ?? 0)).toBe(true);
     replica.crash();
     replica.restart();
     replica.step(voteRequest({ from: '3', term: 4, last: [0, 0] }));
@@ -64,9 +64,9 @@ describe('elections and persistence', () => {
     const { sent, termAndVoteWrites } = candidate.takeOutput();
     expect(termAndVoteWrites).toEqual([{ term: 1, vote: '1' }]);
     const requests = sent.filter(({ message }) => message.type === 'vote');
-    expect(requests.map(({ requiredVersion }) => candidate.holds(requiredVersion))).toEqual([true, true]);
+    expect(requests.map(({ requiredVersion }) => candidate.isAwaitingSync(requiredVersion))).toEqual([true, true]);
     candidate.persistTermAndVote();
-    expect(requests.map(({ requiredVersion }) => candidate.holds(requiredVersion))).toEqual([false, false]);
+    expect(requests.map(({ requiredVersion }) => candidate.isAwaitingSync(requiredVersion))).toEqual([false, false]);
   });
 
   test('bug e4: a candidate that steps down within its term keeps its vote, even across a crash', () => {

@@ -13,7 +13,7 @@ export interface Effects {
 export interface Checker {
   /** Called after each action on `replica`. Throws a Violation if an invariant does not hold. */
   check: (replica: TestReplica, effects: Effects) => void;
-  crashed?: (replica: TestReplica) => void;
+  onCrash?: (replica: TestReplica) => void;
   onReadStart?: (name: string) => void;
 }
 

@@ -233,7 +233,7 @@ export class Harness {
 
   #isHeld(sent: SentMessage): boolean {
     const sender = this.#getReplica(sent.message.from);
-    return sender.isRunning && sender.holds(sent.requiredVersion);
+    return sender.isRunning && sender.isAwaitingSync(sent.requiredVersion);
   }
 
   #formatSent(sent: SentMessage): string {

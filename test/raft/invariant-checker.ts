@@ -91,7 +91,7 @@ export class InvariantChecker implements Checker {
   }
 
   /** Discards the last observed state, because a restart may roll back volatile state. */
-  crashed(replica: TestReplica): void {
+  onCrash(replica: TestReplica): void {
     this.#recordDurableEntries(replica);
     this.#lastObserved.delete(replica.id);
   }

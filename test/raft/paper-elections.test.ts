@@ -159,11 +159,11 @@ describe('5.2 candidates', () => {
           heldMessages.push(...replica.takeOutput().sent);
           if (disk === 'persist') replica.persistTermAndVote();
           for (const { message, requiredVersion } of heldMessages) {
-            if (replica.holds(requiredVersion) || message.type !== 'vote-reply' || !message.granted) continue;
+            if (replica.isAwaitingSync(requiredVersion) || message.type !== 'vote-reply' || !message.granted) continue;
             expect(votedFor.get(message.term) ?? message.to).toBe(message.to);
             votedFor.set(message.term, message.to);
           }
-          heldMessages = heldMessages.filter(({ requiredVersion }) => replica.holds(requiredVersion));
+          heldMessages = heldMessages.filter(({ requiredVersion }) => replica.isAwaitingSync(requiredVersion));
           if (disk !== 'crash') continue;
           replica.crash();
           replica.restart();

@@ -167,8 +167,8 @@ describe('log', () => {
         let memory: Entry[] = [];
         const pending: { sequence: number; after: readonly Entry[] }[] = [];
         let disk: readonly Entry[] = [];
-        steps.forEach(({ prefixLength: offset, length, writes }, term) => {
-          const prefix = memory.slice(0, offset).map((entry) => entry.term as number);
+        steps.forEach(({ prefixLength, length, writes }, term) => {
+          const prefix = memory.slice(0, prefixLength).map((entry) => entry.term as number);
           const next = createLog([...prefix, ...Array.from({ length }, () => term + 1)]);
           log.tryAppend(asIndex(prefix.length), asTerm(prefix.at(-1) ?? 0), next.slice(prefix.length));
           memory = next;

@@ -139,7 +139,7 @@ export class RandomCluster {
 
   #isHeld(sent: SentMessage): boolean {
     const sender = this.#getReplica(sent.message.from);
-    return sender.isRunning && sender.holds(sent.requiredVersion);
+    return sender.isRunning && sender.isAwaitingSync(sent.requiredVersion);
   }
 
   #getReplica(id: ReplicaId): TestReplica {
@@ -221,7 +221,7 @@ export class RandomCluster {
     this.coverage.crashes += 1;
     this.#inTransit = this.#inTransit.filter((sent) => sent.message.from !== replica.id || !this.#isHeld(sent));
     replica.crash(Math.floor(pick / 8) % 3);
-    this.#checker.crashed?.(replica);
+    this.#checker.onCrash?.(replica);
   }
 
   #restart(replica: TestReplica, loseFrom: number | undefined): void {

@@ -61,7 +61,7 @@ export class LeaderAppendOnly implements SafetyProperty {
     );
   }
 
-  crashed(replica: TestReplica): void {
+  onCrash(replica: TestReplica): void {
     this.#logByLeader.delete(replica.id);
   }
 }
@@ -153,7 +153,7 @@ export class StateMachineSafety implements SafetyProperty {
   }
 
   /** After a restart, the state machine applies the whole log again. */
-  crashed(replica: TestReplica): void {
+  onCrash(replica: TestReplica): void {
     this.#appliedIndexByReplica.delete(replica.id);
   }
 }

@@ -224,7 +224,7 @@ export class TestReplica {
     return this.#pendingTermAndVote;
   }
   /** Returns whether a message that depends on this version of the term and vote must still be held back. */
-  holds(requiredVersion: number): boolean {
+  isAwaitingSync(requiredVersion: number): boolean {
     return requiredVersion > this.#durableVersion;
   }
 
