@@ -3,10 +3,10 @@
  * same data, the cluster resumes with its current members (local-members.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { prettyLine } from '../src/cli/log.ts';
+import { createLinePrettifier } from '../src/cli/log.ts';
 import { CommandError } from '../src/cli/command.ts';
-import { wantsColour } from '../src/cli/output/terminal-text.ts';
-import { untilSignal } from '../src/cli/until-signal.ts';
+import { shouldUseColor } from '../src/cli/output/terminal-text.ts';
+import { waitForSignal } from '../src/cli/shutdown.ts';
 import { manualPage } from '../src/common/program-files.ts';
 import { DiskError } from '../src/platform/disk-error.ts';
 import { firstIds, LocalCluster, type LocalClusterOptions, portsAbove } from './local-cluster.ts';
@@ -17,8 +17,8 @@ import { adviceFor, killingLeader, nodeTable } from './start-advice.ts';
 
 const reviveSeconds = 10;
 
-const colour = wantsColour(process.stdout);
-const pretty = prettyLine(colour);
+const colour = shouldUseColor(process.stdout);
+const pretty = createLinePrettifier(colour);
 
 /** Prints `n1 | line`. Each node has its own colour. */
 export function printLine(id: string, line: string): void {
@@ -86,7 +86,7 @@ export async function membersOf(data: string, size: number | null): Promise<Loca
 
 /** Resolves at the first Ctrl-C, SIGTERM or SIGHUP. A second signal calls `abandonAll`, and ends the process. */
 export async function askedToStop(abandonAll: () => void): Promise<'asked'> {
-  await untilSignal(abandonAll);
+  await waitForSignal(abandonAll);
   process.stdout.write('All nodes are stopping. Press Ctrl-C again to end them at once.\n');
   return 'asked';
 }

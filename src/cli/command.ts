@@ -1,106 +1,113 @@
-/** What all commands share: flags made from the tables of src/config/, and errors of one sentence. */
+/**
+ * The framework shared by all commands: yargs options generated from the tables in src/config/, and one-line errors.
+ */
 import type { CommandModule, Options } from 'yargs';
 import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
 import { manualPage } from '../common/program-files.ts';
 
-/** An error that the operator can correct, in one sentence. It is printed without a stack, and the exit code is 1. */
+/** An error that the operator can correct. It is printed without a stack trace, and the exit code is 1. */
 export class CommandError extends Error {
   override readonly name = 'CommandError';
 }
 
-/** Whether the sentence of this error already says what to do. */
-export const isForOperator = (error: unknown): boolean => error instanceof CommandError || error instanceof ConfigError;
+/** Whether the error's message is already written for the operator. */
+export const isOperatorError = (error: unknown): boolean =>
+  error instanceof CommandError || error instanceof ConfigError;
 
-type Words = Readonly<Record<string, unknown>>;
+type Argv = Readonly<Record<string, unknown>>;
 
-interface Command<Table extends Settings> {
-  /** Its name and its arguments, for example `remove <id>`. */
+interface CommandDefinition<Table extends Settings> {
+  /** The command's name and positional arguments, for example `remove <id>`. */
   readonly command: string;
   readonly describe: string;
-  /** What each argument is. */
+  /** The help text of each positional argument. */
   readonly args?: Readonly<Record<string, string>>;
   readonly settings: Table;
-  /** Flags without an effect, which are not shown. */
-  readonly ignored?: readonly string[];
-  /** Command lines, each with a remark or ''. */
+  /** Flags that are accepted, but have no effect and are not shown in the help. */
+  readonly ignoredFlags?: readonly string[];
+  /** Example command lines, each mapped to a remark or ''. */
   readonly examples?: Readonly<Record<string, string>>;
   readonly epilogue?: string;
-  readonly below?: readonly CommandModule[];
-  readonly run: (settings: ResolvedSettings<Table>, argv: Words) => Promise<void> | void;
+  readonly subcommands?: readonly CommandModule[];
+  readonly run: (settings: ResolvedSettings<Table>, argv: Argv) => Promise<void> | void;
 }
 
-/** A command for yargs. `run` gets the value of each flag in `settings`. */
-export function command<Table extends Settings>(own: Command<Table>): CommandModule {
-  const { args = {}, settings, ignored = [], examples = {}, epilogue = '', below = [] } = own;
+/** Creates a yargs command whose `run` receives the resolved values of its `settings`. */
+export function defineCommand<Table extends Settings>(definition: CommandDefinition<Table>): CommandModule {
+  const { args = {}, settings, ignoredFlags = [], examples = {}, epilogue = '', subcommands = [] } = definition;
   return {
-    command: own.command,
-    describe: own.describe,
+    command: definition.command,
+    describe: definition.describe,
     builder: (parser) => {
-      for (const one of below) parser.command(one);
+      for (const subcommand of subcommands) parser.command(subcommand);
       for (const [name, describe] of Object.entries(args)) parser.positional(name, { type: 'string', describe });
       for (const [line, remark] of Object.entries(examples)) parser.example(line, remark);
-      return parser.options(optionsOf(settings)).epilogue(epilogue);
+      return parser.options(toYargsOptions(settings)).epilogue(epilogue);
     },
     handler: (argv) => {
-      const flags = flagsOf(argv, [...Object.keys(args), ...ignored]);
-      return own.run(readCommandSettings(settings, { flags, environment: process.env }), argv);
+      const flags = extractFlags(argv, [...Object.keys(args), ...ignoredFlags]);
+      return definition.run(readCommandSettings(settings, { flags, environment: process.env }), argv);
     },
   };
 }
 
-/** yargs options for a table of settings. Values stay text, because src/config/settings.ts checks them. */
-export function optionsOf(table: Settings): Record<string, Options> {
+/** Values remain strings, because src/config/settings.ts validates them. */
+export function toYargsOptions(table: Settings): Record<string, Options> {
   return Object.fromEntries(
     Object.entries(table).map(([name, setting]) => {
       const { placeholder, description } = setting;
-      // The descriptions are also in docs/, where they link to pages beside them.
+      // The descriptions also appear in docs/, where page names are relative links.
       const text = description.replaceAll(/\b([a-z-]+)\.md\b/g, (_, page: string) => manualPage(page));
-      const shown = `${placeholder}  ${text} ${defaultOf(setting)}`;
-      // A command below this one, such as `backup verify`, does not have these flags.
-      return [name, { type: 'string', description: shown.trim(), global: false }];
+      const help = `${placeholder}  ${text} ${formatDefault(setting)}`;
+      // Not global, so that a subcommand such as `backup verify` does not inherit the flags.
+      return [name, { type: 'string', description: help.trim(), global: false }];
     }),
   );
 }
 
-function defaultOf({ placeholder, default: text = '<required>' }: Setting<unknown>): string {
+function formatDefault({ placeholder, default: text = '<required>' }: Setting<unknown>): string {
   if (text === '<none>' || placeholder === '') return '';
-  const words = /^<(.*)>$/.exec(text)?.[1] ?? text;
-  return words.startsWith('required') ? `(${words})` : `(default: ${words})`;
+  const bare = /^<(.*)>$/.exec(text)?.[1] ?? text;
+  return bare.startsWith('required') ? `(${bare})` : `(default: ${bare})`;
 }
 
-/** A minus sign (U+2212) in place of a hyphen. */
+/** The Unicode minus sign (U+2212), which stands in for a leading hyphen. */
 const minus = '\u2212';
 
 /**
- * The words of a command line as yargs may see them. In a query, `-service:cart` is a word, but yargs would read it as a
- * flag, and drop a lone `-`. No command has flags with one hyphen. `--yes` becomes `--yes=`, because yargs would give it the word after it.
+ * Escapes arguments for yargs. A leading single hyphen is replaced, because yargs would parse the query term
+ * `-service:cart` as a flag, and drop a lone `-`. No command has single-hyphen flags. `--yes` becomes `--yes=`, because
+ * yargs would consume the next argument as its value.
  */
-export const withoutHyphens = (words: readonly string[]): string[] =>
-  words.map((word, at) => {
-    if (/^-(?!-)/.test(word)) return minus + word.slice(1);
-    return isBooleanFlag(word, words[0]) && !words.slice(0, at).includes('--') ? `${word}=` : word;
+export const escapeArguments = (args: readonly string[]): string[] =>
+  args.map((arg, index) => {
+    if (/^-(?!-)/.test(arg)) return minus + arg.slice(1);
+    return isBooleanFlag(arg, args[0]) && !args.slice(0, index).includes('--') ? `${arg}=` : arg;
   });
 
-const withHyphen = (word: string): string => (word.startsWith(minus) ? `-${word.slice(1)}` : word);
+const unescapeArgument = (arg: string): string => (arg.startsWith(minus) ? `-${arg.slice(1)}` : arg);
 
 /**
- * The flags the user gave, without what yargs adds and without positional arguments. Of a flag that is given twice, the
- * last value counts.
+ * Returns the flags that the user passed, without positional arguments or the keys that yargs adds. If a flag is
+ * repeated, its last value wins.
  */
-export function flagsOf(argv: Words, positional: readonly string[] = []): Words {
+export function extractFlags(argv: Argv, positional: readonly string[] = []): Argv {
   const ignored = new Set(['_', '$0', 'help', 'version', ...positional]);
-  const given = Object.entries(argv).filter(([name, value]) => !ignored.has(name) && value !== undefined);
+  const flags = Object.entries(argv).filter(([name, value]) => !ignored.has(name) && value !== undefined);
   return Object.fromEntries(
-    given.map(([name, value]) => {
+    flags.map(([name, value]) => {
       const last: unknown = Array.isArray(value) ? value.at(-1) : value;
-      return [name, typeof last === 'string' ? withHyphen(last) : last];
+      return [name, typeof last === 'string' ? unescapeArgument(last) : last];
     }),
   );
 }
 
-/** All words of the argument `name`, and those after `--`, as the user wrote them. The command has `commandWords` itself. */
-export function wordsOf(argv: Words, name: string, commandWords = 2): string[] {
-  const [given = [], all = []] = [argv[name], argv['_']] as (string[] | undefined)[];
-  return [...given, ...all.slice(commandWords)].map(withHyphen);
+/**
+ * Returns the values of the variadic argument `name`, followed by the arguments after `--`, as the user typed them.
+ * `commandDepth` is the number of words in the command's name.
+ */
+export function getArgumentValues(argv: Argv, name: string, commandDepth = 2): string[] {
+  const [values = [], positionals = []] = [argv[name], argv['_']] as (string[] | undefined)[];
+  return [...values, ...positionals.slice(commandDepth)].map(unescapeArgument);
 }

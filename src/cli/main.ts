@@ -1,6 +1,6 @@
 /**
- * `quorate`: reads the command line and runs one command. Every error is one sentence on stderr, with exit code 1. Only a node
- * or a gateway with a wrong setting ends with 78, so that its supervisor need not try again.
+ * Parses the command line of `quorate`, and runs one command. An error is printed as one line on stderr, with exit code
+ * 1. A node or gateway with an invalid setting exits with 78 instead, so that its supervisor can skip restarting it.
  */
 import yargs, { type CommandModule } from 'yargs';
 import { listVariableWarnings } from '../config/command-flags.ts';
@@ -11,7 +11,7 @@ import { certificatesCreate } from './commands/auth/certificates-create.ts';
 import { checkpoint } from './commands/archive/checkpoint.ts';
 import { clusterStatus } from './commands/cluster/cluster-status.ts';
 import { clusterAdd, clusterRemove, clusterReplace } from './commands/cluster/cluster-members.ts';
-import { CommandError, withoutHyphens } from './command.ts';
+import { CommandError, escapeArguments } from './command.ts';
 import { clusterMode } from './commands/cluster/cluster-mode.ts';
 import { clusterOkToStop } from './commands/cluster/cluster-ok-to-stop.ts';
 import { clusterTransfer } from './commands/cluster/cluster-transfer.ts';
@@ -21,7 +21,7 @@ import { exportSpans } from './commands/data/export.ts';
 import { gateway } from './commands/server/gateway.ts';
 import { importTraces } from './commands/data/import.ts';
 import { login, logout } from './commands/auth/login.ts';
-import { noteNodeAccess } from './client/node-access.ts';
+import { registerCredentialFlags } from './client/credentials.ts';
 import { proofVerify } from './commands/archive/proof-verify.ts';
 import { ready } from './commands/cluster/ready.ts';
 import { recover } from './commands/data/recover.ts';
@@ -39,16 +39,16 @@ import { traceTail } from './commands/trace/trace-tail.ts';
 import { verify } from './commands/data/verify.ts';
 import { version } from '../common/version.ts';
 
-/** Methods of yargs that its types lack. */
+/** Methods of yargs that are missing from its type declarations. */
 declare module 'yargs' {
   interface Argv {
     usageConfiguration(settings: { readonly 'hide-types': boolean }): Argv;
     getInternalMethods(): { getUsageInstance(): { cacheHelpMessage(): void } };
-    updateStrings(sentences: Readonly<Record<string, string | { readonly one: string; readonly other: string }>>): Argv;
+    updateStrings(messages: Readonly<Record<string, string | { readonly one: string; readonly other: string }>>): Argv;
   }
 }
 
-const inBothNumbers = (message: string) => ({ one: message, other: message });
+const toPluralForms = (message: string) => ({ one: message, other: message });
 
 const traceCommands = [traceSearch, traceTail, traceGet, traceDelete, traceHold, traceRelease, traceHolds, traceProve];
 const clusterCommands = [
@@ -60,23 +60,28 @@ const clusterCommands = [
   clusterReplace,
   clusterRemove,
 ];
-const namesOf = (commands: readonly CommandModule[]): string[] =>
+const listCommandNames = (commands: readonly CommandModule[]): string[] =>
   commands.map(({ command }) => String(command).replace(/ .*/, ''));
 
-/** Commands with a word in front. `advice` is for that word alone. */
-const group = (command: string, describe: string, below: readonly CommandModule[], advice: string): CommandModule => ({
+/** Defines a command that only groups subcommands. `advice` is shown if the subcommand is missing. */
+const defineGroup = (
+  command: string,
+  describe: string,
+  subcommands: readonly CommandModule[],
+  advice: string,
+): CommandModule => ({
   command,
   describe,
   builder: (parser) => {
-    for (const one of below) parser.command(one);
+    for (const subcommand of subcommands) parser.command(subcommand);
     return parser.demandCommand(1, `A command is missing. ${advice}`).strictCommands();
   },
   handler: () => undefined,
 });
 
-const parser = yargs(withoutHyphens(process.argv.slice(2)))
+const parser = yargs(escapeArguments(process.argv.slice(2)))
   .scriptName('quorate')
-  // Otherwise yargs takes the version of the project around it.
+  // Otherwise yargs reports the version of the enclosing project.
   .version(version)
   .usage('$0 <command>\n\nA trace store for OpenTelemetry that never loses an acknowledged span.')
   .parserConfiguration({
@@ -90,10 +95,10 @@ const parser = yargs(withoutHyphens(process.argv.slice(2)))
   .locale('en')
   .updateStrings({
     'Did you mean %s?': 'There is no such command. Did you mean %s?',
-    'Not enough non-option arguments: got %s, need at least %s': inBothNumbers(
+    'Not enough non-option arguments: got %s, need at least %s': toPluralForms(
       'An argument is missing: %s given, %s needed. Add --help to see the arguments of this command.',
     ),
-    'Unknown command: %s': inBothNumbers('%s is not known here. Add --help to see the arguments of this command.'),
+    'Unknown command: %s': toPluralForms('%s is not known here. Add --help to see the arguments of this command.'),
   })
   .usageConfiguration({ 'hide-types': true })
   .command(dev)
@@ -101,7 +106,7 @@ const parser = yargs(withoutHyphens(process.argv.slice(2)))
   .command(gateway)
   .command(ready)
   .command(
-    group(
+    defineGroup(
       'trace',
       'Find, show, keep, delete and prove traces',
       traceCommands,
@@ -111,17 +116,17 @@ const parser = yargs(withoutHyphens(process.argv.slice(2)))
   .command(deletions)
   .command(services)
   .command(
-    group(
+    defineGroup(
       'cluster',
       'Show and change the nodes of a cluster',
       clusterCommands,
-      `Use \`quorate cluster\` with ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(namesOf(clusterCommands))}; --help explains them.`,
+      `Use \`quorate cluster\` with ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(listCommandNames(clusterCommands))}; --help explains them.`,
     ),
   )
   .command(login)
   .command(logout)
   .command(
-    group(
+    defineGroup(
       'token',
       'Make tokens for the file of --auth',
       [tokenCreate],
@@ -129,7 +134,7 @@ const parser = yargs(withoutHyphens(process.argv.slice(2)))
     ),
   )
   .command(
-    group(
+    defineGroup(
       'certificates',
       'Make certificates for TLS',
       [certificatesCreate],
@@ -144,7 +149,7 @@ const parser = yargs(withoutHyphens(process.argv.slice(2)))
   .command(archive)
   .command(checkpoint)
   .command(
-    group(
+    defineGroup(
       'proof',
       'Check proofs of traces, without a node',
       [proofVerify],
@@ -154,7 +159,7 @@ const parser = yargs(withoutHyphens(process.argv.slice(2)))
   .command(backup)
   .command(restore)
   .demandCommand(1, 'A command is missing. `quorate --help` lists them.')
-  .middleware(noteNodeAccess)
+  .middleware(registerCredentialFlags)
   .strictCommands()
   .recommendCommands()
   .epilogue(
@@ -164,11 +169,11 @@ const parser = yargs(withoutHyphens(process.argv.slice(2)))
   .wrap(Math.min(120, process.stdout.columns ?? 100))
   .fail(false);
 
-// yargs would render the help page of each command that runs, in case it fails. That is a sixth of the CPU time of a start, and
-// errors here are one sentence.
+// yargs renders the help page of every command that it runs, in case the command fails. That costs a sixth of the
+// startup CPU time, and errors here never include the help.
 parser.getInternalMethods().getUsageInstance().cacheHelpMessage = () => undefined;
 
-// It starts nothing by itself: `quorate` is also the client, and a forgotten word must not create a store.
+// There is no default command: `quorate` is also the client, and an omitted argument must not create a store.
 if (process.argv.length <= 2) {
   process.stderr.write(`quorate dev       try it: three nodes on this machine, with a web UI
 quorate start     run one node of a cluster
@@ -177,33 +182,36 @@ quorate --help    all commands
   process.exit(1);
 }
 
-// These go to stderr, also for `start`. A mistyped variable may be why the next line reports a missing setting.
+// Written to stderr, even for `start`, because a mistyped variable may explain an error about a missing setting.
 for (const warning of listVariableWarnings(process.env)) process.stderr.write(`Warning: ${warning}\n`);
 try {
-  const meant = fullCommand(process.argv.slice(2));
-  if (meant !== null) throw new CommandError(`There is no such command. Did you mean \`quorate ${meant}\`?`);
+  const suggestion = suggestFullCommand(process.argv.slice(2));
+  if (suggestion !== null) throw new CommandError(`There is no such command. Did you mean \`quorate ${suggestion}\`?`);
   await parser.parseAsync();
 } catch (error) {
-  process.stderr.write(`${sentenceOf(error)}\n`);
-  // This ends the process even when a half-started node still has sockets or files open. An exit code alone would not.
-  process.exit(isWrongSetting(error) ? 78 : 1);
+  process.stderr.write(`${formatError(error)}\n`);
+  // Exit explicitly, because the open sockets or files of a partly started node would keep the process alive.
+  process.exit(isServerConfigError(error) ? 78 : 1);
 }
 
-/** The full command for a short one: `cluster status` for `status`, `trace get ID` for `trace ID`. Otherwise null. */
-function fullCommand([first = '', second = '']: readonly string[]): string | null {
+/**
+ * Returns the full form of an abbreviated command (`cluster status` for `status`, `trace get ID` for `trace ID`), or
+ * null.
+ */
+function suggestFullCommand([first = '', second = '']: readonly string[]): string | null {
   if (first === 'trace' && /^[\da-f]{16,32}$/i.test(second)) return `trace get ${second}`;
-  if (namesOf(clusterCommands).includes(first)) return `cluster ${first}`;
-  return namesOf(traceCommands).includes(first) ? `trace ${first}` : null;
+  if (listCommandNames(clusterCommands).includes(first)) return `cluster ${first}`;
+  return listCommandNames(traceCommands).includes(first) ? `trace ${first}` : null;
 }
 
-/** Whether a new start would fail as well. 78 is EX_CONFIG of sysexits.h. */
-function isWrongSetting(error: unknown): boolean {
-  return error instanceof ConfigError && process.argv.some((word) => ['start', 'gateway'].includes(word));
+/** Whether a restart would fail in the same way, which calls for exit code 78 (EX_CONFIG in sysexits.h). */
+function isServerConfigError(error: unknown): boolean {
+  return error instanceof ConfigError && process.argv.some((arg) => ['start', 'gateway'].includes(arg));
 }
 
-/** One line for a mistake of the operator. A bug in Quorate keeps its stack. */
-function sentenceOf(error: unknown): string {
+/** Formats an operator error as one line, but keeps the stack trace of a bug. */
+function formatError(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  const isOurs = error instanceof TypeError || error instanceof ReferenceError || error instanceof RangeError;
-  return isOurs ? (error.stack ?? error.message) : error.message.replaceAll(/\s*\n\s*/g, ' ');
+  const isBug = error instanceof TypeError || error instanceof ReferenceError || error instanceof RangeError;
+  return isBug ? (error.stack ?? error.message) : error.message.replaceAll(/\s*\n\s*/g, ' ');
 }

@@ -1,6 +1,6 @@
 /**
- * The first file of the `quorate` command. It loads the program only when it has seen that this Node.js is new enough:
- * an older one could not even read the rest. So this file has no static imports.
+ * The entry point of the `quorate` command. It checks the Node.js version before loading the program, which an older
+ * Node.js could not even parse. This file must therefore have no static imports.
  */
 const [major = ''] = process.versions.node.split('.');
 if (Number(major) < 24) {
@@ -11,9 +11,10 @@ if (Number(major) < 24) {
 }
 
 async function run(): Promise<void> {
-  if (process.pid === 1) (await import('./first-process.ts')).handleEarlySignals();
-  // A program that starts local nodes gives them a channel (cluster/local-process.ts). It closes when that program ends, even by
-  // `kill -9`, and the nodes then stop, too. Process managers also give a channel, but their nodes must outlive them.
+  if (process.pid === 1) (await import('./init-signals.ts')).handleEarlySignals();
+  // A program that starts local nodes gives them an IPC channel (cluster/local-process.ts). The channel closes when
+  // that program exits, even after `kill -9`, and the nodes then stop. STOPS_WITH_PARENT is required because process
+  // managers also provide a channel, but their nodes must outlive them.
   if (process.channel && process.env['STOPS_WITH_PARENT'] !== undefined) {
     process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'));
     process.channel.unref();

@@ -564,9 +564,9 @@ export function readCommandSettings<Table extends Settings>(
   sources: Omit<SettingSources, 'readFile'>,
 ): ResolvedSettings<Table> {
   const { values } = readSettings(settings, { ...sources, readFile: () => '{}' });
-  const resolved = Object.entries(settings).map(([name, { needed, parse, default: text = '<none>' }]) => {
-    if (values[name] === undefined && needed !== undefined)
-      throw new ConfigError(`--${name} is missing. Give --${name} ${needed}.`);
+  const resolved = Object.entries(settings).map(([name, { requiredHint, parse, default: text = '<none>' }]) => {
+    if (values[name] === undefined && requiredHint !== undefined)
+      throw new ConfigError(`--${name} is missing. Give --${name} ${requiredHint}.`);
     return [name, values[name] ?? (text.startsWith('<') ? null : parse(text))];
   });
   return Object.fromEntries(resolved) as ResolvedSettings<Table>;

@@ -14,9 +14,9 @@ export interface JsonDocument {
 export function readJson(source: string): JsonDocument {
   const text = source.replace(/^\uFEFF/, '');
   const offsets = new Map<string, number>();
-  const value = parseStrict(text) ?? new LenientJsonParser(text, offsets).file();
+  const value = parseStrict(text) ?? new LenientJsonParser(text, offsets).parseDocument();
   const findLine = (path: string): number | null => {
-    if (offsets.size === 0) new LenientJsonParser(text, offsets).file();
+    if (offsets.size === 0) new LenientJsonParser(text, offsets).parseDocument();
     const offset = offsets.get(path);
     if (offset !== undefined) return getLineNumber(text, offset);
     return path === '' ? null : findLine(path.replace(/(?:^|\.)[^.[]*$|\[\d+\]$/, ''));
@@ -54,7 +54,7 @@ class LenientJsonParser {
     this.#offsets = offsets;
   }
 
-  file(): unknown {
+  parseDocument(): unknown {
     const first = this.#peek();
     if (first === '') throw this.#createError('the file is empty');
     if (!/["{[]/.test(first)) throw this.#createError('the file must begin with "{"');

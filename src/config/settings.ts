@@ -22,7 +22,7 @@ export interface Setting<Value> {
   /** A value in flag syntax, or a description in <angle brackets>. A setting without a default is required. */
   readonly default?: string;
   /** Marks a command's flag as required. Completes the error message after `Give --name`. */
-  readonly needed?: string;
+  readonly requiredHint?: string;
 }
 
 /** Returned by a parser for an invalid value. `reason` completes a sentence that starts with the quoted value. */

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import {
   createAuthority,
-  issue,
+  issueCertificate,
   type KeyPair,
-  type Request,
+  type CertificateRequest,
 } from '../../src/cli/commands/auth/certificate-authority.ts';
 
 const hourMs = 3_600_000;
@@ -31,12 +31,12 @@ export class TestAuthority {
   }
 
   /** The certificate of node `id` at this machine, or one that differs from it as `request` says. */
-  node(id: string, request: Partial<Request> = {}): Promise<KeyPair> {
+  node(id: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
     const names = [id, 'localhost', '127.0.0.1', '::1'];
-    return issue(this.#pair, { names, purposes: ['server', 'client'], validity: valid, ...request });
+    return issueCertificate(this.#pair, { names, purposes: ['server', 'client'], validity: valid, ...request });
   }
 
-  client(name: string, request: Partial<Request> = {}): Promise<KeyPair> {
+  client(name: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
     return this.node(name, { names: [name], purposes: ['client'], ...request });
   }
 }

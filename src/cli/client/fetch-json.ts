@@ -1,35 +1,35 @@
-/** Asks a node over HTTP. Every failure becomes an error of one sentence. */
+/** The HTTP client of the CLI. It converts every failure into a CommandError with a one-line message. */
 import { limits } from '../../common/limits.ts';
 import { toError } from '../../common/errors.ts';
 import { describeCertificateError } from '../../platform/certificates.ts';
-import { authorization } from './node-access.ts';
-import { CommandError, isForOperator } from '../command.ts';
-import { clean } from '../output/terminal-text.ts';
+import { getAuthHeaders } from './credentials.ts';
+import { CommandError, isOperatorError } from '../command.ts';
+import { sanitize } from '../output/terminal-text.ts';
 
-/** Longer than a node takes to give up, so that the node's own error message arrives. */
-export const timeoutMs = limits.readDeadlineMs + 5_000;
+/** Longer than a node's own read deadline, so that the node's error message arrives first. */
+export const clientTimeoutMs = limits.readDeadlineMs + 5_000;
 
 /** What to do about archive files that failed verification. */
 export const repairAdvice =
   'Restore each such file from a copy or from cold storage. If it was rewritten on purpose, run `quorate archive accept FILE`.';
 
-/** A node answered, but not with 200. */
+/** A node responded with a status other than 200. */
 export class ApiRequestError extends CommandError {
-  /** The `error` of the answer's body, as far as it has one. */
-  readonly said: ErrorBody;
-  constructor(message: string, said: ErrorBody) {
+  /** The `error` object of the response body, which may be empty. */
+  readonly details: ErrorBody;
+  constructor(message: string, details: ErrorBody) {
     super(message);
-    this.said = said;
+    this.details = details;
   }
 }
 interface ErrorBody {
   readonly code?: unknown;
   readonly message?: string;
-  /** Where the mistake in a query is. */
+  /** The location of a syntax error in a query. */
   readonly position?: unknown;
   readonly length?: unknown;
   readonly suggestion?: unknown;
-  /** The archive files whose faults caused the error. */
+  /** The archive files that could not be read, if they caused the error. */
   readonly skippedFiles?: unknown;
 }
 
@@ -37,33 +37,33 @@ export interface FetchOptions {
   /** The error message for 404. */
   readonly notFound?: string;
   readonly accept?: string;
-  /** Sent with POST, bytes as they are and all else as JSON. Without a body or a method the request is a GET. */
+  /** Sent with POST: bytes unchanged, and anything else as JSON. Without a body or a method, the request is a GET. */
   readonly body?: unknown;
   readonly method?: 'DELETE';
-  /** Ends the request. By default it ends after `silenceMs`. */
+  /** Aborts the request. By default, it is aborted after `idleTimeoutMs`. */
   readonly signal?: AbortSignal;
-  /** How long the node may be silent; absent: `patienceMs`. */
-  readonly silenceMs?: number;
+  /** How long to wait for data from the node. Defaults to `clientTimeoutMs`. */
+  readonly idleTimeoutMs?: number;
 }
 
-export interface Answer {
+export interface BufferedResponse {
   readonly headers: Headers;
   readonly body: Uint8Array;
 }
 
-/** The 200 answer to a request of `url + path`. Throws CommandError. */
-export async function fetchAnswer(url: string, path: string, options: FetchOptions = {}): Promise<Answer> {
-  const response = await openAnswer(url, path, options);
-  return { headers: response.headers, body: await bytesOf(url, response) };
+/** Requests `url + path`, and buffers the response. Throws CommandError unless the status is 200. */
+export async function fetchResponse(url: string, path: string, options: FetchOptions = {}): Promise<BufferedResponse> {
+  const response = await openResponse(url, path, options);
+  return { headers: response.headers, body: await readBody(url, response) };
 }
 
-/** The same, as soon as it begins: its body is still to be read. Throws CommandError. */
-export async function openAnswer(url: string, path: string, options: FetchOptions): Promise<Response> {
-  const { method, body, accept = 'application/json', silenceMs = timeoutMs } = options;
-  const { signal = AbortSignal.timeout(silenceMs) } = options;
+/** Like `fetchResponse`, but returns as soon as the headers arrive, and leaves the body unread. */
+export async function openResponse(url: string, path: string, options: FetchOptions): Promise<Response> {
+  const { method, body, accept = 'application/json', idleTimeoutMs = clientTimeoutMs } = options;
+  const { signal = AbortSignal.timeout(idleTimeoutMs) } = options;
   const isBytes = body instanceof Uint8Array;
   const contentType = isBytes ? 'application/octet-stream' : 'application/json';
-  const headers = { ...(await authorization(url)), accept };
+  const headers = { ...(await getAuthHeaders(url)), accept };
   let response: Response;
   try {
     response = await fetch(url + path, {
@@ -73,61 +73,72 @@ export async function openAnswer(url: string, path: string, options: FetchOption
       signal,
     });
   } catch (error) {
-    throw noAnswer(url, error, silenceMs);
+    throw createConnectionError(url, error, idleTimeoutMs);
   }
   if (response.status === 200) return response;
-  throw refusalOf(url, path, { response, body: textOf(await bytesOf(url, response)), notFound: options.notFound });
+  throw createApiRequestError(url, path, {
+    response,
+    body: decodeUtf8(await readBody(url, response)),
+    notFound: options.notFound,
+  });
 }
 
-async function bytesOf(url: string, response: Response): Promise<Uint8Array> {
+async function readBody(url: string, response: Response): Promise<Uint8Array> {
   try {
     return new Uint8Array(await response.arrayBuffer());
   } catch (error) {
-    throw noAnswer(url, error);
+    throw createConnectionError(url, error);
   }
 }
 
 /**
- * The body of the answer while the node still sends it. `begun` gets the headers before. A loop that ends early ends the request.
- * Throws CommandError, also when the connection breaks.
+ * Streams the response body, after passing the headers to `onHeaders`. Leaving the loop early aborts the request.
+ * Throws CommandError, including when the connection breaks.
  */
-export async function* fetchPieces(
+export async function* fetchChunks(
   url: string,
   path: string,
   accept: string,
-  begun: (headers: Headers) => void,
-  { silenceMs = timeoutMs, ...options }: Pick<FetchOptions, 'body' | 'silenceMs'> = {},
+  onHeaders: (headers: Headers) => void,
+  { idleTimeoutMs = clientTimeoutMs, ...options }: Pick<FetchOptions, 'body' | 'idleTimeoutMs'> = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const request = new AbortController();
-  const waitForNode = (): NodeJS.Timeout =>
-    setTimeout(() => request.abort(new DOMException('The node is silent.', 'TimeoutError')), silenceMs);
-  let timer = waitForNode();
+  const controller = new AbortController();
+  const startIdleTimer = (): NodeJS.Timeout =>
+    setTimeout(() => controller.abort(new DOMException('The node is silent.', 'TimeoutError')), idleTimeoutMs);
+  let timer = startIdleTimer();
   try {
-    const { headers, body } = await openAnswer(url, path, { ...options, accept, signal: request.signal, silenceMs });
-    begun(headers);
-    for await (const piece of (body ?? []) as AsyncIterable<Uint8Array>) {
-      // The time that the reader takes is not the node's.
+    const { headers, body } = await openResponse(url, path, {
+      ...options,
+      accept,
+      signal: controller.signal,
+      idleTimeoutMs,
+    });
+    onHeaders(headers);
+    for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
+      // Time spent in the consumer does not count toward the timeout.
       clearTimeout(timer);
-      yield piece;
-      timer = waitForNode();
+      yield chunk;
+      timer = startIdleTimer();
     }
   } catch (error) {
-    if (isForOperator(error)) throw error;
-    throw request.signal.aborted ? noAnswer(url, error, silenceMs) : brokenOff(url);
+    if (isOperatorError(error)) throw error;
+    throw controller.signal.aborted
+      ? createConnectionError(url, error, idleTimeoutMs)
+      : createTruncatedResponseError(url);
   } finally {
     clearTimeout(timer);
-    request.abort();
+    controller.abort();
   }
 }
 
-/** The answer ended before its last line. */
-export const brokenOff = (url: string): CommandError =>
+/** Creates the error for a response that ended prematurely. */
+export const createTruncatedResponseError = (url: string): CommandError =>
   new CommandError(
     `The answer of the node at ${url} broke off, so it is not complete. Run the command again, or ask another node with --url URL.`,
   );
 
-/** Why there is no answer, from what `fetch` threw. */
-export function noAnswer(url: string, error: unknown, silenceMs = timeoutMs): CommandError {
+/** Converts an error thrown by `fetch` into advice for the operator. */
+export function createConnectionError(url: string, error: unknown, idleTimeoutMs = clientTimeoutMs): CommandError {
   const { code = '', message } = toError(error instanceof Error ? error.cause : error) as NodeJS.ErrnoException;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return new CommandError(
@@ -141,88 +152,95 @@ export function noAnswer(url: string, error: unknown, silenceMs = timeoutMs): Co
     return new CommandError(`The node at ${url} does not use TLS. Use http:// in --url URL.`);
   return new CommandError(
     error instanceof DOMException && error.name === 'TimeoutError'
-      ? `The node at ${url} did not answer within ${silenceMs / 1000} s. Ask another node with --url URL.`
-      : `No node answers at ${url} (${reasonOf(error)}). Start that node, or ask another one with --url URL.`,
+      ? `The node at ${url} did not answer within ${idleTimeoutMs / 1000} s. Ask another node with --url URL.`
+      : `No node answers at ${url} (${describeFetchError(error)}). Start that node, or ask another one with --url URL.`,
   );
 }
 
-interface Refused {
+interface ErrorResponse {
   readonly response: Response;
   readonly body: string;
   readonly notFound: string | undefined;
 }
 
-function refusalOf(url: string, path: string, { response, body, notFound }: Refused): ApiRequestError {
-  const said = errorIn(body);
-  const { code, message = 'no reason given' } = said;
+function createApiRequestError(
+  url: string,
+  path: string,
+  { response, body, notFound }: ErrorResponse,
+): ApiRequestError {
+  const details = parseErrorBody(body);
+  const { code, message = 'no reason given' } = details;
   if (response.status === 404) {
-    // Any web server may answer 404. Only a node adds an error code, which says what was not found.
+    // Any web server may return 404, but only a node adds the error code that identifies a missing resource.
     return new ApiRequestError(
       code === 'not-found' && notFound !== undefined
         ? notFound
         : `The server at ${url} does not know ${path.replace(/\?.*/, '')}. Give --url the HTTP address of a Quorate node, without a path.`,
-      said,
+      details,
     );
   }
-  // Retrying does not repair a file.
-  if (said.skippedFiles !== undefined)
-    return new ApiRequestError(`The request to ${url} failed (${response.status}): ${message}. ${repairAdvice}`, said);
+  // Do not suggest a retry, which cannot repair a file.
+  if (details.skippedFiles !== undefined)
+    return new ApiRequestError(
+      `The request to ${url} failed (${response.status}): ${message}. ${repairAdvice}`,
+      details,
+    );
   if (response.status === 503) {
-    const after = response.headers.get('retry-after');
-    const when = after === null ? 'later' : `in ${after} s`;
-    return new ApiRequestError(`The node at ${url} cannot answer now (503: ${message}). Try again ${when}.`, said);
+    const retryAfter = response.headers.get('retry-after');
+    const when = retryAfter === null ? 'later' : `in ${retryAfter} s`;
+    return new ApiRequestError(`The node at ${url} cannot answer now (503: ${message}). Try again ${when}.`, details);
   }
   const advice =
     code === 'unauthenticated' || code === 'forbidden'
       ? ' Commands send the token of --token-file. With --oidc, `quorate login` signs people in.'
       : '';
-  return new ApiRequestError(`The node at ${url} refused this (${response.status}): ${message}.${advice}`, said);
+  return new ApiRequestError(`The node at ${url} refused this (${response.status}): ${message}.${advice}`, details);
 }
 
-/** The same, parsed as JSON. */
+/** Like `fetchResponse`, but parses the body as JSON. */
 export async function fetchJson(url: string, path: string, options: FetchOptions = {}): Promise<unknown> {
-  const { body } = await fetchAnswer(url, path, options);
-  return jsonIn(url, textOf(body), 'JSON');
+  const { body } = await fetchResponse(url, path, options);
+  return parseJsonBody(url, decodeUtf8(body), 'JSON');
 }
 
-function jsonIn(url: string, text: string, what: string): unknown {
+function parseJsonBody(url: string, text: string, expected: string): unknown {
   try {
     return JSON.parse(text) as unknown;
   } catch {
-    throw notANode(url, what);
+    throw createNotANodeError(url, expected);
   }
 }
 
 const ndjson = 'application/x-ndjson';
 
-/** The value of each line of an answer in NDJSON, as soon as the line is there. Throws CommandError. */
+/** Streams an NDJSON response, and yields each value as its line arrives. Throws CommandError. */
 export async function* fetchLines(
   url: string,
   path: string,
-  options: Pick<FetchOptions, 'body' | 'silenceMs'> = {},
+  options: Pick<FetchOptions, 'body' | 'idleTimeoutMs'> = {},
 ): AsyncGenerator<unknown, void, undefined> {
   const decoder = new TextDecoder();
-  let rest = '';
-  const begun = (headers: Headers): void => {
-    if (headers.get('content-type')?.startsWith(ndjson) !== true) throw notANode(url, 'JSON lines');
+  let partialLine = '';
+  const checkContentType = (headers: Headers): void => {
+    if (headers.get('content-type')?.startsWith(ndjson) !== true) throw createNotANodeError(url, 'JSON lines');
   };
-  const pieces = fetchPieces(url, path, ndjson, begun, options);
-  for await (const piece of pieces) {
-    const lines = (rest + decoder.decode(piece, { stream: true })).split('\n');
-    rest = lines.pop() ?? '';
-    for (const line of lines) yield jsonIn(url, line, 'JSON lines');
+  const chunks = fetchChunks(url, path, ndjson, checkContentType, options);
+  for await (const chunk of chunks) {
+    const lines = (partialLine + decoder.decode(chunk, { stream: true })).split('\n');
+    partialLine = lines.pop() ?? '';
+    for (const line of lines) yield parseJsonBody(url, line, 'JSON lines');
   }
 }
 
-/** `what` is what a node would have answered with. */
-export function notANode(url: string, what: string): CommandError {
+/** `expected` describes what a Quorate node would have returned. */
+export function createNotANodeError(url: string, expected: string): CommandError {
   return new CommandError(
-    `The server at ${url} is not a Quorate node: it did not answer with ${what}. Give --url the HTTP address of a Quorate node.`,
+    `The server at ${url} is not a Quorate node: it did not answer with ${expected}. Give --url the HTTP address of a Quorate node.`,
   );
 }
 
-/** Why `fetch` failed, from the cause of its error, for example `connection refused`. */
-function reasonOf(error: unknown): string {
+/** Returns the reason from the error's cause, for example `connection refused`. */
+function describeFetchError(error: unknown): string {
   const cause = error instanceof Error ? error.cause : undefined;
   if (cause instanceof Error) {
     const code = 'code' in cause ? cause.code : undefined;
@@ -231,24 +249,27 @@ function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** The error of `{error: {code, message}}`, or what a node waits for that is not ready. Its message has no last full stop. */
-function errorIn(body: string): ErrorBody {
+/**
+ * Extracts the error from `{error: {code, message}}`, or the `waiting` reason of a node that is not ready. Strips the
+ * message's final period.
+ */
+function parseErrorBody(body: string): ErrorBody {
   try {
     const { waiting, error = { message: waiting } } = JSON.parse(body) as Record<string, Record<string, unknown>>;
     const { message, ...rest } = error;
-    return { ...rest, ...(typeof message === 'string' && { message: sentenceIn(message) }) };
+    return { ...rest, ...(typeof message === 'string' && { message: normalizeMessage(message) }) };
   } catch {
-    // The gRPC port answers one line of plain text. The HTML page of another server is not shown.
-    return /^[^<>\r\n]{1,300}\s*$/.test(body) ? { message: sentenceIn(body) } : {};
+    // The gRPC port responds with one line of plain text. An HTML page from another server is ignored.
+    return /^[^<>\r\n]{1,300}\s*$/.test(body) ? { message: normalizeMessage(body) } : {};
   }
 }
 
-const sentenceIn = (text: string): string => clean(text).trim().replace(/\.$/, '');
+const normalizeMessage = (text: string): string => sanitize(text).trim().replace(/\.$/, '');
 
-function textOf(bytes: Uint8Array): string {
+function decodeUtf8(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
 /** Returns the fields that `error` carries: when a gateway cannot reach every cell, it includes the results of the others. */
 export const getPartialResult = <Response>(error: unknown): Partial<Response> =>
-  error instanceof ApiRequestError ? (error.said as Partial<Response>) : {};
+  error instanceof ApiRequestError ? (error.details as Partial<Response>) : {};

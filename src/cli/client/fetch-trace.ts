@@ -1,25 +1,25 @@
 /**
- * Fetches a whole trace from a node, in as many pages as it has. The pages are merged as the node merges blocks, so a
- * span that was sent twice and is on two pages appears once. The result is complete or an error, except for spans that
- * have expired, or that the archive did not give: `missing` says it.
+ * Fetches all pages of a trace from a node. Pages are merged in the same way as the node merges blocks, so a resent
+ * span that is on two pages appears once. The result is complete unless `missing` reports spans that have expired or
+ * could not be read from the archive.
  */
 import { type FileFault, parseSkippedHeader } from '../../common/archive-faults.ts';
 import { mergeTraceSync } from '../../otlp/trace-merge.ts';
 import { WireError } from '../../otlp/wire.ts';
 import { CommandError } from '../command.ts';
 import { limits } from '../../common/limits.ts';
-import { fetchAnswer, notANode, timeoutMs } from './fetch-json.ts';
+import { fetchResponse, createNotANodeError, clientTimeoutMs } from './fetch-json.ts';
 
 const protobuf = 'application/x-protobuf';
-/** The node may look into the archive. */
-const silenceMs = timeoutMs + limits.archiveReadMs;
+/** Allows time for the node to read the archive. */
+const idleTimeoutMs = clientTimeoutMs + limits.archiveReadMs;
 
 export interface FetchedTrace {
   /** TracesData bytes. */
   readonly trace: Uint8Array;
-  /** Why `trace` is only a part; null: it is whole. */
+  /** Why `trace` is incomplete, or null if it is complete. */
   readonly missing: 'expired' | 'archive' | null;
-  /** The archive files that could not be read, if they are the reason. */
+  /** The archive files that could not be read. */
   readonly skippedFiles: readonly FileFault[];
 }
 
@@ -35,18 +35,18 @@ export async function fetchTrace(
   let missing: FetchedTrace['missing'] = null;
   const pages: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
-  const asked = new Set<string>();
+  const requestedPaths = new Set<string>();
   let path: string | null = `/api/v1/traces/${traceId}${consistency === null ? '' : `?consistency=${consistency}`}`;
   while (path !== null) {
-    asked.add(path);
-    const { headers, body } = await fetchAnswer(url, path, { accept: protobuf, notFound, silenceMs });
-    if (headers.get('content-type')?.startsWith(protobuf) !== true) throw notANode(url, 'a trace');
+    requestedPaths.add(path);
+    const { headers, body } = await fetchResponse(url, path, { accept: protobuf, notFound, idleTimeoutMs });
+    if (headers.get('content-type')?.startsWith(protobuf) !== true) throw createNotANodeError(url, 'a trace');
     pages.push(body);
     skippedFiles.push(...parseSkippedHeader(headers.get('quorate-skipped-files')));
-    path = nextPage(headers);
+    path = parseNextLink(headers);
     const partial = headers.get('quorate-partial')?.split(/\s*,\s*/) ?? [];
     missing = partial.includes('archive') ? 'archive' : partial.includes('expired') ? (missing ?? 'expired') : missing;
-    if (path === null ? partial.includes('page') : asked.has(path)) {
+    if (path === null ? partial.includes('page') : requestedPaths.has(path)) {
       throw new CommandError(
         `The node at ${url} sent page ${pages.length} of the trace, but did not say where the next page is. Ask another node with --url URL.`,
       );
@@ -57,12 +57,12 @@ export async function fetchTrace(
     if (trace.length === 0) throw new CommandError(notFound);
     return { trace, missing, skippedFiles };
   } catch (error) {
-    if (error instanceof WireError) throw notANode(url, 'a trace');
+    if (error instanceof WireError) throw createNotANodeError(url, 'a trace');
     throw error;
   }
 }
 
-/** The path of the next page, from `Link: </path>; rel="next"`. */
-function nextPage(headers: Headers): string | null {
+/** Returns the path of the next page from `Link: </path>; rel="next"`, or null on the last page. */
+function parseNextLink(headers: Headers): string | null {
   return /<(\/api\/v1\/traces\/[^>]*)>\s*;\s*rel="?next"?/.exec(headers.get('link') ?? '')?.[1] ?? null;
 }

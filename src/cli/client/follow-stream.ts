@@ -1,63 +1,66 @@
-/** Reads a stream of server-sent events, from one node after the other: any of them goes on where the one before ended. */
+/** Reads a stream of server-sent events, with failover: any node can resume the stream after the last event ID. */
 import { limits } from '../../common/limits.ts';
 import { readServerSentEvents } from '../../common/server-sent-events.ts';
-import { requestCluster } from './ask-cluster.ts';
+import { requestCluster } from './cluster-api.ts';
 import { CommandError } from '../command.ts';
-import { openAnswer, ApiRequestError } from './fetch-json.ts';
-import { queryString, type SearchParameters } from './trace-pages.ts';
+import { openResponse, ApiRequestError } from './fetch-json.ts';
+import { formatQueryString, type SearchParameters } from './trace-pages.ts';
 
-/** A node that is silent for longer is gone: it sends something at least every `eventSilenceMs`. */
-const silenceMs = limits.eventSilenceMs + 5_000;
-const retryMs = 500;
+/** A node sends data at least every `eventSilenceMs`, so one that is silent for longer is considered down. */
+const idleTimeoutMs = limits.eventSilenceMs + 5_000;
+const retryDelayMs = 500;
 
 /**
- * The values that the nodes send. Never ends. `told` gets a sentence when another node goes on, or when something was missed.
- * Throws CommandError if the first node does not begin, or if a node refuses.
+ * Yields the parsed events indefinitely. Calls `onNotice` with a message on a disconnect or failover, and when events
+ * were missed. Throws CommandError if the stream fails before its first event, or if a node rejects the request.
  */
 export async function* followStream(
   url: string,
   path: string,
   parameters: SearchParameters,
-  told: (message: string) => void,
+  onNotice: (message: string) => void,
 ): AsyncGenerator<unknown, void, void> {
-  const nodes = await nodesFrom(url);
-  let after: string | null = null;
-  let isBroken = false;
-  for (let turn = 0; ; turn += 1) {
-    const node = nodes[turn % nodes.length] ?? url;
-    const request = new AbortController();
-    const silence = setTimeout(() => request.abort(), silenceMs);
+  const nodes = await listNodeUrls(url);
+  let lastEventId: string | null = null;
+  let isDisconnected = false;
+  for (let attempt = 0; ; attempt += 1) {
+    const node = nodes[attempt % nodes.length] ?? url;
+    const controller = new AbortController();
+    const idleTimer = setTimeout(() => controller.abort(), idleTimeoutMs);
     try {
-      const asked = `${path}${queryString({ ...parameters, after })}`;
-      const { body } = await openAnswer(node, asked, { accept: 'text/event-stream', signal: request.signal });
-      if (isBroken) told(`Reading on from ${node}.`);
-      isBroken = false;
+      const requestPath = `${path}${formatQueryString({ ...parameters, after: lastEventId })}`;
+      const { body } = await openResponse(node, requestPath, {
+        accept: 'text/event-stream',
+        signal: controller.signal,
+      });
+      if (isDisconnected) onNotice(`Reading on from ${node}.`);
+      isDisconnected = false;
       if (body !== null)
         for await (const { id, data } of readServerSentEvents(body)) {
-          silence.refresh();
-          after = id;
+          idleTimer.refresh();
+          lastEventId = id;
           if (data !== null) yield JSON.parse(data) as unknown;
         }
     } catch (error) {
-      const code = error instanceof ApiRequestError ? error.said.code : null;
+      const code = error instanceof ApiRequestError ? error.details.code : null;
       if (code === 'expired') {
-        told('Some traces have expired meanwhile and are left out.');
-        after = null;
-      } else if (after === null || (error instanceof ApiRequestError && !isPassing(code))) throw error;
+        onNotice('Some traces have expired meanwhile and are left out.');
+        lastEventId = null;
+      } else if (lastEventId === null || (error instanceof ApiRequestError && !isTransient(code))) throw error;
     } finally {
-      clearTimeout(silence);
-      request.abort();
+      clearTimeout(idleTimer);
+      controller.abort();
     }
-    if (!isBroken) told(`The connection to ${node} broke.`);
-    isBroken = true;
-    await new Promise((resolve) => setTimeout(resolve, retryMs));
+    if (!isDisconnected) onNotice(`The connection to ${node} broke.`);
+    isDisconnected = true;
+    await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
   }
 }
 
-const isPassing = (code: unknown): boolean => code === 'not-ready' || code === 'unavailable' || code === 'overloaded';
+const isTransient = (code: unknown): boolean => code === 'not-ready' || code === 'unavailable' || code === 'overloaded';
 
-/** This node first, and then all others. */
-async function nodesFrom(url: string): Promise<string[]> {
+/** Returns `url`, followed by the URLs of the other members. */
+async function listNodeUrls(url: string): Promise<string[]> {
   try {
     const { id, members } = await requestCluster(url);
     return [url, ...members.flatMap((member) => (member.id === id || member.http === null ? [] : [member.http]))];

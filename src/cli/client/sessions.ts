@@ -1,6 +1,7 @@
 /**
- * The sessions of `quorate login`, in a file that only its user can read. Each belongs to the address at which it began, because
- * any server that gets a session can act for the person. node-access.ts says which other addresses may have it.
+ * Stores the sessions of `quorate login` in a file that only its owner can read. Each session is bound to the URL at
+ * which it was created, because any server that receives it can impersonate the user. credentials.ts determines which
+ * other URLs may receive it.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -11,44 +12,44 @@ import { CommandError } from '../command.ts';
 export interface Session {
   readonly session: string;
   readonly name: string;
-  /** When it ends, as a time in ISO 8601. */
+  /** The expiry time, in ISO 8601. */
   readonly until: string;
 }
 
 type Sessions = Readonly<Record<string, Session>>;
 
-/** With its path: below another one, there can be another cluster. */
-const addressOf = (url: string): string => new URL(url).href.replace(/\/+$/, '');
+/** The key includes the path, because another path on the same host may lead to another cluster. */
+const toSessionKey = (url: string): string => new URL(url).href.replace(/\/+$/, '');
 
-function fileOf(): string {
-  const { XDG_STATE_HOME: state = '' } = process.env;
-  return join(state === '' ? join(homedir(), '.local/state') : state, 'quorate/sessions.json');
+function getSessionFilePath(): string {
+  const { XDG_STATE_HOME: stateHome = '' } = process.env;
+  return join(stateHome === '' ? join(homedir(), '.local/state') : stateHome, 'quorate/sessions.json');
 }
 
-/** A missing or damaged file has none. */
-function read(): Sessions {
+/** A missing or corrupt file counts as empty. */
+function readSessions(): Sessions {
   try {
-    return JSON.parse(readFileSync(fileOf(), 'utf8')) as Sessions;
+    return JSON.parse(readFileSync(getSessionFilePath(), 'utf8')) as Sessions;
   } catch {
     return {};
   }
 }
 
-/** null: nobody has signed in at the node with this address, or the session has ended. */
-export function sessionAt(url: string): Session | null {
-  const session = read()[addressOf(url)];
+/** Returns null if there is no session for this URL, or if it has expired. */
+export function findSession(url: string): Session | null {
+  const session = readSessions()[toSessionKey(url)];
   return session === undefined || Date.parse(session.until) <= Date.now() ? null : session;
 }
 
-/** Keeps the session; null: forgets it. Throws CommandError. */
-export function keepSession(url: string, session: Session | null): void {
-  const { [addressOf(url)]: _, ...others } = read();
-  const all = session === null ? others : { ...others, [addressOf(url)]: session };
-  const file = fileOf();
+/** Stores the session, or removes it if `session` is null. Throws CommandError. */
+export function saveSession(url: string, session: Session | null): void {
+  const { [toSessionKey(url)]: _, ...others } = readSessions();
+  const sessions = session === null ? others : { ...others, [toSessionKey(url)]: session };
+  const file = getSessionFilePath();
   try {
     mkdirSync(join(file, '..'), { recursive: true, mode: 0o700 });
-    // A new file has this mode from its first byte.
-    writeFileSync(`${file}.${process.pid}`, JSON.stringify(all), { mode: 0o600, flag: 'wx' });
+    // Create a new file, so that its permissions apply before any data is written.
+    writeFileSync(`${file}.${process.pid}`, JSON.stringify(sessions), { mode: 0o600, flag: 'wx' });
     renameSync(`${file}.${process.pid}`, file);
   } catch (error) {
     throw new CommandError(

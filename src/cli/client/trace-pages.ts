@@ -1,16 +1,16 @@
 /**
- * The traces that match a query, newest first, from as many requests as it takes: a node ends an answer at its time
- * limit, and says where to go on.
+ * Pages through the traces that match a query, newest first. A node ends each response at its time limit, and returns a
+ * cursor for the next request.
  */
 import { type FileFault, deduplicateFaults } from '../../common/archive-faults.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveScanEstimate, TraceOverview } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { brokenOff, fetchJson, fetchLines, timeoutMs } from './fetch-json.ts';
+import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from './fetch-json.ts';
 
-/** The last line. */
-interface PageEnd {
+/** The last line of a search response. */
+interface PageTrailer {
   readonly searchedTo: string | null;
   readonly next: string | null;
   readonly patternBytes?: number;
@@ -18,22 +18,22 @@ interface PageEnd {
   readonly skippedFiles?: readonly FileFault[];
 }
 
-/** What to search: the parameters of the request that stay the same on all pages. */
+/** The query parameters that are the same for all pages. */
 export type SearchParameters = Readonly<Record<string, string | null>>;
 
-/** More than a node finds before its time limit, as a rule. */
-const pageTracesMax = 100;
+/** Usually more than a node finds within its time limit. */
+const maxTracesPerPage = 100;
 
 export class TracePages {
   readonly #url: string;
   readonly #parameters: SearchParameters;
-  /** Where the next page begins; null: at the newest trace, or, after a page, there is none. */
-  #next: string | null = null;
+  /** The cursor of the next page. Null before the first page and after the last. */
+  #cursor: string | null = null;
   #searchedToNs: string | null = null;
-  /** A pattern saw only this many bytes at the beginning of each value; null: all patterns saw all. */
+  /** If set, a pattern was matched against only this many leading bytes of each value. */
   patternBytes: number | null = null;
-  /** What became of a part of the time that the search could not cover; null: there is none. */
-  older: 'expired' | 'archived' | null = null;
+  /** What happened to the traces that are too old for the search to cover, or null if there are none. */
+  olderTraces: 'expired' | 'archived' | null = null;
   /** The archive files that any page so far could not read. */
   skippedFiles: readonly FileFault[] = [];
 
@@ -42,72 +42,72 @@ export class TracePages {
     this.#parameters = parameters;
   }
 
-  /** While a node reads the archive, it has nothing to say. */
-  get #silenceMs(): number {
-    return timeoutMs + (this.#parameters['archive'] === 'true' ? limits.archiveSearchMs : 0);
+  /** A node sends nothing while it reads the archive, so archive searches get more time. */
+  get #idleTimeoutMs(): number {
+    return clientTimeoutMs + (this.#parameters['archive'] === 'true' ? limits.archiveSearchMs : 0);
   }
 
   get hasMore(): boolean {
-    return this.#next !== null;
+    return this.#cursor !== null;
   }
 
-  /** Every trace that started after this time was looked at; null: all were. */
+  /** All traces that started after this time have been searched. Null if the whole range has been. */
   get searchedToMs(): number | null {
     return this.#searchedToNs === null ? null : Number(BigInt(this.#searchedToNs) / nsPerMs);
   }
 
-  /** The next `count` traces, or fewer at the end. `onWait` is called when a node has to be asked again for them. */
-  async *take(count: number, onWait: () => void): AsyncGenerator<TraceOverview, void, undefined> {
-    let left = count;
+  /** Yields up to `count` more traces. Calls `onContinue` before each follow-up request. */
+  async *fetchNext(count: number, onContinue: () => void): AsyncGenerator<TraceOverview, void, undefined> {
+    let remaining = count;
     for (;;) {
-      const limit = String(Math.min(left, pageTracesMax));
-      const path = `/api/v1/traces${queryString({ ...this.#parameters, limit, after: this.#next })}`;
-      let end: PageEnd | undefined;
-      for await (const line of fetchLines(this.#url, path, { silenceMs: this.#silenceMs })) {
-        if (isEnd(line)) {
-          end = line;
+      const limit = String(Math.min(remaining, maxTracesPerPage));
+      const path = `/api/v1/traces${formatQueryString({ ...this.#parameters, limit, after: this.#cursor })}`;
+      let trailer: PageTrailer | undefined;
+      for await (const line of fetchLines(this.#url, path, { idleTimeoutMs: this.#idleTimeoutMs })) {
+        if (isTrailer(line)) {
+          trailer = line;
         } else {
-          left -= 1;
+          remaining -= 1;
           yield line as TraceOverview;
         }
       }
-      if (end === undefined) throw brokenOff(this.#url);
-      if (end.next !== null && end.next === this.#next) {
+      if (trailer === undefined) throw createTruncatedResponseError(this.#url);
+      if (trailer.next !== null && trailer.next === this.#cursor) {
         throw new CommandError(
           `The node at ${this.#url} does not get on with this search. Ask another node with --url URL.`,
         );
       }
-      this.#next = end.next;
-      this.#searchedToNs = end.searchedTo;
-      this.patternBytes = end.patternBytes ?? null;
-      this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...(end.skippedFiles ?? [])]);
-      if (end.expired === true) this.older = (await this.#isArchived()) ? 'archived' : 'expired';
-      if (left <= 0 || end.next === null) return;
-      onWait();
+      this.#cursor = trailer.next;
+      this.#searchedToNs = trailer.searchedTo;
+      this.patternBytes = trailer.patternBytes ?? null;
+      this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...(trailer.skippedFiles ?? [])]);
+      if (trailer.expired === true) this.olderTraces = (await this.#isArchived()) ? 'archived' : 'expired';
+      if (remaining <= 0 || trailer.next === null) return;
+      onContinue();
     }
   }
 
-  /** Whether a search with --archive would read more. */
+  /** Whether a search with `--archive` would cover more. */
   async #isArchived(): Promise<boolean> {
     if (this.#parameters['archive'] === 'true') return false;
-    // An older node does not know this request.
-    const reach = await archiveReach(this.#url, this.#parameters).catch(() => null);
-    return reach !== null && reach.hasArchive && reach.files > 0;
+    // Older nodes lack this route.
+    const extent = await fetchArchiveExtent(this.#url, this.#parameters).catch(() => null);
+    return extent !== null && extent.hasArchive && extent.files > 0;
   }
 }
 
-/** What a search with --archive would read. */
-export async function archiveReach(
+/** Returns how much data a search with `--archive` would read. */
+export async function fetchArchiveExtent(
   url: string,
   { q = null, from = null, to = null }: SearchParameters,
 ): Promise<ArchiveScanEstimate> {
-  return (await fetchJson(url, `/api/v1/traces/archived${queryString({ q, from, to })}`)) as ArchiveScanEstimate;
+  return (await fetchJson(url, `/api/v1/traces/archived${formatQueryString({ q, from, to })}`)) as ArchiveScanEstimate;
 }
 
-const isEnd = (line: unknown): line is PageEnd => typeof line === 'object' && line !== null && 'next' in line;
+const isTrailer = (line: unknown): line is PageTrailer => typeof line === 'object' && line !== null && 'next' in line;
 
-/** `?name=value&...` without the parameters that are null or empty. */
-export function queryString(parameters: SearchParameters): string {
-  const given = Object.entries(parameters).filter((entry): entry is [string, string] => (entry[1] ?? '') !== '');
-  return given.length === 0 ? '' : `?${new URLSearchParams(given).toString()}`;
+/** Formats `?name=value&...`, omitting null and empty parameters. */
+export function formatQueryString(parameters: SearchParameters): string {
+  const entries = Object.entries(parameters).filter((entry): entry is [string, string] => (entry[1] ?? '') !== '');
+  return entries.length === 0 ? '' : `?${new URLSearchParams(entries).toString()}`;
 }

@@ -8,7 +8,7 @@ import { crc32 } from 'node:zlib';
 import { hourMs, MiB } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
-import { clean } from '../output/terminal-text.ts';
+import { sanitize } from '../output/terminal-text.ts';
 import type { Period } from './known-stores.ts';
 import { Note } from './notes.ts';
 import { type Piece, readPieces } from './read-pieces.ts';
@@ -225,7 +225,7 @@ export class ImportRun {
     for (const [warning, warnedSpans] of this.#warnings)
       process.stdout.write(`Warning: ${counted(warnedSpans, 'span')} had ${warning}.\n`);
     for (const [reason, rejectedSpans] of rejected)
-      process.stdout.write(`Rejected: ${counted(rejectedSpans, 'span')}, because ${clean(reason)}.\n`);
+      process.stdout.write(`Rejected: ${counted(rejectedSpans, 'span')}, because ${sanitize(reason)}.\n`);
     for (const [signal, exports] of this.#others)
       process.stdout.write(`Left out: ${counted(exports, 'export')} with ${signal}. Quorate stores traces.\n`);
     if (this.#hasLosses) process.exitCode = 1;
@@ -281,7 +281,7 @@ export class ImportRun {
 
   #tell(message: string): void {
     this.#bar.clear();
-    process.stderr.write(`${clean(message)}\n`);
+    process.stderr.write(`${sanitize(message)}\n`);
   }
 
   #tellWait(why: string): void {
@@ -292,9 +292,9 @@ export class ImportRun {
   }
 
   #show(what: string, done: number, total: number): void {
-    const text = `${this.#sender.spans} spans sent: ${clean(what)}`;
+    const text = `${this.#sender.spans} spans sent: ${sanitize(what)}`;
     if (total > 0) this.#bar.show(text, done, total);
-    else this.#bar.note(text);
+    else this.#bar.showStatus(text);
   }
 }
 

@@ -9,8 +9,8 @@ import { readExportResponse, readRpcStatus } from '../../otlp/responses.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import { runToCompletion } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
-import { noAnswer, notANode } from '../client/fetch-json.ts';
-import { authorization } from '../client/node-access.ts';
+import { createConnectionError, createNotANodeError } from '../client/fetch-json.ts';
+import { getAuthHeaders } from '../client/credentials.ts';
 import { count, walk } from './to-otlp.ts';
 
 const protobuf = 'application/x-protobuf';
@@ -123,15 +123,15 @@ export class SpanSender {
     for (;;) {
       const answer = await fetch(`${url}/v1/traces`, {
         method: 'POST',
-        headers: { ...(await authorization(url)), 'content-type': protobuf },
+        headers: { ...(await getAuthHeaders(url)), 'content-type': protobuf },
         body: Buffer.from(request),
         signal: AbortSignal.timeout(timeoutMs),
       })
         .then(async (response) => ({ response, body: new Uint8Array(await response.arrayBuffer()) }))
-        .catch((error: unknown) => noAnswer(url, error));
+        .catch((error: unknown) => createConnectionError(url, error));
       if (!(answer instanceof Error) && answer.response.status === 200) {
         if (answer.response.headers.get('content-type')?.startsWith(protobuf) !== true)
-          throw notANode(url, 'an acknowledgement');
+          throw createNotANodeError(url, 'an acknowledgement');
         this.#count(request, answer.body);
         return null;
       }

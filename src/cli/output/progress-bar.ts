@@ -1,30 +1,32 @@
-/** A progress bar for long work, on terminals only. It is written to stderr, so that stdout has only the result. */
+/**
+ * A progress bar for long operations, shown only on terminals. It is written to stderr, so that stdout contains only
+ * the result.
+ */
 import { performance } from 'node:perf_hooks';
 
 const barColumns = 30;
-const everyMs = 100;
+const redrawIntervalMs = 100;
 
 export class ProgressBar {
   readonly #stream = process.stderr;
-  #shownAtMs = -Infinity;
+  #drawnAtMs = -Infinity;
 
-  /** How much of `total` is done; `what` names it. */
-  show(what: string, done: number, total: number): void {
+  show(label: string, done: number, total: number): void {
     const nowMs = performance.now();
-    if (!this.#stream.isTTY || (nowMs - this.#shownAtMs < everyMs && done < total)) return;
-    this.#shownAtMs = nowMs;
-    const share = total === 0 ? 1 : Math.min(1, done / total);
-    const filled = Math.round(share * barColumns);
+    if (!this.#stream.isTTY || (nowMs - this.#drawnAtMs < redrawIntervalMs && done < total)) return;
+    this.#drawnAtMs = nowMs;
+    const fraction = total === 0 ? 1 : Math.min(1, done / total);
+    const filled = Math.round(fraction * barColumns);
     const bar = '█'.repeat(filled) + '░'.repeat(barColumns - filled);
-    this.#stream.write(`\r\u001B[K${bar} ${Math.floor(share * 100)} %  ${what}`);
+    this.#stream.write(`\r\u001B[K${bar} ${Math.floor(fraction * 100)} %  ${label}`);
   }
 
-  /** For work whose end is not known. */
-  note(text: string): void {
+  /** Shows a status line instead of a bar, for work whose total is unknown. */
+  showStatus(text: string): void {
     if (this.#stream.isTTY) this.#stream.write(`\r\u001B[K${text}`);
   }
 
-  /** Leaves an empty line. */
+  /** Erases the bar or status line. */
   clear(): void {
     if (this.#stream.isTTY) this.#stream.write('\r\u001B[K');
   }

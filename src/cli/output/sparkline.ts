@@ -1,36 +1,41 @@
-/** Numbers over time as one line of blocks. */
+/** Renders a time series as a line of block characters. */
 
-const blocks = '▁▂▃▄▅▆▇█';
+const barCharacters = '▁▂▃▄▅▆▇█';
 
-/** Sums of neighbours, so that at most `columns` numbers are left. */
-export function squeeze(counts: readonly number[], columns: number): number[] {
-  const width = Math.max(1, Math.ceil(counts.length / columns));
-  return Array.from({ length: Math.ceil(counts.length / width) }, (_, index) =>
-    sumOf(counts.slice(index * width, (index + 1) * width)),
+/** Sums adjacent counts, so that at most `columns` remain. */
+export function downsample(counts: readonly number[], columns: number): number[] {
+  const bucketSize = Math.max(1, Math.ceil(counts.length / columns));
+  return Array.from({ length: Math.ceil(counts.length / bucketSize) }, (_, index) =>
+    sumNumbers(counts.slice(index * bucketSize, (index + 1) * bucketSize)),
   );
 }
 
-/** One block for each number; a space for 0. */
-export function sparkline(counts: readonly number[]): string {
-  const most = Math.max(...counts);
-  return counts.map((count) => (count === 0 ? ' ' : blocks[Math.ceil((count / most) * blocks.length) - 1])).join('');
+/** Renders one block character for each count, and a space for zero. */
+export function renderSparkline(counts: readonly number[]): string {
+  const max = Math.max(...counts);
+  return counts
+    .map((count) => (count === 0 ? ' ' : barCharacters[Math.ceil((count / max) * barCharacters.length) - 1]))
+    .join('');
 }
 
-/** The title of such a line in a table. The line is as wide. */
-export const sparkTitle = 'CALLS OVER TIME';
+/** The column title, whose length also sets the width of the sparkline. */
+export const sparklineTitle = 'CALLS OVER TIME';
 
-/** How wide names may be on this terminal, and whether there is room for a line behind the figures. */
-export function columnsFor({
-  nameColumnsMin,
+/**
+ * Returns the width available for names on this terminal, and whether a sparkline fits after the `figureColumns` of
+ * numbers.
+ */
+export function computeColumnLayout({
+  minNameColumns,
   figureColumns,
-}: Readonly<Record<'nameColumnsMin' | 'figureColumns', number>>): {
+}: Readonly<Record<'minNameColumns' | 'figureColumns', number>>): {
   readonly nameColumns: number;
-  readonly isWide: boolean;
+  readonly hasSparkline: boolean;
 } {
   const columns = (process.stdout.columns ?? Number.POSITIVE_INFINITY) - figureColumns;
-  const withLine = columns - sparkTitle.length - 2;
-  const isWide = withLine >= nameColumnsMin;
-  return { nameColumns: Math.max(nameColumnsMin, isWide ? withLine : columns), isWide };
+  const columnsBesideSparkline = columns - sparklineTitle.length - 2;
+  const hasSparkline = columnsBesideSparkline >= minNameColumns;
+  return { nameColumns: Math.max(minNameColumns, hasSparkline ? columnsBesideSparkline : columns), hasSparkline };
 }
 
-export const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, number) => sum + number, 0);
+export const sumNumbers = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);

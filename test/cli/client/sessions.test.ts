@@ -3,14 +3,16 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import type * as NodeAccess from '../../../src/cli/client/node-access.ts';
-import { keepSession } from '../../../src/cli/client/sessions.ts';
+import type * as NodeAccess from '../../../src/cli/client/credentials.ts';
+import { saveSession } from '../../../src/cli/client/sessions.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { run } from '../run-quorate.ts';
 
 // The module remembers the first URL that it sees, so this file needs an instance that no other test has used.
-const privateInstance = new URL('../../../src/cli/client/node-access.ts?sessions', import.meta.url);
-const { authorization, isWithheldFrom } = (await import(privateInstance.href)) as typeof NodeAccess;
+const privateInstance = new URL('../../../src/cli/client/credentials.ts?sessions', import.meta.url);
+const { getAuthHeaders: authorization, wasSessionWithheld: isWithheldFrom } = (await import(
+  privateInstance.href
+)) as typeof NodeAccess;
 
 const session = { session: 'a.b.c.d.e', name: 'ada', until: '2999-01-01T00:00:00Z' };
 const sent = { authorization: 'Bearer a.b.c.d.e' };
@@ -19,7 +21,7 @@ beforeAll(() => void vi.stubEnv('XDG_STATE_HOME', state));
 afterAll(() => void vi.unstubAllEnvs());
 
 test('a session goes to its own address, and to other nodes where nobody on the way can read it', async () => {
-  keepSession('http://traces.example/one/', session);
+  saveSession('http://traces.example/one/', session);
   const outcomes = [];
   for (const url of [
     'http://traces.example/one',
@@ -59,7 +61,7 @@ test('`cluster status` says why a node that did not get the session tells nothin
     members: ['n1', 'n2'].map((id) => ({ ...member, ...figures, id, http: other })),
   };
   const url = `http://127.0.0.1:${port}`;
-  keepSession(url, session);
+  saveSession(url, session);
   const { code, stdout, stderr } = await run(['cluster', 'status', '--url', url], { XDG_STATE_HOME: state });
   expect([code, stderr, stdout]).toEqual([0, '', expect.stringContaining(`quorate login --url ${other}`)]);
   expect(got).toEqual([

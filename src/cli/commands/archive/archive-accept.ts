@@ -4,15 +4,15 @@ import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
 import { filterKey, spansKey } from '../../../archive/file-name.ts';
 import { archiveAcceptSettings } from '../../../config/command-flags.ts';
-import { requestCluster, askMember } from '../../client/ask-cluster.ts';
-import { command, CommandError } from '../../command.ts';
-import { fetchJson, timeoutMs } from '../../client/fetch-json.ts';
+import { requestCluster, requestMemberStatus } from '../../client/cluster-api.ts';
+import { defineCommand, CommandError } from '../../command.ts';
+import { fetchJson, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
 
 const path = '/api/v1/cluster/archive/accept';
-const silenceMs = acceptTimeoutMs + timeoutMs;
+const idleTimeoutMs = acceptTimeoutMs + clientTimeoutMs;
 
-export const archiveAccept = command({
+export const archiveAccept = defineCommand({
   command: 'accept <file>',
   describe: 'Accept an archive file that fails verification because it was rewritten by hand, or is lost',
   args: { file: 'The name that `quorate verify --url` or an error reports' },
@@ -21,7 +21,7 @@ export const archiveAccept = command({
     const leader = await findLeader(url);
     const file = String(argv['file']);
     const notFound = `The archive has no file ${file}. \`quorate verify --url\` lists the files that fail verification.`;
-    const send = (body: object): Promise<unknown> => fetchJson(leader, path, { body, notFound, silenceMs });
+    const send = (body: object): Promise<unknown> => fetchJson(leader, path, { body, notFound, idleTimeoutMs });
     const inspection = (await send({ file, ticket })) as FileInspection;
     if (inspection.faults.length === 0) {
       process.stdout.write(`${spansKey(inspection.file.name)} matches the log, so there is nothing to accept.\n`);
@@ -48,7 +48,7 @@ async function findLeader(url: string): Promise<string> {
   const status = await requestCluster(url);
   const { id, http } = status.members.find((member) => member.id === status.leader) ?? {};
   if (id === undefined || id === status.id || http == null) return url;
-  return askMember({ id, http }, status.clusterId).then(
+  return requestMemberStatus({ id, http }, status.clusterId).then(
     () => http,
     () => url,
   );

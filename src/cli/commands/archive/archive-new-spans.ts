@@ -1,6 +1,6 @@
 /**
- * Copies the spans of a running cluster into Parquet files, and adds only what the archive does not have
- * yet. A file ends with the hour in which its spans were stored, or when it is large.
+ * Copies the spans of a running cluster into Parquet files, and adds only those that the archive lacks. A file ends at
+ * a size limit, or at the end of the hour in which its spans were stored.
  */
 import { parseFileRange } from '../../../archive/file-name.ts';
 import { claimPlace, markerOf, placeAt } from '../../../archive/process/object-store/open-place.ts';
@@ -12,43 +12,43 @@ import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { type LogSegment, readSegment } from '../../../store/log/log-segment.ts';
-import { fetchPieces } from '../../client/fetch-json.ts';
+import { fetchChunks } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-/** Of the log. The Parquet file has some 100 MB then. An answer of a node has more, so a file needs one answer. */
-const fileLogBytes = 128 * MiB;
+/** Produces a Parquet file of about 100 MB. A node's response can be larger, so one request per file is enough. */
+const maxLogBytesPerFile = 128 * MiB;
 
-const count = (number: number, noun: string): string =>
+const formatCount = (number: number, noun: string): string =>
   `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;
 
 export async function addNewSpans(url: string, to: string): Promise<void> {
-  const place = placeAt(to);
+  const store = placeAt(to);
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.on(signal, () => {
-      place.abandon();
+      store.abandon();
       process.stderr.write('Interrupted. The archive has whole files only. The next run goes on after them.\n');
       process.exit(130);
     });
   const bar = new ProgressBar();
   const files: ArchivedFile[] = [];
   const sum = (field: 'spans' | 'bytes'): number => files.reduce((total, file) => total + file[field], 0);
-  let after = await goOn(url, place);
-  let [goal, mode] = [Number.POSITIVE_INFINITY, ''];
+  let after = await findResumeIndex(url, store);
+  let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
-    bar.note(`${count(sum('spans'), 'span')} written`);
-    const added = await addFile(url, place, after);
+    bar.showStatus(`${formatCount(sum('spans'), 'span')} written`);
+    const added = await addArchiveFile(url, store, after);
     if (added.file !== null) files.push(added.file);
-    // What is committed later comes with the next run.
-    goal = Math.min(goal, added.commit);
+    // Entries that are committed during this run are left for the next one.
+    targetIndex = Math.min(targetIndex, added.commit);
     ({ mode } = added);
-    if (added.last >= goal) break;
+    if (added.last >= targetIndex) break;
     after = added.last;
   }
   bar.clear();
   process.stdout.write(
     files.length === 0
       ? `${url} has no new spans for ${to}.\n`
-      : `${count(sum('spans'), 'span')} ${sum('spans') === 1 ? 'was' : 'were'} added to ${to}: ${count(files.length, 'file')}, ${(sum('bytes') / 1e6).toFixed(1)} MB.\n`,
+      : `${formatCount(sum('spans'), 'span')} ${sum('spans') === 1 ? 'was' : 'were'} added to ${to}: ${formatCount(files.length, 'file')}, ${(sum('bytes') / 1e6).toFixed(1)} MB.\n`,
   );
   if (mode === 'ap')
     process.stdout.write(
@@ -56,60 +56,63 @@ export async function addNewSpans(url: string, to: string): Promise<void> {
     );
 }
 
-/** The entry after which this run begins; null: with the first one. Throws PlaceError if the place is not meant for this cluster. */
-async function goOn(url: string, place: ObjectStore): Promise<LogIndex | null> {
-  const { base, entries } = await logAfter(url, null);
-  // One entry has to be read: otherwise the request would not end.
+/**
+ * Returns the index after which this run starts, or null to start at the first entry. Throws ObjectStoreError if the
+ * archive belongs to another cluster or writer.
+ */
+async function findResumeIndex(url: string, store: ObjectStore): Promise<LogIndex | null> {
+  const { base, entries } = await fetchLog(url, null);
+  // Start the iterator and stop it, or the request would stay open.
   for await (const _ of entries) break;
-  const end = await endOfArchive(place);
-  await claimPlace(place, { cluster: base.clusterId, writer: 'command', isNew: end === null });
+  const end = await findLastArchivedIndex(store);
+  await claimPlace(store, { cluster: base.clusterId, writer: 'command', isNew: end === null });
   if (end === null || end >= base.position.index) return end;
   process.stderr.write(
-    `Warning: ${place.name} lacks the spans of the entries ${end + 1} to ${base.position.index}, stored until ${new Date(base.timeMs).toISOString()}. They expired before this run. Run this command more often than --retention.\n`,
+    `Warning: ${store.name} lacks the spans of the entries ${end + 1} to ${base.position.index}, stored until ${new Date(base.timeMs).toISOString()}. They expired before this run. Run this command more often than --retention.\n`,
   );
   process.exitCode = 1;
   return null;
 }
 
-/** The last log entry whose spans the archive has; null: it has none. */
-async function endOfArchive(place: ObjectStore): Promise<LogIndex | null> {
-  const marker = await markerOf(place);
+/** Returns the index of the last archived log entry, or null if the archive is empty. */
+async function findLastArchivedIndex(store: ObjectStore): Promise<LogIndex | null> {
+  const marker = await markerOf(store);
   if (marker === null) return null;
   const epoch = getClusterEpoch(marker.cluster);
   let end: LogIndex | null = null;
-  for await (const { key } of place.list('spans/')) {
+  for await (const { key } of store.list('spans/')) {
     const range = parseFileRange(key.replace(/\.parquet$/, ''));
     if (range?.epoch === epoch && range.last > (end ?? 0)) end = range.last;
   }
   return end;
 }
 
-interface Added {
-  /** null: these entries hold no spans. */
+interface AddedFile {
+  /** Null if the entries contained no spans. */
   readonly file: ArchivedFile | null;
   readonly last: LogIndex;
-  /** The last entry that the node knew to be committed. */
+  /** The node's commit index. */
   readonly commit: number;
   readonly mode: string;
 }
 
-/** Adds a file with what comes next. */
-async function addFile(url: string, place: ObjectStore, after: LogIndex | null): Promise<Added> {
-  const { headers, base, entries } = await logAfter(url, after);
+/** Writes one file with the entries that follow `after`. */
+async function addArchiveFile(url: string, store: ObjectStore, after: LogIndex | null): Promise<AddedFile> {
+  const { headers, base, entries } = await fetchLog(url, after);
   let last = base.position.index;
-  async function* untilFileEnds(): AsyncGenerator<Entry, void, undefined> {
+  async function* readFileEntries(): AsyncGenerator<Entry, void, undefined> {
     let [hour, bytes] = [0, 0];
     for await (const entry of entries) {
-      const hourOfEntry = Math.floor(entry.timeMs / hourMs);
-      if (bytes > 0 && (hourOfEntry !== hour || bytes >= fileLogBytes)) return;
-      hour = hourOfEntry;
+      const entryHour = Math.floor(entry.timeMs / hourMs);
+      if (bytes > 0 && (entryHour !== hour || bytes >= maxLogBytesPerFile)) return;
+      hour = entryHour;
       bytes += entry.payload.length;
       last = entry.index;
       yield entry;
     }
   }
   const range = { epoch: getClusterEpoch(base.clusterId), keep: [], first: null, last: null, cleanTo: asIndex(0) };
-  const [file = null] = await writeFiles(place, realCodec, { ...range, entries: untilFileEnds });
+  const [file = null] = await writeFiles(store, realCodec, { ...range, entries: readFileEntries });
   return {
     file,
     last,
@@ -118,9 +121,11 @@ async function addFile(url: string, place: ObjectStore, after: LogIndex | null):
   };
 }
 
-async function logAfter(url: string, after: LogIndex | null): Promise<LogSegment & { readonly headers: Headers }> {
+async function fetchLog(url: string, after: LogIndex | null): Promise<LogSegment & { readonly headers: Headers }> {
   let headers = new Headers();
   const path = `/api/v1/log${after === null ? '' : `?after=${after}`}`;
-  const piece = await readSegment(fetchPieces(url, path, 'application/octet-stream', (given) => (headers = given)));
+  const piece = await readSegment(
+    fetchChunks(url, path, 'application/octet-stream', (received) => (headers = received)),
+  );
   return { ...piece, headers };
 }

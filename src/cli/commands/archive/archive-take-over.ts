@@ -6,18 +6,18 @@ import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
 import { takeOverSettings } from '../../../config/command-flags.ts';
 import { manualPage } from '../../../common/program-files.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
-import { askArchive } from './archive-status.ts';
-import { command, CommandError } from '../../command.ts';
+import { fetchArchiveStatus } from './archive-status.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatCount } from '../data/inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
 const path = '/api/v1/cluster/archive/take-over';
-const pollMs = 250;
+const pollIntervalMs = 250;
 /** The leader retries a failed take-over. The command stops waiting if the failure lasts this long. */
 const failureTimeoutMs = 30_000;
 
-export const archiveTakeOver = command({
+export const archiveTakeOver = defineCommand({
   command: 'take-over',
   describe: 'After a restore or a recovery, fence off the previous cluster and adopt its archive',
   settings: takeOverSettings,
@@ -25,7 +25,7 @@ export const archiveTakeOver = command({
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${path}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
-        if (!(error instanceof ApiRequestError && error.said.code === 'no-such-path')) throw error;
+        if (!(error instanceof ApiRequestError && error.details.code === 'no-such-path')) throw error;
         throw new CommandError(
           `The node at ${url} cannot take over an archive. Upgrade all nodes to Quorate 0.7.0 or newer.`,
         );
@@ -52,10 +52,10 @@ export const archiveTakeOver = command({
 async function waitUntilOwned(url: string): Promise<ArchiveStatus> {
   const bar = new ProgressBar();
   try {
-    for (let healthyAtMs = performance.now(); ; await sleep(pollMs)) {
-      const status = (await askArchive(url)) as (ArchiveStatus & OwnershipStatus) | null;
+    for (let healthyAtMs = performance.now(); ; await sleep(pollIntervalMs)) {
+      const status = (await fetchArchiveStatus(url)) as (ArchiveStatus & OwnershipStatus) | null;
       if (status?.ownership === 'owned') return status;
-      bar.note(`taking over: ${formatCount(status?.files ?? 0, 'file')}`);
+      bar.showStatus(`taking over: ${formatCount(status?.files ?? 0, 'file')}`);
       if (status?.failure == null) healthyAtMs = performance.now();
       else if (performance.now() - healthyAtMs > failureTimeoutMs)
         throw new CommandError(
@@ -82,7 +82,7 @@ const formatProblems = (skipped: readonly SkippedFile[], warnings: readonly stri
 
 function formatPreview(preview: TakeOverPreview): string {
   const { owner, isOwner, hasState, deletedTraces, renamedFiles, unverifiedFiles } = preview;
-  const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
+  const lineIf = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
   return [
     owner === null
       ? 'The location has no quorate-archive.json. This cluster will become its owner.'
@@ -104,19 +104,19 @@ function formatPreview(preview: TakeOverPreview): string {
       'Holds to release, because the previous cluster released and deleted their traces',
       preview.endedHolds.map(formatHold),
     ),
-    ...when(
+    ...lineIf(
       deletedTraces > 0,
       `${formatCount(deletedTraces, 'trace')} that the previous cluster deleted will be deleted here, too.`,
     ),
-    ...when(
+    ...lineIf(
       renamedFiles > 0,
       `${formatCount(renamedFiles, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
     ),
-    ...when(
+    ...lineIf(
       unverifiedFiles > 0,
       `No checksum is recorded for ${formatCount(unverifiedFiles, 'file')}, so the current content will be trusted.`,
     ),
-    ...when(
+    ...lineIf(
       !hasState && !isOwner,
       'The location has no record of holds and deletions. Any that were made after the restored log ends are lost: repeat them before you take over, because files expire afterward.',
     ),

@@ -1,13 +1,16 @@
-/** `quorate archive`: how far the archive is. Below it, `skip` and `stop` give up what cannot be archived. */
+/**
+ * `quorate archive`: shows the progress of the archive. The subcommands `skip` and `stop` abandon data that cannot be
+ * archived.
+ */
 import { archiveChangeSettings, archiveWriteSettings, connectionSettings } from '../../../config/command-flags.ts';
 import { manualPage } from '../../../common/program-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
-import { archiveText, askArchive } from './archive-status.ts';
-import { command, CommandError } from '../../command.ts';
+import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
-const write = command({
+const write = defineCommand({
   command: 'write',
   describe: 'Add the new spans of a running cluster to an archive',
   settings: archiveWriteSettings,
@@ -18,56 +21,59 @@ const write = command({
   },
 });
 
-const skip = command({
+const skip = defineCommand({
   command: 'skip',
   describe: 'Give up the next file, if it cannot be written: its spans expire without being archived',
   settings: archiveChangeSettings,
   run: ({ url, yes }) =>
-    change(url, yes, 'skip', {
-      would: 'This gives up the oldest file that is due: its spans will expire, and will not be in the archive.',
-      done: 'The file was given up. The archive goes on after it.',
+    applyArchiveChange(url, yes, 'skip', {
+      previewMessage:
+        'This gives up the oldest file that is due: its spans will expire, and will not be in the archive.',
+      successMessage: 'The file was given up. The archive goes on after it.',
     }),
 });
 
-const stop = command({
+const stop = defineCommand({
   command: 'stop',
   describe: 'End the archive: spans expire again without being archived. Its files stay',
   settings: archiveChangeSettings,
   run: ({ url, yes }) =>
-    change(url, yes, 'stop', {
-      would: 'This ends the archive: spans that are not in it yet will expire. The files in it stay.',
-      done: 'The archive has ended. A node that is started with --archive begins it again.',
+    applyArchiveChange(url, yes, 'stop', {
+      previewMessage: 'This ends the archive: spans that are not in it yet will expire. The files in it stay.',
+      successMessage: 'The archive has ended. A node that is started with --archive begins it again.',
     }),
 });
 
-export const archive = command({
+export const archive = defineCommand({
   command: 'archive',
   describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
   settings: connectionSettings,
   epilogue: `${manualPage('archive')} explains the archive.`,
-  below: [write, archiveAccept, skip, stop, archiveTakeOver],
+  subcommands: [write, archiveAccept, skip, stop, archiveTakeOver],
   run: async ({ url }) => {
-    const status = await askArchive(url);
+    const status = await fetchArchiveStatus(url);
     process.stdout.write(
       status === null
         ? 'There is no archive. Start all nodes with --archive DIR or --archive s3://BUCKET/PREFIX to begin one.\n'
-        : `${archiveText(status)}\n`,
+        : `${formatArchiveStatus(status)}\n`,
     );
   },
 });
 
-async function change(
+async function applyArchiveChange(
   url: string,
   yes: boolean,
-  what: 'skip' | 'stop',
-  { would, done }: { readonly would: string; readonly done: string },
+  action: 'skip' | 'stop',
+  { previewMessage, successMessage }: { readonly previewMessage: string; readonly successMessage: string },
 ): Promise<void> {
-  const status = await askArchive(url);
+  const status = await fetchArchiveStatus(url);
   if (status === null) throw new CommandError('There is no archive.');
   if (!yes) {
-    process.stdout.write(`${archiveText(status)}\n\n${would} Nothing was changed: add --yes to do it.\n`);
+    process.stdout.write(
+      `${formatArchiveStatus(status)}\n\n${previewMessage} Nothing was changed: add --yes to do it.\n`,
+    );
     return;
   }
-  await fetchJson(url, '/api/v1/cluster/archive', { body: { what, archivedTo: status.archivedTo } });
-  process.stdout.write(`${done}\n`);
+  await fetchJson(url, '/api/v1/cluster/archive', { body: { what: action, archivedTo: status.archivedTo } });
+  process.stdout.write(`${successMessage}\n`);
 }

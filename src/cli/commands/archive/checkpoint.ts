@@ -1,8 +1,11 @@
-/** `quorate checkpoint`: a line that says what the archive has now. Who keeps it can check proofs of traces later. */
+/**
+ * `quorate checkpoint`: prints a line that commits to the current contents of the archive. An auditor keeps it to
+ * verify proofs later.
+ */
 import { connectionSettings } from '../../../config/command-flags.ts';
-import { command } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
-import { clean } from '../../output/terminal-text.ts';
+import { sanitize } from '../../output/terminal-text.ts';
 
 const notFound =
   'No file of the archive has proofs yet. Start all nodes with --archive and --archive-proofs, and wait for the next file.';
@@ -13,7 +16,7 @@ interface CheckpointResponse {
   readonly cellsWithoutProofs?: readonly string[];
 }
 
-export const checkpoint = command({
+export const checkpoint = defineCommand({
   command: 'checkpoint',
   describe: 'Print a line for an auditor, which proves archived traces later',
   settings: connectionSettings,
@@ -27,10 +30,10 @@ export const checkpoint = command({
     const { checkpoint: lines, cellsWithoutProofs = [] } = response as CheckpointResponse;
     printLines(lines);
     for (const cell of cellsWithoutProofs)
-      process.stderr.write(`Cell ${clean(cell)} has no archive file with proofs yet, so it has no checkpoint.\n`);
+      process.stderr.write(`Cell ${sanitize(cell)} has no archive file with proofs yet, so it has no checkpoint.\n`);
   },
 });
 
 function printLines(lines: string): void {
-  process.stdout.write(`${lines.split('\n').map(clean).join('\n')}\n`);
+  process.stdout.write(`${lines.split('\n').map(sanitize).join('\n')}\n`);
 }

@@ -1,4 +1,7 @@
-/** `quorate proof verify`: checks a proof of `quorate trace prove` against the checkpoints of an auditor. It asks no node. */
+/**
+ * `quorate proof verify`: verifies a proof from `quorate trace prove` against an auditor's checkpoints, without
+ * contacting a node.
+ */
 import { readFile } from 'node:fs/promises';
 import { type CheckpointAt, checkpointsIn } from '../../../archive/proofs/checkpoint.ts';
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive/proofs/proof-set.ts';
@@ -8,21 +11,21 @@ import { toError } from '../../../common/errors.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { mergeTraceSync } from '../../../otlp/trace-merge.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { counted } from '../trace/deletions.ts';
-import { zonedTime } from '../../output/local-time.ts';
+import { formatZonedTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
-import { wantsColour } from '../../output/terminal-text.ts';
+import { shouldUseColor } from '../../output/terminal-text.ts';
 import { renderTrace } from '../trace/trace-tree.ts';
 
-const widthWithoutTerminal = 120;
-const limitsOfProof = [
+const defaultWidth = 120;
+const proofCaveats = [
   'It does not prove that the trace is complete: other archive files, other cells or the log may have more spans, which can be left out of a proof.',
   'It does not prove that the spans were accurate or unchanged before the checkpoint, or that the trace is still stored.',
   'It is evidence only if whoever made the proof could not alter the checkpoints.',
 ];
 
-export const proofVerify = command({
+export const proofVerify = defineCommand({
   command: 'verify <proof>',
   describe: 'Check that the spans in a proof are unchanged since an auditor got a checkpoint',
   args: { proof: 'The file that `quorate trace prove` has printed' },
@@ -30,8 +33,8 @@ export const proofVerify = command({
   examples: { '$0 proof verify trace.proof --checkpoint auditor.txt': '' },
   run: async ({ checkpoint: path }, argv) => {
     const file = String(argv['proof']);
-    const proofs = await read(file, decodeProofs);
-    const checkpoints = await read(path, checkpointsIn);
+    const proofs = await readAndDecode(file, decodeProofs);
+    const checkpoints = await readAndDecode(path, checkpointsIn);
     let parts: readonly ProvenPart[];
     try {
       parts = verifyProofs(proofs, checkpoints);
@@ -43,20 +46,20 @@ export const proofVerify = command({
       throw new CommandError(
         `No checkpoint in ${path} names this trace. It must be of the same cluster, from after the trace was archived and before the proof was made. For a newer checkpoint, run \`quorate trace prove\` again.`,
       );
-    const isOfSeveral = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
+    const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
     const lines = proven.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
-      const spans = scopes.reduce((sum, { spans: own }) => sum + own.length, 0);
-      return `${counted(spans, 'span')}${isOfSeveral ? ` in cluster ${epoch}` : ''}, stored from ${zonedTime(firstMs)} to ${zonedTime(lastMs)}: unchanged since the checkpoint of ${zonedTime(timeMs)} (line ${line})`;
+      const spans = scopes.reduce((sum, { spans: scopeSpans }) => sum + scopeSpans.length, 0);
+      return `${counted(spans, 'span')}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
     });
     const trace = proven.flatMap(({ scopes }) =>
       scopes.map(({ resource, scope, spans }) =>
         encodeResourceSpans({ resourceBytes: resource, scopeBytes: scope }, spans),
       ),
     );
-    const width = process.stdout.columns ?? widthWithoutTerminal;
+    const width = process.stdout.columns ?? defaultWidth;
     const tree = renderTrace(mergeTraceSync(trace, proofs[0]?.traceId ?? new Uint8Array(0)), {
       width,
-      colour: wantsColour(process.stdout),
+      colour: shouldUseColor(process.stdout),
     });
     await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(proven, checkpoints)}\n`]);
     if (proven.length === parts.length) return;
@@ -74,14 +77,14 @@ function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly 
   return [
     `This proves that the archive held exactly these bytes for ${counted(distinct, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
     ...(listed > distinct ? ['A span that was stored in several files is counted and shown once.'] : []),
-    ...limitsOfProof,
+    ...proofCaveats,
     ...(absent.size > 0
       ? [`Nothing is proven about these clusters, which also have checkpoints: ${[...absent].join(', ')}.`]
       : []),
   ].join('\n');
 }
 
-async function read<Found>(path: string, decode: (text: string) => Found): Promise<Found> {
+async function readAndDecode<Value>(path: string, decode: (text: string) => Value): Promise<Value> {
   const text = await readFile(path).then(decodeTextFile, (error: unknown) => {
     throw new CommandError(`${path} cannot be read: ${toError(error).message}.`);
   });

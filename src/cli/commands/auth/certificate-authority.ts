@@ -1,8 +1,8 @@
 /**
- * Makes X.509 certificates: an authority (CA), and the certificates that it signs for nodes and clients. Keys are ECDSA
- * P-256. Only commands that make certificates load this file, because its library is large.
+ * Creates X.509 certificates: a certificate authority (CA), and the certificates that it signs for nodes and clients.
+ * Keys are ECDSA P-256. This file is loaded on demand, because its library is large.
  */
-// The library needs this polyfill, and reads it when it is loaded.
+// The library needs this polyfill at load time.
 import 'reflect-metadata';
 import { createPrivateKey, KeyObject, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -30,10 +30,10 @@ export interface Validity {
   readonly to: Date;
 }
 
-export interface Request {
-  /** Names for which the certificate is valid: node ids, host names and IP addresses. The first one is the subject. */
+export interface CertificateRequest {
+  /** The subject alternative names: node IDs, host names and IP addresses. The first is also the subject. */
   readonly names: readonly string[];
-  /** Nodes need both: they accept connections, and open some to other nodes. */
+  /** Nodes need both purposes, because they accept connections and also connect to their peers. */
   readonly purposes: readonly ('server' | 'client')[];
   readonly validity: Validity;
 }
@@ -41,13 +41,13 @@ export interface Request {
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 const purposeIds = { server: ExtendedKeyUsage.serverAuth, client: ExtendedKeyUsage.clientAuth } as const;
 
-const newKeys = (): Promise<webcrypto.CryptoKeyPair> =>
+const generateKeys = (): Promise<webcrypto.CryptoKeyPair> =>
   webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
-const pemOf = (key: webcrypto.CryptoKey): string =>
+const exportPem = (key: webcrypto.CryptoKey): string =>
   KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString();
 
 export async function createAuthority({ from, to }: Validity): Promise<KeyPair> {
-  const keys = await newKeys();
+  const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
     name: [{ CN: ['Quorate CA'] }],
     keys,
@@ -57,17 +57,20 @@ export async function createAuthority({ from, to }: Validity): Promise<KeyPair> 
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
-      // While an old and a new authority are both trusted, only this tells them apart.
+      // Distinguishes the old CA from the new one while both are trusted, because they have the same subject.
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
-  return { certificate: `${certificate.toString('pem')}\n`, key: pemOf(keys.privateKey) };
+  return { certificate: `${certificate.toString('pem')}\n`, key: exportPem(keys.privateKey) };
 }
 
 /** Signs a new certificate with the key of `authority`. */
-export async function issue(authority: KeyPair, { names, purposes, validity }: Request): Promise<KeyPair> {
+export async function issueCertificate(
+  authority: KeyPair,
+  { names, purposes, validity }: CertificateRequest,
+): Promise<KeyPair> {
   const issuer = new X509Certificate(authority.certificate);
-  const keys = await newKeys();
+  const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.create({
     subject: [{ CN: [names[0] ?? ''] }],
     issuer: issuer.subjectName,
@@ -86,5 +89,5 @@ export async function issue(authority: KeyPair, { names, purposes, validity }: R
       await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });
-  return { certificate: `${certificate.toString('pem')}\n`, key: pemOf(keys.privateKey) };
+  return { certificate: `${certificate.toString('pem')}\n`, key: exportPem(keys.privateKey) };
 }

@@ -1,6 +1,6 @@
 /**
- * `quorate certificates create`: makes the directories that `--tls` and `--peer-tls` take, and those of clients. The
- * first run also makes the authority (CA) that signs them. Later runs use it again, and so renew certificates.
+ * `quorate certificates create`: creates the certificate directories for `--tls`, `--peer-tls` and clients. The first
+ * run also creates the CA that signs them. Later runs reuse it, which is how certificates are renewed.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
@@ -11,16 +11,16 @@ import { ConfigError } from '../../../config/settings.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
 import type { KeyPair } from './certificate-authority.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
 import { manualPage } from '../../../common/program-files.ts';
 
 const authorityDays = 3_650;
 const certificateDays = 365;
-/** Every node can be reached so from its own machine. */
-const ownMachine = ['localhost', '127.0.0.1', '::1'];
+/** Added to every node certificate, so that local clients can connect. */
+const loopbackNames = ['localhost', '127.0.0.1', '::1'];
 
-export const certificatesCreate = command({
+export const certificatesCreate = defineCommand({
   command: 'create',
   describe: 'Make certificates for nodes and clients, and the authority (CA) that signs them',
   settings: certificateSettings,
@@ -33,71 +33,78 @@ export const certificatesCreate = command({
     const [nodes, clients] = [node ?? new Map<string, string[]>(), client ?? []];
     if (nodes.size + clients.length === 0)
       throw new ConfigError('--node is missing. Give --node ID=HOST,... for nodes, or --client NAME,... for clients.');
-    const both = clients.find((name) => nodes.has(name));
-    if (both !== undefined)
-      throw new ConfigError(`${both} is in --node and in --client. Give the client another name.`);
-    const { isNew, made } = await createCertificates({ ca, nodes, clients });
-    const rows = made.map(({ directory, until, names }) => [
+    const duplicate = clients.find((name) => nodes.has(name));
+    if (duplicate !== undefined)
+      throw new ConfigError(`${duplicate} is in --node and in --client. Give the client another name.`);
+    const { isNewAuthority, certificates } = await createCertificates({ ca, nodes, clients });
+    const rows = certificates.map(({ directory, expiresAt, names }) => [
       directory,
-      until.toISOString().slice(0, 10),
+      expiresAt.toISOString().slice(0, 10),
       names.join(', '),
     ]);
     const key = join(ca, 'ca.key');
-    const keep = isNew ? `\n\nKeep ${key} secret and safe: it signs all certificates.` : '';
-    process.stdout.write(`${formatTable(['DIRECTORY', 'VALID UNTIL', 'NAMES'], rows)}${keep}\n`);
+    const keyWarning = isNewAuthority ? `\n\nKeep ${key} secret and safe: it signs all certificates.` : '';
+    process.stdout.write(`${formatTable(['DIRECTORY', 'VALID UNTIL', 'NAMES'], rows)}${keyWarning}\n`);
   },
 });
 
 interface CertificateSettings {
-  /** The directory of the authority. */
+  /** The directory of the CA. */
   readonly ca: string;
-  /** The hosts of each node. */
+  /** The hosts of each node, by node ID. */
   readonly nodes: ReadonlyMap<string, readonly string[]>;
   readonly clients: readonly string[];
 }
 
-interface Made {
-  /** Whether there is a new authority. */
-  readonly isNew: boolean;
-  readonly made: readonly { readonly directory: string; readonly until: Date; readonly names: readonly string[] }[];
+interface CreatedCertificates {
+  readonly isNewAuthority: boolean;
+  readonly certificates: readonly {
+    readonly directory: string;
+    readonly expiresAt: Date;
+    readonly names: readonly string[];
+  }[];
 }
 
-/** Makes a directory in `ca` for each node and client. */
-export async function createCertificates({ ca: directory, nodes, clients }: CertificateSettings): Promise<Made> {
-  // Its library is large, and all other commands do without it.
-  const { createAuthority, issue } = await import('./certificate-authority.ts');
-  const known = await authorityIn(directory);
-  const authority = known ?? (await createAuthority(validFor(authorityDays)));
+/** Creates a subdirectory of `ca` for each node and client. */
+export async function createCertificates({
+  ca: directory,
+  nodes,
+  clients,
+}: CertificateSettings): Promise<CreatedCertificates> {
+  // Loaded on demand, because the library is large and no other command needs it.
+  const { createAuthority, issueCertificate } = await import('./certificate-authority.ts');
+  const existing = await readAuthority(directory);
+  const authority = existing ?? (await createAuthority(createValidity(authorityDays)));
   await mkdir(directory, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
     throw toDiskError(error, directory, '--ca');
   });
-  if (known === null) await writePair(directory, 'ca', authority);
-  const wanted = [
+  if (existing === null) await writePair(directory, 'ca', authority);
+  const requests = [
     ...[...nodes].map(([id, hosts]) => ({
       id,
-      names: [...new Set([id, ...hosts, ...ownMachine])],
+      names: [...new Set([id, ...hosts, ...loopbackNames])],
       purposes: ['server', 'client'] as const,
     })),
     ...clients.map((id) => ({ id, names: [id], purposes: ['client'] as const })),
   ];
-  const validity = validFor(certificateDays);
-  for (const { id, names, purposes } of wanted) {
-    const own = join(directory, id);
-    await mkdir(own, { recursive: true, mode: 0o700 });
-    await replaceFile(join(own, 'ca.crt'), authority.certificate);
-    await writePair(own, 'tls', await issue(authority, { names, purposes, validity }));
+  const validity = createValidity(certificateDays);
+  for (const { id, names, purposes } of requests) {
+    const subdirectory = join(directory, id);
+    await mkdir(subdirectory, { recursive: true, mode: 0o700 });
+    await writeFileAtomically(join(subdirectory, 'ca.crt'), authority.certificate);
+    await writePair(subdirectory, 'tls', await issueCertificate(authority, { names, purposes, validity }));
   }
   return {
-    isNew: known === null,
-    made: wanted.map(({ id, names }) => ({ directory: join(directory, id), until: validity.to, names })),
+    isNewAuthority: existing === null,
+    certificates: requests.map(({ id, names }) => ({ directory: join(directory, id), until: validity.to, names })),
   };
 }
 
-/** The authority that an earlier run made; null if there is none. */
-async function authorityIn(directory: string): Promise<KeyPair | null> {
+/** Returns the CA that an earlier run created, or null if there is none. */
+async function readAuthority(directory: string): Promise<KeyPair | null> {
   const [certificate, key] = ['ca.crt', 'ca.key'].map((name) => join(directory, name));
   if (certificate === undefined || key === undefined || (!existsSync(certificate) && !existsSync(key))) return null;
-  // For example the directory of a node. A new authority in its place would be one that nobody trusts.
+  // This may be the directory of a node. A new CA created there would not be trusted by anything.
   if (!existsSync(certificate) || !existsSync(key))
     throw new CommandError(
       `${directory} does not hold both ca.crt and ca.key. Give --ca the directory where the authority was made, or a new one.`,
@@ -105,19 +112,19 @@ async function authorityIn(directory: string): Promise<KeyPair | null> {
   return { certificate: decodeTextFile(await readFile(certificate)), key: decodeTextFile(await readFile(key)) };
 }
 
-/** From an hour ago, because clocks differ. */
-const validFor = (days: number): { readonly from: Date; readonly to: Date } => ({
+/** Starts an hour in the past, to allow for clock skew. */
+const createValidity = (days: number): { readonly from: Date; readonly to: Date } => ({
   from: new Date(Date.now() - dayMs / 24),
   to: new Date(Date.now() + days * dayMs),
 });
 
 async function writePair(directory: string, name: 'ca' | 'tls', { certificate, key }: KeyPair): Promise<void> {
-  await replaceFile(join(directory, `${name}.key`), key);
-  await replaceFile(join(directory, `${name}.crt`), certificate);
+  await writeFileAtomically(join(directory, `${name}.key`), key);
+  await writeFileAtomically(join(directory, `${name}.crt`), certificate);
 }
 
-/** A running node may read the file at any time, and must not find half of it. */
-async function replaceFile(path: string, text: string): Promise<void> {
+/** A running node may reload the file at any time, and must never see a partial write. */
+async function writeFileAtomically(path: string, text: string): Promise<void> {
   await writeFile(`${path}.new`, text, { mode: path.endsWith('.key') ? 0o600 : 0o644 });
   await rename(`${path}.new`, path);
 }

@@ -1,54 +1,59 @@
-/** `quorate login` and `quorate logout`: people sign in at the identity provider, and all commands then act for them. */
+/**
+ * `quorate login` and `quorate logout`: a user signs in at the identity provider with the OAuth device flow, and later
+ * commands use that session.
+ */
 import { connectionSettings } from '../../../config/command-flags.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
-import { shortTime } from '../../output/local-time.ts';
+import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
-import { keepSession, type Session, sessionAt } from '../../client/sessions.ts';
-import { clean } from '../../output/terminal-text.ts';
+import { saveSession, type Session, findSession } from '../../client/sessions.ts';
+import { sanitize } from '../../output/terminal-text.ts';
 
-interface Begun {
+interface DeviceAuthorization {
   readonly device: string;
   readonly userCode: string;
   readonly address: string;
   readonly addressWithCode: string | null;
 }
 
-/** A node waits 20 s for the person before it answers. */
+/** The request is a long poll: a node waits up to 20 s for the user before it responds. */
 const timeoutMs = 60_000;
 
-export const login = command({
+export const login = defineCommand({
   command: 'login',
   describe: 'Sign in with a browser, for all commands that ask this cluster',
   settings: connectionSettings,
   examples: { '$0 login --url https://traces.example.com': '' },
   run: async ({ url }) => {
-    const begun = (await fetchJson(url, '/sign-in/device', { body: {} }).catch((error: unknown) => {
-      if (!(error instanceof ApiRequestError) || error.said.code !== 'no-such-path') throw error;
+    const deviceAuthorization = (await fetchJson(url, '/sign-in/device', { body: {} }).catch((error: unknown) => {
+      if (!(error instanceof ApiRequestError) || error.details.code !== 'no-such-path') throw error;
       throw new CommandError(`Nobody can sign in at ${url}: its nodes need --oidc.`);
-    })) as Begun;
-    const { device, userCode, address, addressWithCode } = begun;
+    })) as DeviceAuthorization;
+    const { device, userCode, address, addressWithCode } = deviceAuthorization;
     await printAll([
-      `Open ${clean(addressWithCode ?? address)}\nand check that it shows the code ${clean(userCode)}\n`,
+      `Open ${sanitize(addressWithCode ?? address)}\nand check that it shows the code ${sanitize(userCode)}\n`,
     ]);
-    let answer: Session | { readonly session: null };
+    let response: Session | { readonly session: null };
     do {
       const signal = AbortSignal.timeout(timeoutMs);
-      answer = (await fetchJson(url, '/sign-in/device/session', { body: { device }, signal })) as typeof answer;
-    } while (answer.session === null);
-    keepSession(url, answer);
-    await printAll([`You are signed in as ${clean(answer.name)} until ${shortTime(Date.parse(answer.until))}.\n`]);
+      response = (await fetchJson(url, '/sign-in/device/session', { body: { device }, signal })) as typeof response;
+    } while (response.session === null);
+    saveSession(url, response);
+    await printAll([
+      `You are signed in as ${sanitize(response.name)} until ${formatShortTime(Date.parse(response.until))}.\n`,
+    ]);
   },
 });
 
-export const logout = command({
+export const logout = defineCommand({
   command: 'logout',
   describe: 'Forget the session of `quorate login`',
   settings: connectionSettings,
   run: async ({ url }) => {
-    const session = sessionAt(url);
+    const session = findSession(url);
     if (session === null) throw new CommandError(`Nobody is signed in at ${url}.`);
-    keepSession(url, null);
-    await printAll([`${clean(session.name)} is signed out.\n`]);
+    saveSession(url, null);
+    await printAll([`${sanitize(session.name)} is signed out.\n`]);
   },
 });

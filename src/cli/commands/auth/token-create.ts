@@ -1,14 +1,14 @@
-/** `quorate token create`: makes a token, and its entry for the file of `--auth`. The token is stored nowhere. */
+/** `quorate token create`: generates a token and its entry for the `--auth` file. The token itself is never stored. */
 import { createHash, randomBytes } from 'node:crypto';
 import { clientNameRule, isClientName } from '../../../config/auth-file.ts';
 import { tokenSettings } from '../../../config/command-flags.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 
-/** Programs that look for leaked secrets can find a token by its beginning. */
-const prefix = 'qrt_';
-const randomBytesCount = 32;
+/** Lets secret scanners recognize a leaked token. */
+const tokenPrefix = 'qrt_';
+const tokenBytes = 32;
 
-export const tokenCreate = command({
+export const tokenCreate = defineCommand({
   command: 'create <name>',
   describe: 'Make a token, and its line for the file of --auth',
   args: { name: 'Who will use the token, for logs and metrics' },
@@ -20,7 +20,7 @@ export const tokenCreate = command({
     const name = String(argv['name']);
     if (!isClientName(name))
       throw new CommandError(`${JSON.stringify(name)} is no name for a client: it ${clientNameRule}.`);
-    const token = prefix + randomBytes(randomBytesCount).toString('base64url');
+    const token = tokenPrefix + randomBytes(tokenBytes).toString('base64url');
     const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), roles };
     process.stderr.write(`Add this to "tokens" in the file of --auth:\n${JSON.stringify(entry)}\n`);
     if (process.stdout.isTTY) process.stderr.write('The token, which nobody can show again:\n');

@@ -1,7 +1,7 @@
 /** `quorate cluster add`, `replace` and `remove`: change the members while the cluster works. */
 import { removeMemberSettings, connectionSettings } from '../../../config/command-flags.ts';
-import { requestCluster } from '../../client/ask-cluster.ts';
-import { command } from '../../command.ts';
+import { requestCluster } from '../../client/cluster-api.ts';
+import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
 import { uncopiedText } from './uncopied.ts';
 
@@ -13,12 +13,12 @@ interface Members {
 
 const membersPath = '/api/v1/cluster/members';
 
-export const clusterAdd = command({
+export const clusterAdd = defineCommand({
   command: 'add <id>',
   describe: 'Add a node that was started with --join. It becomes a voter by itself once it has caught up',
   args: { id: 'Id of the node to add' },
   settings: connectionSettings,
-  ignored: ['force'],
+  ignoredFlags: ['force'],
   examples: {
     '$0 start --id n4 --data ./data/n4 --join 10.0.0.1:4319 --peer 10.0.0.4:4319': '',
     '$0 cluster add n4': '',
@@ -26,7 +26,7 @@ export const clusterAdd = command({
   run: ({ url }, { id }) => change(url, membersPath, { body: { id } }, `${String(id)} was added`),
 });
 
-export const clusterReplace = command({
+export const clusterReplace = defineCommand({
   command: 'replace <id> <by>',
   describe: 'Replace a member by a node that was started with --join, once that node has caught up',
   args: { id: 'Id of the member to remove', by: 'Id of the node that takes its place' },
@@ -38,7 +38,7 @@ export const clusterReplace = command({
   },
 });
 
-export const clusterRemove = command({
+export const clusterRemove = defineCommand({
   command: 'remove <id>',
   describe: 'Remove a member. Afterwards stop that node and delete its --data',
   args: { id: 'Id of the member to remove' },

@@ -1,8 +1,8 @@
 /** `quorate cluster mode`: switches what an acknowledged export means, while the cluster works. */
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
-import { requestCluster, type ClusterStatus } from '../../client/ask-cluster.ts';
-import { command, CommandError } from '../../command.ts';
+import { requestCluster, type ClusterStatus } from '../../client/cluster-api.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { uncopiedText } from './uncopied.ts';
 import { manualPage } from '../../../common/program-files.ts';
@@ -15,7 +15,7 @@ const pollIntervalMs = 250;
 /** A line about what is left is worth reading only if it takes this long. */
 const timeoutMs = 1_000;
 
-export const clusterMode = command({
+export const clusterMode = defineCommand({
   command: 'mode <mode>',
   describe: 'Switch what an acknowledged export means: cp (a majority has it) or ap (one node has it)',
   args: { mode: modes.join(' or ') },
@@ -26,7 +26,7 @@ export const clusterMode = command({
     if (mode === undefined)
       throw new CommandError(`${JSON.stringify(argv['mode'])} is not a mode. Use ${modes.join(' or ')}.`);
     const { modeEpoch } = await requestCluster(url).catch((error: unknown) => {
-      throw error instanceof ApiRequestError && error.said.code === 'forbidden'
+      throw error instanceof ApiRequestError && error.details.code === 'forbidden'
         ? new CommandError(`${error.message} A switch of the mode needs the roles read and admin.`)
         : error;
     });

@@ -4,12 +4,12 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { okToStopSettings } from '../../../config/command-flags.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
 const askEveryMs = 500;
 
-export const clusterOkToStop = command({
+export const clusterOkToStop = defineCommand({
   command: 'ok-to-stop',
   describe: 'Wait until a node may stop: one at a time, and only if the others go on',
   settings: okToStopSettings,

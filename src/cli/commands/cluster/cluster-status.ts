@@ -3,11 +3,11 @@ import { connectionSettings } from '../../../config/command-flags.ts';
 import { formatAge, formatBytes } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
-import { archiveText, differencesText, mergeArchiveStatus } from '../archive/archive-status.ts';
-import { requestCluster, askMember, type ClusterStatus, WrongNodeError } from '../../client/ask-cluster.ts';
-import { command } from '../../command.ts';
+import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
+import { requestCluster, requestMemberStatus, type ClusterStatus, WrongNodeError } from '../../client/cluster-api.ts';
+import { defineCommand } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
-import { isWithheldFrom } from '../../client/node-access.ts';
+import { wasSessionWithheld } from '../../client/credentials.ts';
 import { formatTable } from '../../output/table.ts';
 import { uncopiedText } from './uncopied.ts';
 import { manualPage } from '../../../common/program-files.ts';
@@ -22,7 +22,7 @@ const columnsExplained = `What the columns say of a node:
   EXPORTS   exports that wait to be stored; BLOCKS: blocks that wait for a majority
 ${manualPage('health')} tells more.`;
 
-export const clusterStatus = command({
+export const clusterStatus = defineCommand({
   command: 'status',
   describe: 'Show the nodes of the cluster, the leader, and the health of each node',
   settings: connectionSettings,
@@ -52,13 +52,13 @@ async function askMembers(status: ClusterStatus): Promise<Answers> {
   const ask = async ({ id, http, connected }: MemberStatus): Promise<void> => {
     if (id === status.id || !connected || http === null) return;
     try {
-      told.set(id, await askMember({ id, http }, status.clusterId));
+      told.set(id, await requestMemberStatus({ id, http }, status.clusterId));
     } catch (error) {
       isWrong ||= error instanceof WrongNodeError;
       silent.push(
         error instanceof WrongNodeError
           ? error.message
-          : error instanceof ApiRequestError && isWithheldFrom(http)
+          : error instanceof ApiRequestError && wasSessionWithheld(http)
             ? `${id} does not say how it is: this command does not send your session to ${http}, where others could read it. Sign in there, too (\`quorate login --url ${http}\`), or start the nodes with TLS.`
             : `${id} is connected to ${status.id}, but does not answer this command at ${http}. If this machine cannot reach that address, start ${id} with --advertise HOST.`,
       );
@@ -140,7 +140,8 @@ function renderStatus(status: ClusterStatus, told: ReadonlyMap<string, ClusterSt
   const uncopied = renderUncopied(status);
   const kept = renderRetention(status.id, told);
   const archive = mergeArchiveStatus(status, [...told.values()]);
-  const archived = archive === null ? '' : `\n\n${archiveText(archive)}${differencesText(told)}`;
+  const archived =
+    archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(told)}`;
   const below = `${uncopied}${versionsText(status.members)}${kept}${archived}${handOver}${waiting.join('')}`;
   return `${head}, ${view}${joint}\n\n${table}\n\n${health}${below}`;
 }

@@ -1,9 +1,9 @@
 /** `quorate cluster transfer`: makes another node the leader, without waiting for an election timeout. */
 import { transferSettings } from '../../../config/command-flags.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
-export const clusterTransfer = command({
+export const clusterTransfer = defineCommand({
   command: 'transfer',
   describe: 'Make another node the leader',
   settings: transferSettings,

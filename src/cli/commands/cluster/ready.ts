@@ -1,9 +1,9 @@
 /** `quorate ready`: says whether a node is ready, also by its exit code. The container image checks its health with it. */
 import { connectionSettings } from '../../../config/command-flags.ts';
-import { command } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
-export const ready = command({
+export const ready = defineCommand({
   command: 'ready',
   describe: 'Check that a node takes spans and answers lookups. If it does not, the exit code is 1',
   settings: connectionSettings,

@@ -9,18 +9,18 @@ import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error
 import type { Entry } from '../../../raft/types.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import { decodeJournal } from '../../../store/log/journal-chain.ts';
-import { requestCluster } from '../../client/ask-cluster.ts';
+import { requestCluster } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
-import { fetchAnswer, ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchResponse, ApiRequestError } from '../../client/fetch-json.ts';
 
 const fileName = 'archive';
 
 /** Replaces the file with the node's journal. Writes nothing if the cluster has no archive, or the node has no such route. */
 export async function backUpJournal(url: string, directory: string): Promise<void> {
-  const response = await fetchAnswer(url, '/api/v1/cluster/archive/journal', {
+  const response = await fetchResponse(url, '/api/v1/cluster/archive/journal', {
     accept: 'application/octet-stream',
   }).catch((error: unknown) => {
-    if (error instanceof ApiRequestError && error.said.code === 'no-such-path') return null;
+    if (error instanceof ApiRequestError && error.details.code === 'no-such-path') return null;
     throw error;
   });
   if (response === null) {

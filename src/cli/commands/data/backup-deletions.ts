@@ -24,7 +24,7 @@ import {
 } from '../../../store/log/deletion-list.ts';
 import { addFile, filesOf } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
-import { fetchAnswer, ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchResponse, ApiRequestError } from '../../client/fetch-json.ts';
 
 const fileName = 'deletions';
 
@@ -66,8 +66,8 @@ const writeDeletions = (path: string, list: DeletionList, isClean: boolean): Pro
 /** All deletions of the cluster. A node of an earlier version knows of none. */
 async function fetchDeletions(url: string): Promise<DeletionList | null> {
   const accept = 'application/octet-stream';
-  const answer = await fetchAnswer(url, '/api/v1/deletions/traces', { accept }).catch((error: unknown) => {
-    if (error instanceof ApiRequestError && error.said.code === 'no-such-path') return null;
+  const answer = await fetchResponse(url, '/api/v1/deletions/traces', { accept }).catch((error: unknown) => {
+    if (error instanceof ApiRequestError && error.details.code === 'no-such-path') return null;
     throw error;
   });
   return answer && decodeDeletions(answer.body, `the list of deletions from ${url}`);

@@ -10,11 +10,11 @@ import { type BackupFile, type FileRange, inOrder, nameOfFile, rangeOfFile } fro
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
 import { CommandError } from '../../command.ts';
-import { timeoutMs } from '../../client/fetch-json.ts';
+import { clientTimeoutMs } from '../../client/fetch-json.ts';
 
 const readBytes = MiB;
 /** A command that still runs has written to its file since. */
-const abandonedMs = 4 * timeoutMs;
+const abandonedMs = 4 * clientTimeoutMs;
 
 /** The files of the backup, in order. Throws CommandError. */
 export async function filesOf(directory: string): Promise<readonly BackupFile[]> {

@@ -13,8 +13,8 @@ import { readSegment } from '../../../store/log/log-segment.ts';
 import { backUpJournal, readBackupJournal } from './backup-archive.ts';
 import { addFile, filesOf, someFilesOf } from './backup-directory.ts';
 import { beginChanges, cleanBackup, cleanEndedBackup, deletionsOf } from './backup-deletions.ts';
-import { command, CommandError } from '../../command.ts';
-import { fetchPieces, ApiRequestError } from '../../client/fetch-json.ts';
+import { defineCommand, CommandError } from '../../command.ts';
+import { fetchChunks, ApiRequestError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
 const syncBytes = 8 * MiB;
@@ -32,7 +32,7 @@ function tellCleaned(files: number): void {
   );
 }
 
-const backupVerify = command({
+const backupVerify = defineCommand({
   command: 'verify <dir>',
   describe: 'Read every byte of a backup, and name what is damaged',
   args: { dir: 'Directory of the backup' },
@@ -78,10 +78,10 @@ const backupVerify = command({
   },
 });
 
-export const backup = command({
+export const backup = defineCommand({
   command: 'backup',
   describe: 'Back up a running cluster, and check a backup',
-  below: [backupVerify],
+  subcommands: [backupVerify],
   settings: backupSettings,
   run: async ({ url, to }) => {
     const bar = new ProgressBar();
@@ -94,7 +94,7 @@ export const backup = command({
       throw failure;
     };
     for (let goal = Number.POSITIVE_INFINITY; ;) {
-      const added = await addPiece(url, to, (written) => bar.note(`${megabytes(bytes + written)} written`)).catch(
+      const added = await addPiece(url, to, (written) => bar.showStatus(`${megabytes(bytes + written)} written`)).catch(
         cleanAtGap,
       );
       // What is committed later comes with the next backup.
@@ -185,7 +185,7 @@ async function download(
   const path = `/api/v1/log${after === null ? '' : `?after=${after}`}`;
   let [headers, bytes] = [new Headers(), 0];
   try {
-    for await (const piece of fetchPieces(url, path, 'application/octet-stream', (given) => (headers = given))) {
+    for await (const piece of fetchChunks(url, path, 'application/octet-stream', (given) => (headers = given))) {
       await file.writeFile(piece);
       // One large sync at the end would hold up a node that uses the same disk.
       if (Math.floor((bytes + piece.length) / syncBytes) > Math.floor(bytes / syncBytes)) await file.datasync();
@@ -194,7 +194,7 @@ async function download(
     }
     return { headers, bytes };
   } catch (error) {
-    if (error instanceof ApiRequestError && error.said.code === 'expired')
+    if (error instanceof ApiRequestError && error.details.code === 'expired')
       throw new GapError(
         `The backup in ${to} ends with entry ${after}, and the cluster has deleted entries after it: they have expired. Keep that backup as it is, and begin another one with --to EMPTY.`,
       );

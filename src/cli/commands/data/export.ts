@@ -7,15 +7,15 @@ import { exportSettings } from '../../../config/command-flags.ts';
 import { exportOwnLog } from '../../offline/export-own-log.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
-import { authorization } from '../../client/node-access.ts';
-import { command, CommandError } from '../../command.ts';
+import { getAuthHeaders } from '../../client/credentials.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
 const attemptsMax = 10;
 const retryMs = 1_000;
 const timeoutMs = 30_000;
 
-export const exportSpans = command({
+export const exportSpans = defineCommand({
   command: 'export',
   describe: 'Send the spans that only a stopped node has (mode ap) to a cluster',
   settings: exportSettings,
@@ -44,7 +44,7 @@ async function send(url: string, request: Uint8Array): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     const answer = await fetch(`${url}/v1/traces`, {
       method: 'POST',
-      headers: { ...(await authorization(url)), 'content-type': 'application/x-protobuf', accept: 'application/json' },
+      headers: { ...(await getAuthHeaders(url)), 'content-type': 'application/x-protobuf', accept: 'application/json' },
       body: Buffer.from(request),
       signal: AbortSignal.timeout(timeoutMs),
     }).catch((error: unknown) => error);

@@ -5,14 +5,14 @@
 import { globSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { importSettings } from '../../../config/command-flags.ts';
-import { requestCluster } from '../../client/ask-cluster.ts';
-import { command, CommandError, wordsOf } from '../../command.ts';
+import { requestCluster } from '../../client/cluster-api.ts';
+import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { awayMsMax, type File, ImportRun } from '../../import/import-run.ts';
 import { RunningStore } from '../../import/running-store.ts';
 import { headersIn, StoreClient } from '../../import/store-client.ts';
 
-export const importTraces = command({
+export const importTraces = defineCommand({
   command: 'import [file..]',
   describe: 'Send traces of the Collector, Jaeger, Tempo or Zipkin to a cluster',
   args: { file: 'Files, or directories with files; - is the standard input' },
@@ -22,7 +22,7 @@ export const importTraces = command({
     '$0 import --from http://jaeger:16686 --url http://10.0.0.2:4318': '',
   },
   run: async ({ url, from, 'from-headers': fromHeaders, last: lastMs }, argv) => {
-    const given = wordsOf(argv, 'file', 1);
+    const given = getArgumentValues(argv, 'file', 1);
     if (given.length === 0 && from === null)
       throw new CommandError('A file is missing. Run `quorate import FILE...`, or `quorate import --from URL`.');
     if (given.length > 0 && from !== null)
@@ -74,7 +74,7 @@ async function clusterIdOf(url: string): Promise<string | null> {
   try {
     return (await requestCluster(url)).clusterId ?? null;
   } catch (error) {
-    if (error instanceof ApiRequestError && ['forbidden', 'no-such-path'].includes(String(error.said.code)))
+    if (error instanceof ApiRequestError && ['forbidden', 'no-such-path'].includes(String(error.details.code)))
       return null;
     throw error;
   }

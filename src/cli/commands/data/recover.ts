@@ -14,7 +14,7 @@ import { type CarryOver, planCarryOver } from '../../offline/compliance-state.ts
 import { recoverDirectory } from '../../offline/recover-directory.ts';
 import { planRecovery, type RecoveryPlan } from '../../offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../offline/recovery-source.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { describeKeptState, takeOverSteps } from './inherited-state.ts';
 import { formatTable } from '../../output/table.ts';
 import { manualPage } from '../../../common/program-files.ts';
@@ -25,7 +25,7 @@ const answerMs = 3_000;
 type RecoverSettings = ResolvedSettings<typeof recoverSettings>;
 type Source = Awaited<ReturnType<typeof readRecoverySource>>;
 
-export const recover = command({
+export const recover = defineCommand({
   command: 'recover',
   describe: 'Last resort when a majority of the nodes is lost for good: go on with the data of one node',
   settings: recoverSettings,

@@ -2,11 +2,11 @@
 import { reindexSettings } from '../../../config/command-flags.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { reindexDirectory } from '../../offline/reindex-directory.ts';
-import { command } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { assertDataDirectory } from '../../../platform/real/directory-copy.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-export const reindex = command({
+export const reindex = defineCommand({
   command: 'reindex',
   describe: 'Rebuild the index of a stopped node from its log',
   settings: reindexSettings,

@@ -9,12 +9,12 @@ import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
 import { readBackupJournal } from './backup-archive.ts';
 import { someFilesOf } from './backup-directory.ts';
 import { deletionsOf, readDeletions } from './backup-deletions.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { describeKeptState, takeOverSteps } from './inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { nextSteps } from './recover.ts';
 
-export const restore = command({
+export const restore = defineCommand({
   command: 'restore',
   describe: 'Begin a new cluster with the data of a backup',
   settings: restoreSettings,

@@ -2,8 +2,8 @@
 import type { FileFault } from '../../../common/archive-faults.ts';
 import type { VerificationPage } from '../../../archive/archive-integrity.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
-import { askAllMembers } from '../archive/archive-status.ts';
-import { requestCluster } from '../../client/ask-cluster.ts';
+import { fetchMemberReports } from '../archive/archive-status.ts';
+import { requestCluster } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -28,7 +28,7 @@ export async function verifyArchive(url: string): Promise<ArchiveVerdict | null>
   const status = await requestCluster(url);
   const { archive = null } = status;
   if (archive === null || (archive.files === 0 && archive.archivedTo === 0)) return null;
-  const reports = await askAllMembers(url, status);
+  const reports = await fetchMemberReports(url, status);
   const readers = reports.filter((report) => report.status.archive?.place != null);
   const reader = readers.find((report) => report.status.archive?.faults !== undefined);
   if (reader !== undefined) return verifyAt(reader.url, archive.bytes);
@@ -45,7 +45,7 @@ async function verifyAt(url: string, totalBytes: number): Promise<ArchiveVerdict
     let after: string | null = null;
     do {
       const path = `/api/v1/cluster/archive/verification${after === null ? '' : `?after=${after}`}`;
-      const page = (await fetchJson(url, path, { silenceMs: acceptTimeoutMs })) as VerificationPage;
+      const page = (await fetchJson(url, path, { idleTimeoutMs: acceptTimeoutMs })) as VerificationPage;
       found.files += page.files;
       found.bytes += page.bytes;
       found.faults.push(...page.faults);

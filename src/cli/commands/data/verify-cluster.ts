@@ -1,7 +1,7 @@
 /** Compares the data of the nodes of a running cluster at one log index, by digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
-import { requestCluster, askMember, WrongNodeError } from '../../client/ask-cluster.ts';
+import { requestCluster, requestMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
@@ -85,7 +85,7 @@ async function ask(
     };
   for (;;) {
     try {
-      await askMember({ id, http }, clusterId);
+      await requestMemberStatus({ id, http }, clusterId);
       return { digest: (await fetchJson(http, `/api/v1/cluster/digest?index=${index}`)) as Digest, fault: null };
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;

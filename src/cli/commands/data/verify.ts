@@ -12,14 +12,14 @@ import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level
 import { localStores } from '../../../replication/ap/own-log.ts';
 import type { Finding } from '../../../store/finding.ts';
 import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTable } from '../../output/table.ts';
 import { renderArchiveVerdict, verifyArchive } from './verify-archive.ts';
 import { compareCluster, renderVerdict } from './verify-cluster.ts';
 import type { WorkerMessage } from './verify-worker.ts';
 
-export const verify = command({
+export const verify = defineCommand({
   command: 'verify',
   describe: 'Check the data directory of a stopped node, or the nodes and the archive of a running cluster',
   settings: verifySettings,

@@ -5,15 +5,15 @@ import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flag
 import type { RunningGateway } from '../../../gateway.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { tuneHeapForIngest } from '../../../platform/real/heap-growth.ts';
-import { flagsOf, optionsOf } from '../../command.ts';
-import { firstSignal, stop } from '../../until-signal.ts';
+import { extractFlags, toYargsOptions } from '../../command.ts';
+import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
 export const gateway: CommandModule = {
   command: 'gateway',
   describe: 'Run a gateway: one address for all nodes',
   builder: (parser) =>
     parser
-      .options(optionsOf(gatewaySettings))
+      .options(toYargsOptions(gatewaySettings))
       .example(
         '$0 gateway --members http://10.0.0.1:4318,http://10.0.0.2:4318 \\\n  --http 0.0.0.0:4318 --grpc 0.0.0.0:4317',
         '',
@@ -24,7 +24,7 @@ export const gateway: CommandModule = {
   handler: async (argv) => {
     tuneHeapForIngest();
     const config = readGatewayConfig({
-      flags: flagsOf(argv),
+      flags: extractFlags(argv),
       environment: process.env,
       readFile: (path) => decodeTextFile(readFileSync(path)),
     });
@@ -33,9 +33,9 @@ export const gateway: CommandModule = {
     const log = createLogger({ id: 'gateway', level: config.logLevel });
     let running: RunningGateway | null = null;
     const rereads = config.auth !== null || config.cells !== null || config.tls !== null;
-    const signalled = firstSignal('this gateway', log, rereads ? () => void running?.reread() : null);
+    const signalled = waitForStopSignal('this gateway', log, rereads ? () => void running?.reread() : null);
     const { startGateway } = await import('../../../gateway.ts');
     running = await startGateway(config, log);
-    await stop('this gateway', { running, signal: await signalled, log });
+    await stopAndExit('this gateway', { running, signal: await signalled, log });
   },
 };

@@ -6,15 +6,18 @@ import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
-import { flagsOf, optionsOf } from '../../command.ts';
-import { firstSignal, stop } from '../../until-signal.ts';
+import { extractFlags, toYargsOptions } from '../../command.ts';
+import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
 export const start: CommandModule = {
   command: 'start',
   describe: 'Run one node',
   builder: (parser) =>
     Object.entries(flagGroups)
-      .reduce((grouped, [title, names]) => grouped.group(names, `${title}:`), parser.options(optionsOf(startSettings)))
+      .reduce(
+        (grouped, [title, names]) => grouped.group(names, `${title}:`),
+        parser.options(toYargsOptions(startSettings)),
+      )
       .example(
         '$0 start --id n1 --data ./data/n1 \\\n  --cluster n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319',
         '',
@@ -27,7 +30,7 @@ export const start: CommandModule = {
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
     enableAdaptiveHeapTuning();
     const { config, warnings } = readNodeConfig({
-      flags: flagsOf(argv),
+      flags: extractFlags(argv),
       environment: process.env,
       readFile: (path) => decodeTextFile(readFileSync(path)),
       exists: existsSync,
@@ -45,7 +48,7 @@ export const start: CommandModule = {
     });
     let running: RunningNode | null = null;
     const rereads = [config.auth, config.audit, config.tls, config.peerTls].some((files) => files !== null);
-    const signalled = firstSignal('this node', log, rereads ? () => void running?.reread() : null);
+    const signalled = waitForStopSignal('this node', log, rereads ? () => void running?.reread() : null);
     const stopping = new AbortController();
     void signalled.then(() => stopping.abort());
     const { startNode } = await import('../../../node.ts');
@@ -55,7 +58,7 @@ export const start: CommandModule = {
       process.exit(0);
     });
     running = node;
-    void signalled.then((signal) => stop('this node', { running: node, signal, log }));
+    void signalled.then((signal) => stopAndExit('this node', { running: node, signal, log }));
     void node.failed.then((error) => {
       log.fatal(error, 'this node stopped, because it could not go on safely: its error says why, and what to do');
       process.stderr.write(`${error.message}\n`);

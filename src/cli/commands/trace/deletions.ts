@@ -2,11 +2,11 @@
 import { deletionsSettings } from '../../../config/command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
 import { exportDeletions } from '../data/backup-deletions.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
-import { localTime, shortTime } from '../../output/local-time.ts';
+import { formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
-import { clean, jsonLine } from '../../output/terminal-text.ts';
+import { sanitize, formatJsonLine } from '../../output/terminal-text.ts';
 
 /** What only people can do. */
 const notReached =
@@ -19,7 +19,7 @@ export const counted = (number: number, noun: string): string =>
 export const tracesText = (traces: number, spans: number | null = null): string =>
   `${counted(traces, 'trace')}${spans === null ? '' : ` with ${counted(spans, 'span')}`}`;
 
-export const deletions = command({
+export const deletions = defineCommand({
   command: 'deletions [number]',
   describe: 'Show what was deleted, and which disks still have it',
   args: { number: 'Shows one deletion' },
@@ -38,7 +38,7 @@ export const deletions = command({
     const notFound = `There is no deletion ${number}. \`quorate deletions\` lists them.`;
     const answer = (await fetchJson(url, path, { notFound })) as Deletion | { readonly deletions: readonly Deletion[] };
     const text = 'deletions' in answer ? listText(answer.deletions) : deletionText(answer);
-    process.stdout.write(json ? jsonLine(answer) : `${text}\n`);
+    process.stdout.write(json ? formatJsonLine(answer) : `${text}\n`);
   },
 });
 
@@ -46,13 +46,13 @@ function listText(all: readonly Deletion[]): string {
   if (all.length === 0) return 'Nothing was deleted.';
   const hasCells = all.some(({ cell }) => cell !== undefined);
   const rows = all.map((one) => [
-    ...(hasCells ? [clean(one.cell ?? '')] : []),
+    ...(hasCells ? [sanitize(one.cell ?? '')] : []),
     String(one.deletion),
-    localTime(one.atMs).slice(0, 16),
+    formatLocalTime(one.atMs).slice(0, 16),
     String(one.traces),
     String(one.spans),
-    clean(one.by ?? ''),
-    clean(one.ticket ?? ''),
+    sanitize(one.by ?? ''),
+    sanitize(one.ticket ?? ''),
     leftText(one),
   ]);
   return formatTable(
@@ -70,7 +70,7 @@ function leftText({ nodes, archive }: Deletion): string {
 
 function deletionText(deletion: Deletion): string {
   const { traces, spans, by, ticket, atMs, nodes, archive } = deletion;
-  const who = `${by === null ? '' : ` by ${clean(by)}`} on ${localTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${clean(ticket)})`}`;
+  const who = `${by === null ? '' : ` by ${sanitize(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitize(ticket)})`}`;
   const places = byState(nodes);
   if (archive !== null) places.push(['archive', archiveText(archive)]);
   const width = Math.max(0, ...places.map(([name]) => name.length));
@@ -91,16 +91,16 @@ const states = {
 function byState(nodes: readonly NodePurgeStatus[]): [names: string, text: string][] {
   const names = new Map<string, string[]>();
   for (const { id, state, sinceMs } of nodes) {
-    const text = states[state](sinceMs === null ? '' : ` since ${shortTime(sinceMs)}`);
+    const text = states[state](sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`);
     names.set(text, [...(names.get(text) ?? []), id]);
   }
   return [...names].map(([text, ids]) => [ids.join(', '), text]);
 }
 
 function archiveText({ files, left, sinceMs, failure }: ArchivePurgeStatus): string {
-  const why = failure === null ? '' : `. The last try failed, and is repeated: ${clean(failure)}`;
+  const why = failure === null ? '' : `. The last try failed, and is repeated: ${sanitize(failure)}`;
   if (left > 0) return `${counted(left, 'file')} still to be written again${why}`;
   return sinceMs === null
     ? `still being cleaned${why}`
-    : `${files === 0 ? '' : `${counted(files, 'file')}, `}clean since ${shortTime(sinceMs)}`;
+    : `${files === 0 ? '' : `${counted(files, 'file')}, `}clean since ${formatShortTime(sinceMs)}`;
 }

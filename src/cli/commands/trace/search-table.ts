@@ -5,9 +5,9 @@
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { formatDuration } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
-import { dayOf, localTime, shortTime } from '../../output/local-time.ts';
-import { sparkline, squeeze, sumOf } from '../../output/sparkline.ts';
-import { clean, columnsOf, fit, painter } from '../../output/terminal-text.ts';
+import { formatLocalDate, formatLocalTime, formatShortTime } from '../../output/local-time.ts';
+import { renderSparkline, downsample, sumNumbers } from '../../output/sparkline.ts';
+import { sanitize, getDisplayWidth, truncateToWidth, createPainter } from '../../output/terminal-text.ts';
 import { count } from './trace-tree.ts';
 
 export interface SearchTableOptions {
@@ -29,16 +29,16 @@ export const shortId = (traceId: string): string => `…${traceId.slice(-8)}`;
 
 export class SearchTable {
   readonly #options: SearchTableOptions;
-  readonly #paint: ReturnType<typeof painter>;
+  readonly #paint: ReturnType<typeof createPainter>;
   /** Columns for the root span, and for the other services. */
   readonly #root: number;
   readonly #others: number;
-  #day = dayOf(Date.now());
+  #day = formatLocalDate(Date.now());
 
   constructor(options: SearchTableOptions) {
     this.#options = options;
-    this.#paint = painter(options.colour);
-    const room = options.width - columnsOf(this.#cells('', '', '', '', '', '').join('  ')) - 2;
+    this.#paint = createPainter(options.colour);
+    const room = options.width - getDisplayWidth(this.#cells('', '', '', '', '', '').join('  ')) - 2;
     this.#root = room < detailColumnsMin ? Math.max(rootColumnsMin, room) : Math.floor(room * 0.6);
     this.#others = Math.max(0, room - this.#root - 2);
   }
@@ -52,7 +52,7 @@ export class SearchTable {
   row(number: number, trace: TraceOverview): string {
     const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
     const startMs = Number(BigInt(startNs) / nsPerMs);
-    const time = localTime(startMs);
+    const time = formatLocalTime(startMs);
     const { isShort } = this.#options;
     const cells = this.#cells(
       String(number),
@@ -66,7 +66,7 @@ export class SearchTable {
     cells.push(this.#rootCell(root));
     if (this.#others > 0) {
       const others = services.map(([name]) => name).filter((name) => name !== root?.service);
-      cells.push(this.#paint('dim', fit(clean(others.join(', ')), this.#others)));
+      cells.push(this.#paint('dim', truncateToWidth(sanitize(others.join(', ')), this.#others)));
     }
     return `${this.#dayLine(startMs)}${cells.join('  ').trimEnd()}`;
   }
@@ -84,15 +84,15 @@ export class SearchTable {
   }
 
   #rootCell(root: TraceOverview['root']): string {
-    const service = root === null ? '' : clean(root.service);
-    const text = fit(root === null ? '(no root span)' : `${service} ${clean(root.name)}`, this.#root);
-    const pad = this.#others === 0 ? '' : ' '.repeat(Math.max(0, this.#root - columnsOf(text)));
+    const service = root === null ? '' : sanitize(root.service);
+    const text = truncateToWidth(root === null ? '(no root span)' : `${service} ${sanitize(root.name)}`, this.#root);
+    const pad = this.#others === 0 ? '' : ' '.repeat(Math.max(0, this.#root - getDisplayWidth(text)));
     return this.#paint('cyan', text.slice(0, service.length)) + text.slice(service.length) + pad;
   }
 
   /** The rows show only the time of day, so a line says when the day changes. */
   #dayLine(startMs: number): string {
-    const day = dayOf(startMs);
+    const day = formatLocalDate(startMs);
     if (!this.#options.isShort || day === this.#day) return '';
     this.#day = day;
     return `${this.#paint('bold', day)}\n`;
@@ -117,16 +117,16 @@ export function renderHistogram(histogram: Histogram, { width, colour }: SearchT
   const countedMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / nsPerMs);
   const first = Math.max(0, Math.floor((countedMs - histogram.fromMs) / stepMs));
   const counts = histogram.counts.slice(first);
-  const total = sumOf(counts);
+  const total = sumNumbers(counts);
   if (total === 0) return null;
   const errors = histogram.errors.slice(first);
   const fromMs = histogram.fromMs + first * stepMs;
-  const [from, to] = [shortTime(fromMs), shortTime(fromMs + counts.length * stepMs)];
-  const sum = [count(total, 'span'), count(sumOf(errors), 'error')].filter((part) => part !== '').join(', ');
+  const [from, to] = [formatShortTime(fromMs), formatShortTime(fromMs + counts.length * stepMs)];
+  const sum = [count(total, 'span'), count(sumNumbers(errors), 'error')].filter((part) => part !== '').join(', ');
   const columns = Math.max(8, Math.min(histogramColumnsMax, width - from.length - to.length - sum.length - 4));
-  const failed = squeeze(errors, columns);
-  const paint = painter(colour);
-  const bars = [...sparkline(squeeze(counts, columns))].map((bar, index) =>
+  const failed = downsample(errors, columns);
+  const paint = createPainter(colour);
+  const bars = [...renderSparkline(downsample(counts, columns))].map((bar, index) =>
     (failed[index] ?? 0) > 0 ? paint('red', bar) : bar,
   );
   return `${from} ${bars.join('')} ${to}  ${sum}`;

@@ -9,15 +9,21 @@ import {
   computeQuantileNs,
 } from '../../../common/duration-histogram.ts';
 import type { CountAccuracy } from '../../../common/api-types.ts';
-import { command } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
-import { shortTime } from '../../output/local-time.ts';
+import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
-import { columnsFor, sparkline, sparkTitle, squeeze, sumOf } from '../../output/sparkline.ts';
+import {
+  computeColumnLayout,
+  renderSparkline,
+  sparklineTitle,
+  downsample,
+  sumNumbers,
+} from '../../output/sparkline.ts';
 import { formatTable } from '../../output/table.ts';
-import { clean, fit, jsonLine } from '../../output/terminal-text.ts';
+import { sanitize, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
 import { failedText, olderHint } from './trace-groups.ts';
-import { queryString } from '../../client/trace-pages.ts';
+import { formatQueryString } from '../../client/trace-pages.ts';
 
 /** The answer of `GET /api/v1/services`, and of `/api/v1/services/NAME/red`. */
 interface CallRates {
@@ -44,9 +50,9 @@ interface Series {
 
 /** What a row takes besides the name and the bars. */
 const figureColumns = 48;
-const nameColumnsMin = 15;
+const minNameColumns = 15;
 
-export const services = command({
+export const services = defineCommand({
   command: 'services [name]',
   describe: 'Show calls, errors and durations of each service, or of each operation of one service',
   args: { name: 'A service: its operations are shown' },
@@ -54,7 +60,7 @@ export const services = command({
   run: async ({ url, last: lastMs, json }, argv) => {
     const name = typeof argv['name'] === 'string' ? argv['name'] : null;
     const nowMs = Date.now();
-    const parameters = queryString({
+    const parameters = formatQueryString({
       by: name === null ? null : 'operation',
       from: new Date(nowMs - lastMs).toISOString(),
       to: new Date(nowMs).toISOString(),
@@ -70,9 +76,9 @@ export const services = command({
     const rows = series.map((one) => summaryOf(one, lastMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
       const answer = { lastMs, stepMs, [name === null ? 'services' : 'operations']: rows, more };
-      await printAll([jsonLine(answer)]);
+      await printAll([formatJsonLine(answer)]);
     } else if (rows.length === 0) {
-      const whose = name === null ? 'No service' : `No operation of ${clean(name)}`;
+      const whose = name === null ? 'No service' : `No operation of ${sanitize(name)}`;
       const when = `in the last ${formatAge(lastMs)}`;
       await printAll([
         more === true
@@ -83,7 +89,7 @@ export const services = command({
       const notes = [
         more === true ? 'Some calls are missing here, because their names are very long, or too many.\n' : '',
         counted === 'all' ? '' : `Some exports came twice: these are ${formatCountAccuracy(counted)}.\n`,
-        (summarisedFrom ?? 0) > nowMs - lastMs ? `Since ${shortTime(summarisedFrom ?? 0)}.${olderHint}\n` : '',
+        (summarisedFrom ?? 0) > nowMs - lastMs ? `Since ${formatShortTime(summarisedFrom ?? 0)}.${olderHint}\n` : '',
       ];
       await printAll([`${renderRows(rows, name === null ? 'SERVICE' : 'OPERATION')}\n${notes.join('')}`]);
     }
@@ -107,12 +113,12 @@ interface Summary {
 
 function summaryOf({ name, kind, calls, errors, durations, fineDurations }: Series, lastMs: number): Summary {
   const all = joinedDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
-  const total = sumOf(calls);
+  const total = sumNumbers(calls);
   return {
     name,
     kind,
     calls: total,
-    errors: sumOf(errors),
+    errors: sumNumbers(errors),
     callsPerSecond: total / (lastMs / 1_000),
     p50Ns: computeQuantileNs(all, 0.5),
     p95Ns: computeQuantileNs(all, 0.95),
@@ -123,21 +129,21 @@ function summaryOf({ name, kind, calls, errors, durations, fineDurations }: Seri
 }
 
 function renderRows(rows: readonly Summary[], title: string): string {
-  const { nameColumns, isWide } = columnsFor({ nameColumnsMin, figureColumns });
+  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, figureColumns });
   const names = rows.map(({ name }) => name);
   /** An operation can have spans of several kinds. */
   const titleOf = ({ name, kind }: Summary): string => {
     const isAlone = kind === undefined || names.indexOf(name) === names.lastIndexOf(name);
-    return `${clean(name) || '(without a name)'}${isAlone ? '' : ` (${kind})`}`;
+    return `${sanitize(name) || '(without a name)'}${isAlone ? '' : ` (${kind})`}`;
   };
   return formatTable(
-    [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(isWide ? [sparkTitle] : [])],
+    [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(hasSparkline ? [sparklineTitle] : [])],
     rows.map(({ calls, errors, callsPerSecond, p50Ns, p95Ns, p99Ns, overTime }, row) => [
-      fit(titleOf(rows[row] as Summary), nameColumns),
+      truncateToWidth(titleOf(rows[row] as Summary), nameColumns),
       formatRate(callsPerSecond),
       failedText(errors, calls),
       ...[p50Ns, p95Ns, p99Ns].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
-      ...(isWide ? [sparkline(squeeze(overTime, sparkTitle.length))] : []),
+      ...(hasSparkline ? [renderSparkline(downsample(overTime, sparklineTitle.length))] : []),
     ]),
   );
 }

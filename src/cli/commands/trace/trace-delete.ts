@@ -9,27 +9,27 @@ import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult
 import { limits } from '../../../common/limits.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
-import { ask } from '../../output/ask-user.ts';
-import { command, CommandError } from '../../command.ts';
+import { promptUser } from '../../output/prompt.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { counted, tracesText } from './deletions.ts';
-import { brokenOff, fetchJson, fetchLines, timeoutMs } from '../../client/fetch-json.ts';
-import { shortTime } from '../../output/local-time.ts';
+import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from '../../client/fetch-json.ts';
+import { formatShortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { tellMistake } from './query-mistake.ts';
-import { clean } from '../../output/terminal-text.ts';
-import { queryString } from '../../client/trace-pages.ts';
+import { sanitize } from '../../output/terminal-text.ts';
+import { formatQueryString } from '../../client/trace-pages.ts';
 
 type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
 
 const path = '/api/v1/deletions';
 /** While a node reads the archive, it has nothing to say. The log has to take the ids of all traces. */
-const silenceMs = timeoutMs + limits.archiveSearchMs;
+const silenceMs = clientTimeoutMs + limits.archiveSearchMs;
 
 const examples = `Examples:
   quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          at once
   quorate trace delete --where user.id=4711 --ticket DSR-812     first says what it found`;
 
-export const traceDelete = command({
+export const traceDelete = defineCommand({
   command: 'delete [trace-id]',
   describe: 'Delete a trace, or all traces that match --where, on every node and in the archive',
   args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
@@ -52,7 +52,7 @@ export const traceDelete = command({
     // Only a server older than 0.7.0 responds with 404.
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
-    const result = (await fetchJson(url, path, { body, notFound, silenceMs })) as DeletionResult;
+    const result = (await fetchJson(url, path, { body, notFound, idleTimeoutMs: silenceMs })) as DeletionResult;
     // Without an archive, the tombstone of an older server covers the whole cluster as well.
     const { complete, gaps } = summarizeGaps(result.archive === null ? (result.gaps ?? []) : readGaps(result));
     if (result.spans > 0) printResult(result, complete);
@@ -85,8 +85,8 @@ async function deleteWhere(where: string, settings: DeleteSettings): Promise<voi
     requireComplete(searchGaps);
     return;
   }
-  const order = `${path}${queryString({ ticket, spans: String(spans) })}`;
-  const result = (await fetchJson(url, order, { body: traceIds.bytes, silenceMs })) as DeletionResult;
+  const order = `${path}${formatQueryString({ ticket, spans: String(spans) })}`;
+  const result = (await fetchJson(url, order, { body: traceIds.bytes, idleTimeoutMs: silenceMs })) as DeletionResult;
   const { complete, gaps } = summarizeGaps([...searchGaps, ...readGaps(result)]);
   printResult(result, complete);
   const printed = new Set(searchGaps.map(formatGap));
@@ -99,7 +99,7 @@ async function isConfirmed(traces: number): Promise<boolean> {
     process.stdout.write(`Nothing was deleted. Add --confirm ${traces} to delete them.\n`);
     return false;
   }
-  if ((await ask(`Type ${traces} to go on: `)) === String(traces)) return true;
+  if ((await promptUser(`Type ${traces} to go on: `)) === String(traces)) return true;
   process.stdout.write('Nothing was deleted.\n');
   return false;
 }
@@ -109,7 +109,7 @@ async function find(where: string, { url, from, to }: DeleteSettings, traceIds: 
   const progress = new ProgressBar();
   const body = { where, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
   try {
-    for await (const line of fetchLines(url, `${path}/found`, { body, silenceMs })) {
+    for await (const line of fetchLines(url, `${path}/found`, { body, idleTimeoutMs: silenceMs })) {
       const part = line as DeletionPreviewChunk | DeletionPreview;
       if (!('traceIds' in part)) return part;
       traceIds.add(part.traceIds);
@@ -117,13 +117,14 @@ async function find(where: string, { url, from, to }: DeleteSettings, traceIds: 
         throw new CommandError(
           `More than ${limits.deletionTracesMax} traces match. Delete them in several parts, by --from and --to.`,
         );
-      const reach = part.searchedTo === null ? '' : `, searched back to ${shortTime(Number(part.searchedTo) / 1e6)}`;
-      progress.note(`${tracesText(traceIds.size)}${reach}`);
+      const reach =
+        part.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(part.searchedTo) / 1e6)}`;
+      progress.showStatus(`${tracesText(traceIds.size)}${reach}`);
     }
   } finally {
     progress.clear();
   }
-  throw brokenOff(url);
+  throw createTruncatedResponseError(url);
 }
 
 function formatNoMatch(gaps: readonly DeletionGap[]): string {
@@ -141,7 +142,7 @@ function formatFound({ traces, spans, matching, unfinished }: DeletionPreview): 
     lines.push(`${matches} ${all} will be deleted.`);
   }
   if (unfinished !== undefined) {
-    const cells = `${unfinished.cells.length === 1 ? 'cell' : 'cells'} ${clean(unfinished.cells.join(', '))}`;
+    const cells = `${unfinished.cells.length === 1 ? 'cell' : 'cells'} ${sanitize(unfinished.cells.join(', '))}`;
     lines.push(
       `An earlier deletion of ${tracesText(unfinished.traces)} is unfinished in ${cells}, and will be completed.`,
     );
@@ -160,7 +161,7 @@ function printResult({ deletion, cell, traces, spans }: DeletionResult, isComple
 }
 
 function formatGap({ mayRemainReadable, cell, message }: DeletionGap): string {
-  return clean(
+  return sanitize(
     `${mayRemainReadable ? 'Incomplete' : 'Note'}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`,
   );
 }
@@ -174,6 +175,6 @@ function requireComplete(gaps: readonly DeletionGap[]): void {
   const reasons = new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
   if (reasons.size > 0)
     throw new CommandError(
-      `Matching spans may remain readable in the cluster or its archive (${clean([...reasons].join(', '))}).`,
+      `Matching spans may remain readable in the cluster or its archive (${sanitize([...reasons].join(', '))}).`,
     );
 }

@@ -9,12 +9,12 @@ import { iterateSpans, type DecodedSpan } from '../../../otlp/read-trace.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/keywords.ts';
-import { queryString } from '../../client/trace-pages.ts';
-import { command, CommandError } from '../../command.ts';
+import { formatQueryString } from '../../client/trace-pages.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
 import { printAll } from '../../output/print.ts';
-import { clean, wantsColour } from '../../output/terminal-text.ts';
+import { sanitize, shouldUseColor } from '../../output/terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
 
 const widthWithoutTerminal = 120;
@@ -23,7 +23,7 @@ const missingSentences = {
   archive: 'The archive does not answer, and may have more of this trace. Run the command again later.',
 };
 
-export const traceGet = command({
+export const traceGet = defineCommand({
   command: 'get <trace-id>',
   describe: 'Show one trace',
   args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
@@ -64,7 +64,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
     if (message !== null) process.stderr.write(`${message}\n`);
     return;
   }
-  const colour = wantsColour(process.stdout);
+  const colour = shouldUseColor(process.stdout);
   const width = process.stdout.columns ?? widthWithoutTerminal;
   const tree = renderTrace(trace, { width, colour });
   await printAll([`${tree}\n`]);
@@ -89,14 +89,14 @@ async function slownessSentence(url: string, trace: Uint8Array, consistency: str
     ],
   } as const;
   const q = formatQuery({ traces: { kind: 'some', spans: operation }, lastMs: null });
-  const path = `/api/v1/usual${queryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
+  const path = `/api/v1/usual${formatQueryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
   try {
     const answer = await fetchJson(url, path, { signal: AbortSignal.timeout(timeoutMs) });
     const { operations } = answer as { readonly operations: readonly OperationBaseline[] };
     const usual = operations.find((one) => one.kind === spanKinds[kind] && one.to === '');
     if (usual === undefined || usual.calls < minBaselineCalls) return null;
     const slower = formatPercentileRank(countShorterThan(usual.fineDurations, Number(endNs - startNs)), usual.calls);
-    return `${clean(`${service} ${name}`)} was ${slower}.`;
+    return `${sanitize(`${service} ${name}`)} was ${slower}.`;
   } catch {
     // Nodes before version 0.4.0 do not know.
     return null;

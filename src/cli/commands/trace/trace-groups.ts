@@ -4,12 +4,12 @@ import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
 import type { GroupStatistics, GroupsResponse } from '../../../common/api-types.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
-import { shortTime } from '../../output/local-time.ts';
+import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
-import { columnsFor, sparkline, sparkTitle, squeeze } from '../../output/sparkline.ts';
+import { computeColumnLayout, renderSparkline, sparklineTitle, downsample } from '../../output/sparkline.ts';
 import { formatTable } from '../../output/table.ts';
-import { clean, fit, jsonLine } from '../../output/terminal-text.ts';
-import { queryString, type SearchParameters } from '../../client/trace-pages.ts';
+import { sanitize, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
+import { formatQueryString, type SearchParameters } from '../../client/trace-pages.ts';
 import { count } from './trace-tree.ts';
 
 /** The most that a node lists. */
@@ -17,7 +17,7 @@ const groupsMax = 1_000;
 const groupsByDefault = 100;
 /** What a row takes besides the value and the bars. */
 const figureColumns = 53;
-const nameColumnsMin = 10;
+const minNameColumns = 10;
 
 /** For numbers that the node has not finished. */
 export const olderHint = ' Older spans are not counted yet: try a shorter time.';
@@ -33,7 +33,7 @@ type Settings = Pick<ResolvedSettings<typeof searchSettings>, 'url' | 'sort' | '
 export async function showGroups(by: string, parameters: SearchParameters, settings: Settings): Promise<void> {
   const { url, sort, json, limit } = settings;
   const asked = String(Math.min(groupsMax, Math.max(groupsByDefault, limit)));
-  const path = `/api/v1/groups${queryString({ ...parameters, by, limit: asked })}`;
+  const path = `/api/v1/groups${formatQueryString({ ...parameters, by, limit: asked })}`;
   const answer = (await fetchJson(url, path)) as GroupsResponse;
   const { groups, others, without } = answer;
   const shown = groups.toSorted(groupOrders[sort]).slice(0, limit);
@@ -42,28 +42,28 @@ export async function showGroups(by: string, parameters: SearchParameters, setti
       { group: 'others', counted: others },
       { group: 'without', counted: without },
     ].flatMap(({ group, counted }) => (counted === null ? [] : [{ group, value: null, ...counted }]));
-    await printAll([...shown.map((one) => ({ group: 'value', ...one })), ...rest].map(summaryOf).map(jsonLine));
+    await printAll([...shown.map((one) => ({ group: 'value', ...one })), ...rest].map(summaryOf).map(formatJsonLine));
     return;
   }
   const rows = [
-    ...shown.map((group) => rowOf(clean(group.value) || '(empty)', group)),
+    ...shown.map((group) => rowOf(sanitize(group.value) || '(empty)', group)),
     ...(others === null ? [] : [rowOf('(others)', others)]),
     ...(without === null ? [] : [rowOf('(not set)', without)]),
   ];
   const fromMs = Math.max(answer.fromMs, answer.summarisedFrom ?? 0);
-  const time = `since ${shortTime(fromMs)}`;
+  const time = `since ${formatShortTime(fromMs)}`;
   if (rows.length === 0) {
     await printAll([`No span matches ${time}. Try a longer time, for example last:1d.\n`]);
     return;
   }
   const header = [
-    clean(by).toUpperCase(),
+    sanitize(by).toUpperCase(),
     'CALLS',
     'ERRORS',
     'P50',
     'P95',
     'LONGEST',
-    ...(columnsFor({ nameColumnsMin, figureColumns }).isWide ? [sparkTitle] : []),
+    ...(computeColumnLayout({ minNameColumns, figureColumns }).hasSparkline ? [sparklineTitle] : []),
   ];
   await printAll([
     `${formatTable(header, rows)}\n\n${reachOf(answer, shown.length)} ${time}.${fromMs > answer.fromMs ? olderHint : ''}\n`,
@@ -78,13 +78,13 @@ function summaryOf(group: GroupStatistics): object {
 function rowOf(title: string, group: GroupStatistics): string[] {
   const { calls, longestNs, p50Ns, p95Ns } = group;
   const [total, failed] = [sumCalls(group), sumErrors(group)];
-  const { nameColumns, isWide } = columnsFor({ nameColumnsMin, figureColumns });
+  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, figureColumns });
   return [
-    fit(title, nameColumns),
+    truncateToWidth(title, nameColumns),
     String(total),
     failedText(failed, total),
     ...[p50Ns, p95Ns, longestNs].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
-    ...(isWide ? [sparkline(squeeze(calls, sparkTitle.length))] : []),
+    ...(hasSparkline ? [renderSparkline(downsample(calls, sparklineTitle.length))] : []),
   ];
 }
 

@@ -2,12 +2,12 @@
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
-import { shortTime } from '../../output/local-time.ts';
+import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
-import { clean } from '../../output/terminal-text.ts';
+import { sanitize } from '../../output/terminal-text.ts';
 
 interface HoldsResponse {
   /** Only a gateway with --cells reports `cells`. */
@@ -17,7 +17,7 @@ interface HoldsResponse {
 const path = '/api/v1/cluster/holds';
 const args = { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' };
 
-export const traceHold = command({
+export const traceHold = defineCommand({
   command: 'hold <trace-id>',
   describe: 'Keep a trace in the archive, whatever --archive-keep says, until it is released',
   args,
@@ -30,7 +30,7 @@ export const traceHold = command({
   },
 });
 
-export const traceRelease = command({
+export const traceRelease = defineCommand({
   command: 'release <trace-id>',
   describe: 'End the hold of a trace. It expires again as --archive-keep says',
   args,
@@ -50,7 +50,7 @@ export const traceRelease = command({
   },
 });
 
-export const traceHolds = command({
+export const traceHolds = defineCommand({
   command: 'holds',
   describe: 'List the traces that are held',
   settings: holdsSettings,
@@ -73,10 +73,10 @@ async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise
   const hasCells = holds.some(({ cells }) => cells !== undefined);
   const rows = holds.map(({ traceId, sinceMs, by, ticket, cells = [] }) => [
     traceId,
-    shortTime(sinceMs),
-    clean(by),
-    clean(ticket),
-    ...(hasCells ? [clean(cells.join(', '))] : []),
+    formatShortTime(sinceMs),
+    sanitize(by),
+    sanitize(ticket),
+    ...(hasCells ? [sanitize(cells.join(', '))] : []),
   ]);
   await printAll([`${formatTable(['TRACE', 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])], rows)}\n`]);
 }
@@ -92,4 +92,4 @@ const askHolds = async (url: string, at: string, options: FetchOptions): Promise
   ((await fetchJson(url, at, options)) as HoldsResponse).holds;
 
 const ticketsOf = (holds: readonly Hold[]): string =>
-  new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(clean(ticket))));
+  new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(sanitize(ticket))));

@@ -2,12 +2,12 @@
 import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
-import { command, CommandError } from '../../command.ts';
+import { defineCommand, CommandError } from '../../command.ts';
 import { counted } from './deletions.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
-import { shortTime } from '../../output/local-time.ts';
+import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
-import { clean } from '../../output/terminal-text.ts';
+import { sanitize } from '../../output/terminal-text.ts';
 
 interface Answer {
   readonly proof: string | null;
@@ -19,7 +19,7 @@ interface Answer {
   readonly cells?: readonly { readonly cell: string; readonly unproven: number }[];
 }
 
-export const traceProve = command({
+export const traceProve = defineCommand({
   command: 'prove <trace-id>',
   describe: 'Print a proof of an archived trace, for an auditor',
   args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
@@ -32,16 +32,16 @@ export const traceProve = command({
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const answer = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, { notFound })) as Answer;
     const { proof, unproven, provableFromMs, skippedFiles = [], cells = [] } = answer;
-    const pending = cells.filter((one) => one.unproven > 0).map(({ cell }) => clean(cell));
+    const pending = cells.filter((one) => one.unproven > 0).map(({ cell }) => sanitize(cell));
     const location = pending.length === 0 ? '' : ` in ${pending.length === 1 ? 'cell' : 'cells'} ${pending.join(', ')}`;
     const reason =
       provableFromMs === null
         ? 'cannot be proven: that needs nodes with --archive and --archive-proofs when spans are stored.'
-        : `can be proven from ${shortTime(provableFromMs)} on, once the next file of the archive is written.`;
+        : `can be proven from ${formatShortTime(provableFromMs)} on, once the next file of the archive is written.`;
     if (proof !== null) await printAll([proof]);
     if (skippedFiles.length > 0)
       throw new CommandError(
-        `Spans of this trace may be missing from the proof: ${clean(describeFaults(skippedFiles))}. ${repairAdvice}`,
+        `Spans of this trace may be missing from the proof: ${sanitize(describeFaults(skippedFiles))}. ${repairAdvice}`,
       );
     if (proof === null) throw new CommandError(`Trace ${traceId} ${reason}`);
     if (unproven > 0) process.stderr.write(`${counted(unproven, 'more span')} of this trace${location} ${reason}\n`);

@@ -3,18 +3,18 @@ import { describeFaults } from '../../../common/archive-faults.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { type ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import { ask } from '../../output/ask-user.ts';
-import { command, CommandError, wordsOf } from '../../command.ts';
+import { promptUser } from '../../output/prompt.ts';
+import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
-import { shortTime } from '../../output/local-time.ts';
+import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { tellMistake, widthWithoutTerminal } from './query-mistake.ts';
 import { type Histogram, renderHistogram, SearchTable, shortId, type SearchTableOptions } from './search-table.ts';
-import { jsonLine, wantsColour } from '../../output/terminal-text.ts';
+import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
 import { showGroups } from './trace-groups.ts';
 import { showTrace } from './trace-get.ts';
-import { archiveReach, queryString, type SearchParameters, TracePages } from '../../client/trace-pages.ts';
+import { fetchArchiveExtent, formatQueryString, type SearchParameters, TracePages } from '../../client/trace-pages.ts';
 import { count } from './trace-tree.ts';
 
 /** So long the first trace waits for the histogram, which is printed above it. */
@@ -29,14 +29,14 @@ const examples = `Examples:
   quorate trace search root --by tenant.id --sort p95 the slowest tenants
   quorate trace search user.id=4711 --archive --from 2026-03-01`;
 
-export const traceSearch = command({
+export const traceSearch = defineCommand({
   command: 'search [query..]',
   describe: 'Find traces',
   args: { query: 'What to look for. Without it, the newest traces are shown' },
   settings: searchSettings,
   epilogue: examples,
   run: async (given, argv) => {
-    const query = wordsOf(argv, 'query').join(' ');
+    const query = getArgumentValues(argv, 'query').join(' ');
     const settings = given.all ? { ...given, limit: Number.POSITIVE_INFINITY } : given;
     const { from, to, consistency, archive } = settings;
     if (archive && settings.by !== null)
@@ -76,7 +76,7 @@ const sizeText = (bytes: number): string =>
 
 /** Says what will be read, so that the user can still stop. */
 async function sayReach(url: string, parameters: SearchParameters): Promise<void> {
-  const { hasArchive, files, bytes } = await archiveReach(url, parameters);
+  const { hasArchive, files, bytes } = await fetchArchiveExtent(url, parameters);
   if (!hasArchive) throw new CommandError('This cluster has no archive. Search without --archive.');
   const reach = files === 0 ? 'no file to read' : `${count(files, 'file')}, at most ${sizeText(bytes)} to read`;
   process.stderr.write(`The archive has ${reach}.\n`);
@@ -85,9 +85,9 @@ async function sayReach(url: string, parameters: SearchParameters): Promise<void
 /** The next traces, with a word on stderr while the search goes on without a result. */
 async function* take(pages: TracePages, limit: number, progress: ProgressBar): AsyncGenerator<TraceOverview> {
   const onWait = (): void => {
-    if (pages.searchedToMs !== null) progress.note(`searched back to ${shortTime(pages.searchedToMs)}`);
+    if (pages.searchedToMs !== null) progress.showStatus(`searched back to ${formatShortTime(pages.searchedToMs)}`);
   };
-  for await (const trace of pages.take(limit, onWait)) {
+  for await (const trace of pages.fetchNext(limit, onWait)) {
     progress.clear();
     yield trace;
   }
@@ -96,10 +96,10 @@ async function* take(pages: TracePages, limit: number, progress: ProgressBar): A
 
 async function printJson(pages: TracePages, { limit }: SearchSettings, progress: ProgressBar): Promise<void> {
   const lines = async function* (): AsyncGenerator<string> {
-    for await (const trace of take(pages, limit, progress)) yield jsonLine(trace);
+    for await (const trace of take(pages, limit, progress)) yield formatJsonLine(trace);
   };
   // Programs read stdout, so this goes to stderr.
-  if ((await printAll(lines())) && (pages.hasMore || pages.patternBytes !== null || pages.older === 'archived'))
+  if ((await printAll(lines())) && (pages.hasMore || pages.patternBytes !== null || pages.olderTraces === 'archived'))
     process.stderr.write(`${reachOf(pages)}${pages.hasMore ? moreHint : ''}\n`);
 }
 
@@ -114,7 +114,7 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
   const { url, limit, consistency } = settings;
   const width = process.stdout.columns ?? widthWithoutTerminal;
   const canAsk = process.stdin.isTTY && process.stdout.isTTY;
-  const options = { width, colour: wantsColour(process.stdout), isShort: canAsk };
+  const options = { width, colour: shouldUseColor(process.stdout), isShort: canAsk };
   const table = new SearchTable(options);
   const found: TraceOverview[] = [];
   const request = new AbortController();
@@ -143,7 +143,7 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
   const isPrinted = await printAll(page()).finally(() => request.abort());
   if (!isPrinted || !canAsk || found.length === 0) return;
   for (;;) {
-    const answer = await ask(
+    const answer = await promptUser(
       pages.hasMore ? 'Number: open the trace. Enter: more traces. q: end. ' : 'Number: open the trace. Enter: end. ',
     );
     const isMore = answer === '' || answer === 'm';
@@ -166,11 +166,11 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
 }
 
 /** How far back was searched. */
-function reachOf({ searchedToMs, hasMore, patternBytes, older, skippedFiles }: TracePages): string {
+function reachOf({ searchedToMs, hasMore, patternBytes, olderTraces, skippedFiles }: TracePages): string {
   const values = patternBytes === null ? '' : ` The pattern saw only the first ${patternBytes} bytes of each value.`;
   if (skippedFiles.length > 0) return `The search skipped ${count(skippedFiles.length, 'archive file')}.${values}`;
-  if (searchedToMs !== null) return `Everything after ${shortTime(searchedToMs)} was searched.${values}`;
-  if (older !== null) return `${olderTexts[older]}${values}`;
+  if (searchedToMs !== null) return `Everything after ${formatShortTime(searchedToMs)} was searched.${values}`;
+  if (olderTraces !== null) return `${olderTexts[olderTraces]}${values}`;
   return `${hasMore ? 'There are more.' : 'The whole time range was searched.'}${values}`;
 }
 
@@ -194,7 +194,7 @@ async function fetchHistogram(
   { signal, ...options }: SearchTableOptions & { readonly signal: AbortSignal },
 ): Promise<string | null> {
   try {
-    const path = `/api/v1/traces/histogram${queryString({ q, from, to })}`;
+    const path = `/api/v1/traces/histogram${formatQueryString({ q, from, to })}`;
     const histogram = (await fetchJson(url, path, { signal })) as Histogram;
     return renderHistogram(histogram, options);
   } catch {

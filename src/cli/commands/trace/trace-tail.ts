@@ -1,11 +1,11 @@
 /** `quorate trace tail`: the traces that match a query, as their spans come in. */
 import { tailSettings } from '../../../config/command-flags.ts';
-import { command, wordsOf } from '../../command.ts';
+import { defineCommand, getArgumentValues } from '../../command.ts';
 import { followStream } from '../../client/follow-stream.ts';
 import { printAll } from '../../output/print.ts';
 import { tellMistake, widthWithoutTerminal } from './query-mistake.ts';
 import { SearchTable } from './search-table.ts';
-import { jsonLine, wantsColour } from '../../output/terminal-text.ts';
+import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { count } from './trace-tree.ts';
 
@@ -20,14 +20,14 @@ interface Tailed {
   readonly truncated?: true;
 }
 
-export const traceTail = command({
+export const traceTail = defineCommand({
   command: 'tail [query..]',
   describe: 'Show traces as they come in',
   args: { query: 'Which traces. Without it, all are shown' },
   settings: tailSettings,
   epilogue: examples,
   run: async ({ url, json }, argv) => {
-    const query = wordsOf(argv, 'query').join(' ');
+    const query = getArgumentValues(argv, 'query').join(' ');
     // Programs read stdout, so everything that is no trace goes to stderr.
     const tell = (message: string): void => void process.stderr.write(`${message}\n`);
     const messages = followStream(url, '/api/v1/tail', { q: query }, tell) as AsyncGenerator<Tailed>;
@@ -44,7 +44,7 @@ async function* jsonLines(
   tell: (message: string) => void,
 ): AsyncGenerator<string, void, void> {
   for await (const message of messages) {
-    for (const trace of message.traces) yield jsonLine(trace);
+    for (const trace of message.traces) yield formatJsonLine(trace);
     tellSkipped(message, tell);
   }
 }
@@ -54,7 +54,7 @@ async function* rows(
   tell: (message: string) => void,
 ): AsyncGenerator<string, void, void> {
   const width = process.stdout.columns ?? widthWithoutTerminal;
-  const table = new SearchTable({ width, colour: wantsColour(process.stdout), isShort: false });
+  const table = new SearchTable({ width, colour: shouldUseColor(process.stdout), isShort: false });
   let shown = 0;
   for await (const message of messages) {
     // A mistake in the query must not stand below an empty table.

@@ -7,8 +7,8 @@ import { nsPerMs } from '../../../common/units.ts';
 import { statusCode } from '../../../otlp/constants.ts';
 import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
 import { walkTree } from '../../../otlp/span-tree.ts';
-import { zonedTime } from '../../output/local-time.ts';
-import { clean, columnsOf, fit, painter } from '../../output/terminal-text.ts';
+import { formatZonedTime } from '../../output/local-time.ts';
+import { sanitize, getDisplayWidth, truncateToWidth, createPainter } from '../../output/terminal-text.ts';
 
 export interface TreeOptions {
   /** Columns of the terminal. From 40 columns on, no line of the tree is longer than this. */
@@ -56,7 +56,7 @@ export function renderTrace(trace: Uint8Array, { width, colour }: TreeOptions): 
   const spans = Array.from(iterateSpans(trace), treeSpan);
   const [first] = spans;
   if (first === undefined) return 'An empty trace.';
-  const paint = painter(colour);
+  const paint = createPainter(colour);
   const startNs = spans.reduce((least, span) => (span.startNs < least ? span.startNs : least), first.startNs);
   // A span that has not ended has no end time. So the latest known start or end of any span ends the time line.
   const endNs = spans.reduce((most, { startNs: from, endNs: to }) => maxOf(most, from, to), startNs);
@@ -64,7 +64,7 @@ export function renderTrace(trace: Uint8Array, { width, colour }: TreeOptions): 
   const hueOf = new Map(services.map((service, index) => [service, hues[index % hues.length] ?? 'cyan']));
 
   const rows = [...walk(spans)].map((branch) => ({ ...branch, label: labelOf(branch) }));
-  const labelWidth = rows.reduce((most, { label }) => Math.max(most, columnsOf(label)), 0);
+  const labelWidth = rows.reduce((most, { label }) => Math.max(most, getDisplayWidth(label)), 0);
   const barWidthMin = Math.max(barColumnsMin, width >> 2);
   const labelRoom = Math.max(labelColumnsMin, width - durationColumns - barWidthMin - 4);
   const labelColumns = Math.min(labelWidth, labelRoom);
@@ -72,19 +72,19 @@ export function renderTrace(trace: Uint8Array, { width, colour }: TreeOptions): 
 
   const lines = rows.flatMap(({ span, branch, below, label }) => {
     const hue = hueOf.get(span.service) ?? 'cyan';
-    const text = fit(label, labelColumns);
-    const nameAt = branch.length + clean(span.service).length;
+    const text = truncateToWidth(label, labelColumns);
+    const nameAt = branch.length + sanitize(span.service).length;
     const name = text.slice(nameAt);
     const painted =
       paint('dim', text.slice(0, branch.length)) +
       paint(hue, text.slice(branch.length, nameAt)) +
       (span.isError ? paint('red', name) : name);
-    const pad = ' '.repeat(Math.max(0, labelColumns - columnsOf(text)));
+    const pad = ' '.repeat(Math.max(0, labelColumns - getDisplayWidth(text)));
     const line = `${painted}${pad}  ${(span.endNs === 0n ? 'open' : formatDuration(span.endNs - span.startNs)).padStart(durationColumns)}`;
     const { offset, bar } = barOf(span, startNs, endNs, Math.max(1, barColumns));
     const drawn = barColumns < barColumnsMin ? '' : `  ${' '.repeat(offset)}${paint(span.isError ? 'red' : hue, bar)}`;
     if (!span.isError) return [line + drawn];
-    return [line + drawn, paint('red', fit(`${below}✗ ${clean(span.errorMessage) || 'error'}`, width))];
+    return [line + drawn, paint('red', truncateToWidth(`${below}✗ ${sanitize(span.errorMessage) || 'error'}`, width))];
   });
   const errors = spans.filter(({ isError }) => isError).length;
   const summary = [count(spans.length, 'span'), count(services.length, 'service'), count(errors, 'error')]
@@ -101,7 +101,7 @@ function labelOf({ span, branch }: Branch): string {
   const notes = [count(span.events, 'event'), count(span.links, 'link'), isOrphan ? 'its parent is missing' : '']
     .filter((note) => note !== '')
     .join(', ');
-  return `${branch}${clean(span.service)}  ${clean(span.name)}${notes === '' ? '' : ` (${notes})`}`;
+  return `${branch}${sanitize(span.service)}  ${sanitize(span.name)}${notes === '' ? '' : ` (${notes})`}`;
 }
 
 interface Branch {
@@ -135,7 +135,7 @@ function barOf(span: TreeSpan, startNs: bigint, endNs: bigint, columns: number):
 }
 
 /** The time of this machine, as lists of traces show it. */
-const formatTime = (ns: bigint): string => zonedTime(Number(ns / nsPerMs));
+const formatTime = (ns: bigint): string => formatZonedTime(Number(ns / nsPerMs));
 
 /** `3 spans`, `1 span`, and nothing for 0. */
 export const count = (number: number, word: string): string =>

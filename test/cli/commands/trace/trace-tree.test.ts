@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { localTime } from '../../../../src/cli/output/local-time.ts';
+import { formatLocalTime } from '../../../../src/cli/output/local-time.ts';
 import { renderTrace } from '../../../../src/cli/commands/trace/trace-tree.ts';
 import { formatDuration } from '../../../../src/common/format.ts';
 import { decodeJsonExport } from '../../../../src/otlp/json/json-decode.ts';
@@ -79,7 +79,7 @@ web  GET /checkout                    100 ms  ███████████�
       ['America/St_Johns', '-03:30'],
     ]) {
       vi.stubEnv('TZ', zone);
-      expect(tree(order)).toContain(`from ${localTime(Date.parse('2026-01-01T00:00:00Z'))} ${offset}\n`);
+      expect(tree(order)).toContain(`from ${formatLocalTime(Date.parse('2026-01-01T00:00:00Z'))} ${offset}\n`);
     }
   });
 

@@ -1,8 +1,8 @@
-/** Asks the user of a terminal. */
+/** Prompts for input on a terminal. */
 import { createInterface } from 'node:readline';
 
-/** One line that the user types; null after Ctrl-C or Ctrl-D. */
-export function ask(question: string): Promise<string | null> {
+/** Reads one line, trimmed and in lowercase. Returns null after Ctrl-C or Ctrl-D. */
+export function promptUser(question: string): Promise<string | null> {
   const { promise, resolve } = Promise.withResolvers<string | null>();
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   terminal.once('close', () => {

@@ -1,0 +1,56 @@
+/**
+ * The credentials with which a command connects to nodes: trusted CAs, a client certificate, and a token or session.
+ */
+import { readFileSync } from 'node:fs';
+import { getCACertificates } from 'node:tls';
+import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
+import { extractFlags } from '../command.ts';
+import { findSession } from './sessions.ts';
+
+let readCredentials = (): NodeCredentials => ({ token: null, ca: null, certificate: null });
+let cachedCredentials: Promise<NodeCredentials> | null = null;
+/** The URL of the first request, which is the one that the user specified. */
+let initialUrl: string | null = null;
+const sessionWithheldUrls = new Set<string>();
+
+/** Records the flags. The files are read lazily, because commands that contact no node do not need them. */
+export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>): void {
+  readCredentials = () =>
+    readNodeCredentials({
+      flags: extractFlags(argv),
+      environment: process.env,
+      readFile: (path) => decodeTextFile(readFileSync(path)),
+    });
+}
+
+/**
+ * Returns the headers that authenticate a request to `url`. The nodes that the initial node lists receive the same
+ * token, but receive the user's session only over TLS or loopback. Throws ConfigError.
+ */
+export async function getAuthHeaders(url: string): Promise<Readonly<Record<string, string>>> {
+  initialUrl ??= url;
+  const { token } = await (cachedCredentials ??= configureTls(readCredentials()));
+  const bearer = token ?? (findSession(url) ?? (isSecureTransport(url) ? findSession(initialUrl) : null))?.session;
+  if (bearer !== undefined) return { authorization: `Bearer ${bearer}` };
+  if (findSession(initialUrl) !== null) sessionWithheldUrls.add(url);
+  return {};
+}
+
+/** Whether the user is signed in, but the session was not sent to `url`. */
+export const wasSessionWithheld = (url: string): boolean => sessionWithheldUrls.has(url);
+
+function isSecureTransport(url: string): boolean {
+  const { protocol, hostname } = new URL(url);
+  return protocol === 'https:' || /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(hostname);
+}
+
+async function configureTls(credentials: NodeCredentials): Promise<NodeCredentials> {
+  const { ca, certificate } = credentials;
+  if (ca !== null || certificate !== null) {
+    // `fetch` has no TLS options of its own. Loaded on demand, because most commands do not need undici.
+    const { Agent, setGlobalDispatcher } = await import('undici');
+    setGlobalDispatcher(new Agent({ connect: { ca: ca ?? getCACertificates(), ...certificate } }));
+  }
+  return credentials;
+}

@@ -1,0 +1,60 @@
+/**
+ * Signal handling for long-running commands: the first signal starts a graceful shutdown, and a second one exits
+ * immediately.
+ */
+import { isatty } from 'node:tty';
+import type { Logger } from './log.ts';
+
+interface Stoppable {
+  stop(): Promise<void>;
+}
+
+/**
+ * Resolves with the first SIGTERM, SIGINT or SIGHUP. On a second signal, calls `onForcedExit` and exits. SIGHUP never
+ * counts as the second signal, because a closing terminal sends several. Until this is called, any of them terminates
+ * the process (bin/quorate).
+ * @param onHangup handles SIGHUP instead, so that it does not stop the command
+ */
+export function waitForSignal(onForcedExit: () => void, onHangup?: () => void): Promise<NodeJS.Signals> {
+  return new Promise((resolve) => {
+    let isStopping = false;
+    const onSignal = (signal: NodeJS.Signals): void => {
+      if (isStopping && signal !== 'SIGHUP') {
+        onForcedExit();
+        process.exit(1);
+      }
+      isStopping = true;
+      resolve(signal);
+    };
+    process.on('SIGTERM', onSignal);
+    process.on('SIGINT', onSignal);
+    process.on('SIGHUP', onHangup ?? onSignal);
+  });
+}
+
+/** Like `waitForSignal`, for a node or a gateway. Without a terminal, SIGHUP calls `reload` unless that is null. */
+export function waitForStopSignal(name: string, log: Logger, reload: (() => void) | null): Promise<NodeJS.Signals> {
+  const isIgnored = process.env['IGNORE_SIGHUP'] !== undefined;
+  const hasTerminal = !isIgnored && [0, 1, 2].some((stream) => isatty(stream));
+  const onHangup = reload !== null && !hasTerminal ? reload : isIgnored ? () => undefined : undefined;
+  return waitForSignal(
+    () => log.warn(`${name} stopped at once because of a second signal; requests in progress were not answered`),
+    onHangup,
+  );
+}
+
+/** Stops `running`, and exits the process. `name` is used in log messages, for example `this node`. */
+export async function stopAndExit(
+  name: string,
+  { running, signal, log }: { readonly running: Stoppable; readonly signal: NodeJS.Signals; readonly log: Logger },
+): Promise<void> {
+  log.info({ signal }, `${name} is stopping: it answers the requests in progress first`);
+  try {
+    await running.stop();
+    log.info(`${name} has stopped`);
+    process.exit(0);
+  } catch (error) {
+    log.fatal(error, `${name} stopped with an error: no acknowledged span is lost, and it can be started again`);
+    process.exit(1);
+  }
+}
