@@ -78,7 +78,7 @@ export class Raft {
   #vote: ReplicaId | null;
   #hasTermOrVoteChanged = false;
   #role: Role = { name: 'follower', leader: null };
-  #lostPromise: LogPosition | null;
+  #lostTail: LogPosition | null;
   /** Ticks since the last contact with the leader or, on the leader, since the last quorum check. */
   #electionElapsed = 0;
   #electionTimeout = 0;
@@ -111,7 +111,7 @@ export class Raft {
     this.#log = new RaftLog({ ...options.log, decodeConfiguration: options.decodeConfiguration });
     this.#term = options.termAndVote.term;
     this.#vote = options.termAndVote.vote;
-    this.#lostPromise = options.lostTail;
+    this.#lostTail = options.lostTail;
     if (this.#log.last.term > this.#term) {
       this.#setTermAndVote(this.#log.last.term, null);
     }
@@ -168,7 +168,7 @@ export class Raft {
   }
   /** The durable tail that this replica has lost and not yet recovered, or null (rule A2). */
   get lostTail(): LogPosition | null {
-    return this.#lostPromise;
+    return this.#lostTail;
   }
   get progress(): Leader['progress'] | null {
     return this.#role.name === 'leader' ? this.#role.leaderState.progress : null;
@@ -246,7 +246,7 @@ export class Raft {
   get #canLead(): boolean {
     const { self } = this.#options;
     const committed = this.#log.configurationAsOf(this.#log.commit).configuration;
-    return this.#lostPromise === null && (isVoter(this.configuration.configuration, self) || isVoter(committed, self));
+    return this.#lostTail === null && (isVoter(this.configuration.configuration, self) || isVoter(committed, self));
   }
 
   /** Starts a leadership transfer to `target` (thesis 3.10). */
@@ -472,7 +472,7 @@ export class Raft {
    * entry (rule A2).
    */
   #getTailForVoting(): LogPosition {
-    return this.#lostPromise ?? this.#log.last;
+    return this.#lostTail ?? this.#log.last;
   }
 
   #onPreVote(message: PreVote): void {
@@ -709,12 +709,11 @@ export class Raft {
    * the index of the lost tail (rule A2).
    */
   #maybeFinishRecovery(): void {
-    if (this.#lostPromise === null) return;
+    if (this.#lostTail === null) return;
     const { durable } = this.#log;
     const durableTail = { index: durable, term: this.#log.termAt(durable) ?? asTerm(0) };
     const matched = Math.min(this.#matchIndex, durable);
-    if (RaftLog.isUpToDate(durableTail, this.#lostPromise) || matched >= this.#lostPromise.index)
-      this.#lostPromise = null;
+    if (RaftLog.isUpToDate(durableTail, this.#lostTail) || matched >= this.#lostTail.index) this.#lostTail = null;
   }
 
   #setTermAndVote(term: Term, vote: ReplicaId | null): void {

@@ -42,8 +42,8 @@ function checkTermOrIndex(value: number): number {
 }
 
 /**
- * The kinds of log entry. `code` identifies the kind on disk and on the wire, and never changes. `formatLevel` is the lowest format level
- * at which the kind may be written (see format-level.ts).
+ * The kinds of log entry. `code` identifies the kind on disk and on the wire, and never changes. `formatLevel` is the
+ * lowest format level at which the kind may be written (see format-level.ts).
  */
 export const entryKinds = {
   /** Opens a term, or advances the time of the log. */

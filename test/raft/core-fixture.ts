@@ -149,9 +149,9 @@ export function makeCandidate(replica: TestReplica, preVoters: readonly string[]
   return replica.raft.term;
 }
 
-export function makeLeader(replica: TestReplica, voterCount: readonly string[] = ['2']): number {
-  const term = makeCandidate(replica, voterCount);
-  for (const from of voterCount) replica.step(voteReply({ from, term }));
+export function makeLeader(replica: TestReplica, voters: readonly string[] = ['2']): number {
+  const term = makeCandidate(replica, voters);
+  for (const from of voters) replica.step(voteReply({ from, term }));
   if (replica.raft.role !== 'leader') throw new Error(`not elected: ${replica.raft.role}`);
   return term;
 }

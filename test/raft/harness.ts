@@ -109,7 +109,7 @@ export class Harness {
       case 'read':
         return this.#runOnEach(names[0], (replica) => replica.read(names[1] ?? 'r'));
       case 'unreachable':
-        return this.#runOnEach(names[0], (replica) => replica.unreachable(asReplicaId(names[1] ?? '')));
+        return this.#runOnEach(names[0], (replica) => replica.reportUnreachable(asReplicaId(names[1] ?? '')));
       case 'stabilize':
         return this.#stabilize(names.filter((name) => name !== 'quietly')[0], names.includes('quietly'));
       case 'crash':

@@ -148,12 +148,12 @@ describe('5.4.1 election restriction', () => {
 
   describe.each(['vote', 'pre-vote'] as const)('the up-to-date check of a %s', (type) => {
     test.each([
-      { last: [9, 1], granted: false, why: 'rejects a longer log with an earlier last term' },
-      { last: [1, 2], granted: false, why: 'rejects a shorter log with the same last term' },
-      { last: [2, 2], granted: true, why: 'accepts a log with the same last term and index' },
-      { last: [3, 2], granted: true, why: 'accepts a longer log with the same last term' },
-      { last: [1, 3], granted: true, why: 'accepts a shorter log with a later last term' },
-    ] as const)('$why', ({ last, granted }) => {
+      { last: [9, 1], granted: false, title: 'rejects a longer log with an earlier last term' },
+      { last: [1, 2], granted: false, title: 'rejects a shorter log with the same last term' },
+      { last: [2, 2], granted: true, title: 'accepts a log with the same last term and index' },
+      { last: [3, 2], granted: true, title: 'accepts a longer log with the same last term' },
+      { last: [1, 3], granted: true, title: 'accepts a shorter log with a later last term' },
+    ] as const)('$title', ({ last, granted }) => {
       const replica = createReplica(createDisk({ terms: [1, 2], term: 3 }));
       replica.step(voteRequest({ type, term: type === 'vote' ? 4 : 3, last }));
       expect(takeSent(replica)).toMatchObject([{ type: `${type}-reply`, granted }]);

@@ -251,8 +251,8 @@ export class TestReplica {
     this.#drain();
     return result;
   }
-  changeConfiguration(change: ConfigurationChange, expected: LogIndex | null): ChangeResult {
-    const result = this.raft.changeConfiguration(change, expected ?? this.raft.configuration.index);
+  changeConfiguration(change: ConfigurationChange, expectedIndex: LogIndex | null): ChangeResult {
+    const result = this.raft.changeConfiguration(change, expectedIndex ?? this.raft.configuration.index);
     this.#drain();
     return result;
   }
@@ -286,7 +286,7 @@ export class TestReplica {
     this.#drain();
     return result;
   }
-  unreachable(peer: ReplicaId): void {
+  reportUnreachable(peer: ReplicaId): void {
     this.raft.reportUnreachable(peer);
     this.#drain();
   }
