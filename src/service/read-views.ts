@@ -2,8 +2,8 @@
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { type Limiter, Semaphore } from '../platform/semaphore.ts';
-import { CalledNames } from '../query/analysis/called-names.ts';
-import { CallSamples } from '../query/analysis/joined-calls.ts';
+import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
+import { CallGraphSampler } from '../query/analysis/call-graph-sampler.ts';
 import { createReadView, type PinnedLog, type ReadView, RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/scan/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
@@ -26,8 +26,8 @@ export class ReadResources {
   readonly pace: QueryThrottle;
   /** Each deletion discards these caches. */
   readonly caches: () => {
-    readonly names: CalledNames;
-    readonly calls: CallSamples;
+    readonly names: CalleeResolver;
+    readonly calls: CallGraphSampler;
     readonly recounted: RebuiltWindowCache;
   };
 
@@ -52,8 +52,8 @@ export class ReadResources {
       otherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
     });
     this.caches = shown.keeping(() => ({
-      names: new CalledNames(clock),
-      calls: new CallSamples(),
+      names: new CalleeResolver(clock),
+      calls: new CallGraphSampler(),
       recounted: new RebuiltWindowCache(platform),
     }));
   }

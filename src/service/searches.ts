@@ -11,9 +11,9 @@ import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
 import { crc32 } from '../platform/digest.ts';
-import { type CountedOverTime, SpansOfTraces, StepSum } from '../query/aggregate/spans-over-time.ts';
-import { type AgentUsage, agentUsage, type AskedUsage } from '../query/analysis/agent-usage.ts';
-import { type ComparedSamples, type ComparedTraces, compareTraces } from '../query/analysis/compare-traces.ts';
+import { type HistogramCounts, TraceSpanFeeder, HistogramAggregator } from '../query/aggregate/span-histogram.ts';
+import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/analysis/agent-usage.ts';
+import { type TraceComparison, type TraceComparisonRequest, compareTraces } from '../query/analysis/compare-traces.ts';
 import { formatQuery } from '../query/language/format-query.ts';
 import type { Query, TraceCondition } from '../query/language/query.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
@@ -69,7 +69,7 @@ export type FoundTraces = AsyncGenerator<RankedSummary, SearchPageEnd, void>;
 
 export interface SampledOverTime {
   readonly steps: TimeSteps;
-  readonly counted: CountedOverTime;
+  readonly counted: HistogramCounts;
   readonly sample: TraceSample;
 }
 
@@ -153,7 +153,7 @@ export class Searches {
   }
 
   /** What traces that match `inside` have in common, and those that match `outside` have not, from a sample of both. */
-  differences(compared: ComparedTraces, asked: Consistency | null): Promise<ComparedSamples & Freshness> {
+  differences(compared: TraceComparisonRequest, asked: Consistency | null): Promise<TraceComparison & Freshness> {
     return this.within(limits.sampleMs, asked, (options) => compareTraces(compared, options));
   }
 
@@ -167,8 +167,8 @@ export class Searches {
   }
 
   /** What AI agents used, the newest calls first, as far as the time allows. */
-  usage(wanted: AskedUsage, asked: Consistency | null): Promise<AgentUsage & Freshness> {
-    return this.within(limits.searchStreamMs, asked, (options) => agentUsage(wanted, options));
+  usage(wanted: UsageRequest, asked: Consistency | null): Promise<AgentUsage & Freshness> {
+    return this.within(limits.searchStreamMs, asked, (options) => computeAgentUsage(wanted, options));
   }
 
   /** Runs `look` on a view whose searches end after `workMs`. */
@@ -290,8 +290,8 @@ export async function countOverTime(
 ): Promise<SampledOverTime> {
   const joined = Math.ceil(count / sampleSliceCount);
   const steps = { fromMs, stepMs: stepMs * joined, count: Math.ceil(count / joined), time };
-  const sum = new StepSum(steps);
-  const counter = new SpansOfTraces(query, time, sum);
+  const sum = new HistogramAggregator(steps);
+  const counter = new TraceSpanFeeder(query, time, sum);
   const sample = await sampleTraces(
     { traces: query, time, maxTraces: limits.sampleTracesMax, visit: (spans) => counter.add(spans) },
     options,

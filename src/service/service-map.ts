@@ -1,18 +1,18 @@
-/** Reads the service map (named-map.ts). A node and a gateway do it in the same way, and count differently. */
+/** Reads the service map (service-map-builder.ts). A node and a gateway do it in the same way, and count differently. */
 import { limits } from '../common/limits.ts';
 import { hourMs, nsPerMs } from '../common/units.ts';
-import { byAddress, type CallRatesAnswer, type Grouping } from '../query/aggregate/call-rates.ts';
-import type { CalledNames } from '../query/analysis/called-names.ts';
-import type { FoundCalls } from '../query/analysis/joined-calls.ts';
+import { byAddress, type CallRatesResult, type Grouping } from '../query/aggregate/call-rates.ts';
+import type { CalleeResolver } from '../query/analysis/callee-resolver.ts';
+import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
 import {
-  type Around,
-  linesIn,
-  type MapLine,
-  type NamedLine,
-  namedMap,
-  type ServiceMapAnswer,
-  spansOfLine,
-} from '../query/analysis/named-map.ts';
+  type Neighborhood,
+  findDependencies,
+  type MapDependency,
+  type ResolvedDependency,
+  buildServiceMap,
+  type ServiceMapResult,
+  buildDependencyCondition,
+} from '../query/analysis/service-map-builder.ts';
 import { formatQuery } from '../query/language/format-query.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
@@ -22,11 +22,11 @@ import type { Searches } from './searches.ts';
 
 interface MapSources {
   readonly statistics: {
-    callRates(asked: Consistency | null, steps: TimeSteps, by: Grouping): Promise<StatisticsRead<CallRatesAnswer>>;
-    joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<FoundCalls>>;
+    callRates(asked: Consistency | null, steps: TimeSteps, by: Grouping): Promise<StatisticsRead<CallRatesResult>>;
+    joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<SampledCallGraph>>;
   };
   readonly searches: Pick<Searches, 'within'>;
-  readonly names: Pick<CalledNames, 'known' | 'answerers'>;
+  readonly names: Pick<CalleeResolver, 'getCached' | 'resolve'>;
   readonly visibility: Visibility;
 }
 
@@ -37,8 +37,8 @@ export async function readServiceMap(
   sources: MapSources,
   asked: Consistency | null,
   time: TimeRangeNs,
-  around: Around,
-): Promise<StatisticsRead<ServiceMapAnswer>> {
+  around: Neighborhood,
+): Promise<StatisticsRead<ServiceMapResult>> {
   const hours = hoursOf(time);
   const { statistics } = sources;
   const [{ answer: rates, ...freshness }, { answer }] = await Promise.all([
@@ -46,33 +46,33 @@ export async function readServiceMap(
     statistics.joinedCalls(asked, time),
   ]);
   const { sample, firstMs, ...joined } = answer;
-  const { named, isCut } = await nameLines(linesIn(rates.series), hours, sources, asked);
-  const { hasMore, ...map } = namedMap(rates.series, named, joined, around);
+  const { named, isCut } = await nameLines(findDependencies(rates.series), hours, sources, asked);
+  const { hasMore, ...map } = buildServiceMap(rates.series, named, joined, around);
   const more = hasMore || isCut || rates.more === true ? { more: true as const } : {};
   return { answer: { ...map, sample, firstMs, summarisedFrom: rates.summarisedFrom, ...more }, ...freshness };
 }
 
 /** A search has to wait for its turn, so there is none if all names are known. */
 async function nameLines(
-  lines: readonly MapLine[],
+  lines: readonly MapDependency[],
   steps: TimeSteps,
   { searches, names, visibility }: MapSources,
   asked: Consistency | null,
-): Promise<{ readonly named: readonly NamedLine[]; readonly isCut: boolean }> {
+): Promise<{ readonly named: readonly ResolvedDependency[]; readonly isCut: boolean }> {
   const all = lines.map((line) => {
-    const spans = spansOfLine(line);
+    const spans = buildDependencyCondition(line);
     const hours = hoursWith(line, steps);
     const name = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
-    return { line, name, calls: { spans, hours }, answerers: names.known(name, hours, visibility) };
+    return { line, name, calls: { spans, hours }, answerers: names.getCached(name, hours, visibility) };
   });
-  const named = (): NamedLine[] => all.map(({ line, answerers = [] }) => ({ ...line, answerers }));
+  const named = (): ResolvedDependency[] => all.map(({ line, answerers = [] }) => ({ ...line, answerers }));
   const unknown = all.filter(({ answerers }) => answerers === undefined);
   if (unknown.length === 0) return { named: named(), isCut: false };
   const { isCut } = await searches.within(limits.searchStreamMs, asked, async (options) => {
     for (let at = 0; at < unknown.length; at += searchesAtOnce)
       await Promise.all(
         unknown.slice(at, at + searchesAtOnce).map(async (one) => {
-          one.answerers = await names.answerers(one.name, one.calls, options);
+          one.answerers = await names.resolve(one.name, one.calls, options);
         }),
       );
     return { isCut: options.clock.monotonicMs() >= options.untilMs };
@@ -88,7 +88,7 @@ function hoursOf(time: TimeRangeNs): TimeSteps {
   return { fromMs, stepMs, count: Math.ceil((lastMs + 1 - fromMs) / stepMs), time };
 }
 
-function hoursWith({ series: { calls } }: MapLine, { fromMs, stepMs }: TimeSteps): TimeRangeNs[] {
+function hoursWith({ series: { calls } }: MapDependency, { fromMs, stepMs }: TimeSteps): TimeRangeNs[] {
   const startOf = (step: number): bigint => BigInt(fromMs + stepMs * step) * nsPerMs;
   return calls
     .flatMap((count, step) => (count === 0 ? [] : { fromNs: startOf(step), toNs: startOf(step + 1) - 1n }))

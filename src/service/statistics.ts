@@ -7,14 +7,14 @@ import {
   listAttributeNames,
   listAttributeValues,
 } from '../query/aggregate/attribute-values.ts';
-import { byOperation, type CallRatesAnswer, countCalls, type Grouping } from '../query/aggregate/call-rates.ts';
-import { type Grouped, groupedSpans, type SpanGroupsAnswer } from '../query/aggregate/grouped-spans.ts';
-import { moreIf, type Summarised } from '../query/aggregate/merge.ts';
-import { type ConditionList, suggestConditions } from '../query/aggregate/named-conditions.ts';
-import { type HistogramAnswer, spansOverTime, type SpansOverTime } from '../query/aggregate/spans-over-time.ts';
-import { computeBaselines, type UsualAnswer } from '../query/aggregate/usual-durations.ts';
-import type { FoundCalls } from '../query/analysis/joined-calls.ts';
-import type { Around, ServiceMapAnswer } from '../query/analysis/named-map.ts';
+import { byOperation, type CallRatesResult, countCalls, type Grouping } from '../query/aggregate/call-rates.ts';
+import { type GroupRequest, groupSpans, type SpanGroupsResult } from '../query/aggregate/grouped-spans.ts';
+import { toMoreFlag, type RollupCoverage } from '../query/aggregate/merge.ts';
+import { type ConditionList, suggestConditions } from '../query/aggregate/suggestions.ts';
+import { type HistogramResult, computeSpanHistogram, type SpanHistogram } from '../query/aggregate/span-histogram.ts';
+import { computeBaselines, type BaselinesResult } from '../query/aggregate/baselines.ts';
+import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
+import type { Neighborhood, ServiceMapResult } from '../query/analysis/service-map-builder.ts';
 import { everySpan, type TraceCondition } from '../query/language/query.ts';
 import type { ReadView } from '../query/read-view.ts';
 import { computeCompleteFromMs } from '../query/scan/rollups.ts';
@@ -35,11 +35,18 @@ export class Statistics {
   }
 
   /** Calls, errors and durations over time. */
-  callRates(asked: Consistency | null, steps: TimeSteps, grouping: Grouping): Promise<StatisticsRead<CallRatesAnswer>> {
+  callRates(asked: Consistency | null, steps: TimeSteps, grouping: Grouping): Promise<StatisticsRead<CallRatesResult>> {
     return this.#read(asked, async (view) => {
       const { series, hasMore, counted, uncounted } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
-      return { fromMs, stepMs, series, counted, summarisedFrom: computeCompleteFromMs(uncounted), ...moreIf(hasMore) };
+      return {
+        fromMs,
+        stepMs,
+        series,
+        counted,
+        summarisedFrom: computeCompleteFromMs(uncounted),
+        ...toMoreFlag(hasMore),
+      };
     });
   }
 
@@ -49,7 +56,7 @@ export class Statistics {
     service: string,
   ): Promise<
     StatisticsRead<
-      Summarised & { readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[] }
+      RollupCoverage & { readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[] }
     >
   > {
     return this.#read(asked, async (view) => {
@@ -60,11 +67,11 @@ export class Statistics {
         byOperation(service),
       );
       const operations = series.map(({ name, kind }) => ({ name, kind }));
-      return { operations, summarisedFrom: computeCompleteFromMs(uncounted), ...moreIf(hasMore) };
+      return { operations, summarisedFrom: computeCompleteFromMs(uncounted), ...toMoreFlag(hasMore) };
     });
   }
 
-  usual(asked: Consistency | null, time: TimeRangeMs, query: TraceCondition): Promise<StatisticsRead<UsualAnswer>> {
+  usual(asked: Consistency | null, time: TimeRangeMs, query: TraceCondition): Promise<StatisticsRead<BaselinesResult>> {
     return this.#read(asked, (view) => computeBaselines(view, time, query));
   }
 
@@ -93,19 +100,23 @@ export class Statistics {
     return this.#read(asked, (view) => suggestConditions(view, toTimeRangeNs(time), text, limit));
   }
 
-  serviceMap(asked: Consistency | null, time: TimeRangeNs, around: Around): Promise<StatisticsRead<ServiceMapAnswer>> {
+  serviceMap(
+    asked: Consistency | null,
+    time: TimeRangeNs,
+    around: Neighborhood,
+  ): Promise<StatisticsRead<ServiceMapResult>> {
     const { resources, visibility } = this.#views;
     const sources = { statistics: this, searches: this.#searches, names: resources.caches().names, visibility };
     return readServiceMap(sources, asked, time, around);
   }
 
   /** Finds the calls whose callers name no address. With many spans it samples, identically for identical logs. */
-  joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<FoundCalls>> {
+  joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<SampledCallGraph>> {
     const { node, resources } = this.#views;
     return this.#read(asked, (view) => {
       // Half of the time is reserved for weighting the sample.
       const isLate = (): boolean => view.clock.monotonicMs() >= view.untilMs - node.parts.limits.readDeadlineMs / 2;
-      return resources.caches().calls.find(view, time, isLate);
+      return resources.caches().calls.sample(view, time, isLate);
     });
   }
 
@@ -114,32 +125,39 @@ export class Statistics {
     asked: Consistency | null,
     steps: TimeSteps,
     query: TraceCondition,
-    onProgress?: (partial: HistogramAnswer) => void,
-  ): Promise<StatisticsRead<HistogramAnswer>> {
-    const toResponse = ({ sample, uncounted, ...counts }: SpansOverTime): HistogramAnswer => {
+    onProgress?: (partial: HistogramResult) => void,
+  ): Promise<StatisticsRead<HistogramResult>> {
+    const toResponse = ({ sample, uncounted, ...counts }: SpanHistogram): HistogramResult => {
       const completeMs = computeCompleteFromMs(uncounted);
       const searchedTo = completeMs === null ? null : `${completeMs}000000`;
       return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
     return this.#read(asked, async (view) =>
       toResponse(
-        await spansOverTime(this.#throttle(view), query, steps, (partial) => onProgress?.(toResponse(partial))),
+        await computeSpanHistogram(this.#throttle(view), query, steps, (partial) => onProgress?.(toResponse(partial))),
       ),
     );
   }
 
   groups(
     asked: Consistency | null,
-    grouped: Grouped,
+    grouped: GroupRequest,
     query: TraceCondition,
-  ): Promise<StatisticsRead<SpanGroupsAnswer>> {
+  ): Promise<StatisticsRead<SpanGroupsResult>> {
     return this.#read(asked, async (view) => {
-      const { counted, uncounted, groups, others, without, hasMore } = await groupedSpans(
+      const { counted, uncounted, groups, others, without, hasMore } = await groupSpans(
         this.#throttle(view),
         query,
         grouped,
       );
-      return { groups, others, without, counted, summarisedFrom: computeCompleteFromMs(uncounted), ...moreIf(hasMore) };
+      return {
+        groups,
+        others,
+        without,
+        counted,
+        summarisedFrom: computeCompleteFromMs(uncounted),
+        ...toMoreFlag(hasMore),
+      };
     });
   }
 

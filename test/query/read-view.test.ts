@@ -6,7 +6,7 @@ import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { hourMs } from '../../src/common/units.ts';
-import { spansOverTime } from '../../src/query/aggregate/spans-over-time.ts';
+import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.ts';
 
 test('each span counts once while a window of an hour with rollups awaits its purge', async () => {
   const node = new CountedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
@@ -34,7 +34,7 @@ test('each span counts once while a window of an hour with rollups awaits its pu
       unpurged: async () => unpurged,
     };
     const view = createReadView({ ...machine.platform, visibility: Visibility.all, logs: [pinned], untilMs: Infinity });
-    return (await machine.wait(spansOverTime(view, parseQuery('').traces, steps))).counts;
+    return (await machine.wait(computeSpanHistogram(view, parseQuery('').traces, steps))).counts;
   };
   expect(await count(shared.slice(0, 1).map(({ first }) => first))).toEqual(await count([]));
 });

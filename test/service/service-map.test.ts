@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { MapEdge } from '../../src/common/api-types.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
-import type { ServiceMapAnswer } from '../../src/query/analysis/named-map.ts';
+import type { ServiceMapResult } from '../../src/query/analysis/service-map-builder.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { attribute } from '../support/shop-model.ts';
@@ -66,7 +66,7 @@ function exportOf({ from, address, by, system, isFailed, startNs }: (typeof sent
   ]);
 }
 
-async function mapAt({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<ServiceMapAnswer> {
+async function mapAt({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<ServiceMapResult> {
   return (await scheduler.complete(opened.statistics.serviceMap(null, time, { at: null, hops: 1 }))).answer;
 }
 

@@ -1016,7 +1016,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a span of the first nanosecond of a minute counts in the one before',
     from: 'rule S5',
     // That of whole minutes is in WebAssembly: test/store/blocks/block-rows.test.ts.
-    file: 'src/query/aggregate/scanned-rows.ts',
+    file: 'src/query/aggregate/scanned-rollups.ts',
     find: 'Number(fields.startNs / nsPerMinute)',
     replace: 'Number((fields.startNs - 1n) / nsPerMinute)',
     caughtBy: ['Q6'],

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { CountAccuracy } from '../../src/common/api-types.ts';
-import type { CountedOverTime } from '../../src/query/aggregate/spans-over-time.ts';
+import type { HistogramCounts } from '../../src/query/aggregate/span-histogram.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { type AddOperation, checkHistory, type History, type HistoryOperation } from '../support/history.ts';
 import { TestGateways } from '../support/gateways.ts';
@@ -59,7 +59,7 @@ test(
     // Some exports are now stored in two cells. Their number is unknown, but the reported bounds must hold.
     const time = 'from=1750000000000000000&to=1750000060000000000';
     const chart = await fetch(`${gateways.gateways[0]?.http}/api/v1/traces/histogram?${time}`);
-    const { counts, counted } = (await chart.json()) as Pick<CountedOverTime, 'counts'> & {
+    const { counts, counted } = (await chart.json()) as Pick<HistogramCounts, 'counts'> & {
       readonly counted: CountAccuracy;
     };
     const sum = counts.reduce((total, count) => total + count, 0);

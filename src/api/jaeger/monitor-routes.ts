@@ -7,7 +7,7 @@ import { type DurationHistogram, joinedDurations, computeQuantileNs } from '../.
 import { badRequest } from '../../common/errors.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
-import { mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
+import { getMaxDuplicates } from '../../query/aggregate/resent-spans.ts';
 import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';
@@ -52,7 +52,7 @@ export async function monitorRoutes(
       const { answer, ...freshness } = await store
         .readsFor(principal.services)
         .statistics.callRates(null, steps, groupingFor(storedService(service), kindsIn(query), isByOperation));
-      void reply.headers({ ...freshnessHeaders(store.id, freshness), ...repeatedHeaders(mayBeTwice(answer)) });
+      void reply.headers({ ...freshnessHeaders(store.id, freshness), ...repeatedHeaders(getMaxDuplicates(answer)) });
       markPartial(reply, ...findPartialReasons(answer));
       const ofService = { name: 'service_name', value: service };
       return {
@@ -98,7 +98,7 @@ const groupingFor = (service: string, kinds: ReadonlySet<number>, isByOperation:
   by: isByOperation ? 'operation' : 'service',
   service,
   kinds,
-  seriesOf: ({ service: one, operation, kind }) =>
+  getSeries: ({ service: one, operation, kind }) =>
     one === service && kinds.has(kind) ? { name: isByOperation ? operation : service, isCall: true } : null,
 });
 

@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import { dayMs, nsPerMs } from '../../common/units.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { buildAgentCondition } from '../../query/language/agent-keywords.ts';
-import { usageKeys, wantedCalls } from '../../query/analysis/agent-usage.ts';
+import { usageKeys, toCallSelection } from '../../query/analysis/agent-usage.ts';
 import { sumTraceUsage } from '../../query/analysis/trace-calls.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { Query } from '../../query/language/query.ts';
@@ -34,7 +34,7 @@ interface Means extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
 }
 
 export function addAgentTools({ tool, reads, read, clock, executor, prices = noPrices }: Means): void {
-  const costOf = prices.costOf.bind(prices);
+  const estimateCost = prices.costOf.bind(prices);
 
   /** The newest traces of a conversation, the oldest of them first. */
   const tracesOf = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
@@ -62,10 +62,10 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
   /** What all traces of a conversation used. */
   const sumOf = async (id: string): Promise<string[]> => {
     const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
-    const calls = wantedCalls({ kind: 'some', spans });
+    const calls = toCallSelection({ kind: 'some', spans });
     if (calls === null) return [];
     const steps = createSingleStep(0, clock.nowMs() + dayMs);
-    const { usage, searchedToNs } = await reads.searches.usage({ calls, steps, by: 'model', costOf }, null);
+    const { usage, searchedToNs } = await reads.searches.usage({ calls, steps, by: 'model', estimateCost }, null);
     const since = searchedToNs === null ? '' : ` since ${timeText(searchedToNs)}`;
     const lines = usage.map((one) => `- ${quoted(one.model ?? 'unknown')}: ${usedText(one, 'model')}`);
     return lines.length === 0 ? [] : [`The whole conversation${since}, by model:`, ...lines, ...priceNotes(usage)];
@@ -93,7 +93,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
         if (left <= 0) all.add('Its later traces are left out, as all are very large: find_traces names them.');
         if (left <= 0 || page.isFull) break;
         const { spans, bytes, notes: its } = await read(one, reader);
-        page.add(spans, await executor.run(said.readSteps(spans)), sumTraceUsage(spans, costOf));
+        page.add(spans, await executor.run(said.readSteps(spans)), sumTraceUsage(spans, estimateCost));
         for (const note of its) all.add(note);
         left -= bytes;
       }
@@ -113,12 +113,12 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
     },
     async ({ query: q, by }) => {
       const asked = parseQueryText(q);
-      const calls = wantedCalls(asked.traces);
+      const calls = toCallSelection(asked.traces);
       if (calls === null)
         throw badRequest('Calls are counted one by one: leave out braces and conditions about traces.');
       const time = parseRange({}, clock.nowMs(), asked.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
-      const { usage, searchedToNs, hasMore } = await reads.searches.usage({ calls, steps, by, costOf }, null);
+      const { usage, searchedToNs, hasMore } = await reads.searches.usage({ calls, steps, by, estimateCost }, null);
       const of = by === 'tool' ? 'tools' : 'models';
       const reach =
         searchedToNs === null

@@ -70,7 +70,7 @@ async function servicesIn({ statistics }: TraceReads, { lastMs, nowMs }: Time): 
 }
 
 async function namesOfCalls({ searches }: TraceReads, by: AgentKeyword, { lastMs, nowMs }: Time): Promise<KnownNames> {
-  const asked = { calls: allCalls, steps: createSingleStep(nowMs - lastMs, nowMs), by, costOf: () => null };
+  const asked = { calls: allCalls, steps: createSingleStep(nowMs - lastMs, nowMs), by, estimateCost: () => null };
   const { usage, searchedToNs, hasMore } = await searches.usage(asked, null);
   return {
     names: [...new Set(usage.flatMap(({ value }) => value ?? []))],

@@ -19,7 +19,7 @@ import type { Query } from '../../query/language/query.ts';
 import { byOperation, byService, type CallSeries } from '../../query/aggregate/call-rates.ts';
 import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
-import { TraceTurns } from '../../query/analysis/trace-turns.ts';
+import { TurnCollector } from '../../query/analysis/trace-turns.ts';
 import type { SearchPageEnd } from '../../service/searches.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { version } from '../../common/version.ts';
@@ -102,7 +102,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
   const search = async (q: string, limit: number, after: string | null = null): Promise<Found> => {
     const asked = parseQueryText(q);
     const time = parseRange({ to: String(latestNs) }, clock.nowMs(), asked.lastMs);
-    const turns = new TraceTurns(prices.costOf.bind(prices));
+    const turns = new TurnCollector(prices.costOf.bind(prices));
     const request = { query: asked, time, limit, after, workMs: limits.searchStreamMs, visit: turns.visit };
     return { ...(await reads.searches.page(request, null)), query: asked, turns };
   };
@@ -196,7 +196,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
       const more = end.next === null ? [] : [`${reach}There can be more: ask again with after=${end.next}`];
       const expired = end.hasExpired ? ['A part of this time has expired.'] : [];
       if (traces.length > 0)
-        return [...traces.map((trace) => summaryOf(trace, turns.of(trace.traceId))), ...more, ...expired].join('\n');
+        return [...traces.map((trace) => summaryOf(trace, turns.get(trace.traceId))), ...more, ...expired].join('\n');
       if (end.next !== null) return ['No trace found so far.', ...more].join('\n');
       if (after !== null) return ['There are no more traces.', ...expired].join('\n');
       const why = await whyNothing(reads, asked, clock.nowMs());
@@ -361,7 +361,7 @@ interface Found {
   readonly traces: readonly TraceSummary[];
   readonly end: SearchPageEnd;
   readonly query: Query;
-  readonly turns: TraceTurns;
+  readonly turns: TurnCollector;
 }
 
 function rateOf({ name, kind, calls: [calls = 0], errors: [errors = 0], fineDurations }: CallSeries): string {

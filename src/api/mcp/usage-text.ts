@@ -3,13 +3,13 @@ import { formatDollars, formatDuration } from '../../common/format.ts';
 import type { ModelUsage } from '../../common/api-types.ts';
 import type { Tokens } from '../../otlp/agents/call.ts';
 import type { UsageKey } from '../../query/analysis/agent-usage.ts';
-import { together } from '../../query/analysis/usage-sums.ts';
+import { mergeUsage } from '../../query/analysis/usage-accumulator.ts';
 import { quoted } from './outline.ts';
 
 /** One line for each value. Tools that failed most come first, and otherwise what used most tokens. */
 export function usageLines(usage: readonly ModelUsage[], by: UsageKey): string[] {
   const values = [...Map.groupBy(usage, ({ value }) => value).values()].map(([first, ...more]) =>
-    more.reduce(together, first as ModelUsage),
+    more.reduce(mergeUsage, first as ModelUsage),
   );
   const ordered = by === 'tool' ? values.toSorted((a, b) => b.errors - a.errors || b.calls - a.calls) : values;
   return ordered.map((one) => `- ${one.value === null ? `no ${by} named` : quoted(one.value)}: ${usedText(one, by)}`);

@@ -18,9 +18,9 @@ import type { Executor } from '../../platform/executor.ts';
 import type { Entry, Term } from '../../raft/types.ts';
 import type { LogConsumer } from '../../replication/replica/log-consumer.ts';
 import { computeSpanKey, type StoredSpan, visitBlockSpans } from '../../query/scan/block-spans.ts';
-import { placeOf } from '../../query/analysis/named-map.ts';
+import { formatAddressNodeName } from '../../query/analysis/service-map-builder.ts';
 import { spanKinds, statuses } from '../../query/language/keywords.ts';
-import { systemIn, systemKeys } from '../../query/analysis/service-map.ts';
+import { readSystemName, systemKeys } from '../../query/analysis/call-graph.ts';
 import { decodeUtf8Range } from '../../query/filter/string-predicates.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
@@ -184,7 +184,7 @@ export class ServiceGraph implements LogConsumer {
     // Names that are made of ids would fill the memory of Prometheus.
     const isFull = this.#calls.all.length >= limits.serviceGraphSeriesMax;
     this.#calls.add(tookMs, service, isFull ? 'other' : operation, ...labels);
-    const database = kind === kinds.client ? systemIn(bytes, attributes, systemKeys.database) : null;
+    const database = kind === kinds.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
     if (database !== null) this.#connect(side, { ...side, service: database }, 'database');
     const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
     const sinceMs = this.#options.clock.nowMs();
@@ -226,7 +226,7 @@ export class ServiceGraph implements LogConsumer {
       if (caller.state !== 'open') continue;
       caller.state = 'counted';
       const service = this.#answerers.get(callOf(caller)) ?? null;
-      const name = service ?? placeOf(caller.service, caller.address);
+      const name = service ?? formatAddressNodeName(caller.service, caller.address);
       this.#connect(caller, { ...caller, service: name }, service === null ? 'virtual_node' : '');
     }
   }

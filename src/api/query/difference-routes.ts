@@ -12,7 +12,7 @@ import {
 import { formatQuery } from '../../query/language/format-query.ts';
 import { isErrorIndicator } from '../../query/language/error-indicators.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { slowForTheirKind } from '../../query/aggregate/usual-durations.ts';
+import { buildSlowCallCondition } from '../../query/aggregate/baselines.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -70,8 +70,9 @@ export async function findDifferences(
       inside,
       outside,
       time,
-      isAlike: isAlike || (against === null && (isSlow || isFailed)),
-      isGiven: (condition) => isAskedFor(condition) || ((isFailed || outcome !== null) && isErrorIndicator(condition)),
+      isStratified: isAlike || (against === null && (isSlow || isFailed)),
+      isImplied: (condition) =>
+        isAskedFor(condition) || ((isFailed || outcome !== null) && isErrorIndicator(condition)),
     },
     asked,
   );
@@ -126,7 +127,7 @@ async function slowSpans(
   asked: Consistency | null,
 ): Promise<SpanCondition> {
   const time = { fromMs: Number(fromNs / nsPerMs), toMs: Number(toNs / nsPerMs) };
-  return slowForTheirKind((await statistics.usual(asked, time, traces)).answer.operations);
+  return buildSlowCallCondition((await statistics.usual(asked, time, traces)).answer.operations);
 }
 
 /** Traces that match, but without any of the chosen spans; or if none are chosen, traces that do not match. */

@@ -16,14 +16,14 @@ import {
   buildGroupCondition,
 } from '../../query/language/group-key.ts';
 import {
-  type Grouped,
-  groupsMax,
-  GroupSums,
-  type SpanGroupsAnswer,
+  type GroupRequest,
+  computeMaxGroups,
+  GroupAggregator,
+  type SpanGroupsResult,
   type SpanSeries,
 } from '../../query/aggregate/grouped-spans.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { SpansOfTraces } from '../../query/aggregate/spans-over-time.ts';
+import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
@@ -45,7 +45,7 @@ export async function findGroups(
   const took = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
   const traces = took === null ? asked.traces : narrowQuery(asked.traces, took);
   const steps = resolveSteps(query, resolveRange(query, nowMs, asked.lastMs));
-  const grouped = { key, steps, limit: Math.min(query.limit, groupsMax(steps.count)) };
+  const grouped = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };
   const { answer, ...freshness } = hasOnlySpanConditions(traces)
     ? await reads.statistics.groups(consistency, grouped, traces)
     : await groupsInTraces(reads, grouped, traces, consistency);
@@ -71,14 +71,14 @@ export async function findGroups(
 /** The spans that the first group of the query is about, in traces that meet all of it. Of many traces, a sample counts. */
 async function groupsInTraces(
   { searches, statistics }: TraceReads,
-  grouped: Grouped,
+  grouped: GroupRequest,
   traces: TraceCondition,
   consistency: Consistency | null,
-): Promise<StatisticsRead<SpanGroupsAnswer>> {
+): Promise<StatisticsRead<SpanGroupsResult>> {
   const { steps } = grouped;
   const { found, isAll, ...freshness } = await searches.within(limits.sampleMs, consistency, async (options) => {
-    const sums = new GroupSums(grouped);
-    const spans = new SpansOfTraces(traces, steps.time, sums);
+    const sums = new GroupAggregator(grouped);
+    const spans = new TraceSpanFeeder(traces, steps.time, sums);
 
     const sample = await sampleTraces(
       { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },

@@ -1,6 +1,6 @@
 /** Marks a list as incomplete, for APIs whose responses have no field for that. */
 import type { FastifyReply } from 'fastify';
-import type { Sampled, Summarised } from '../../query/aggregate/merge.ts';
+import type { SampleCoverage, RollupCoverage } from '../../query/aggregate/merge.ts';
 
 /** `limit`: there are more items. `sample`: only some spans were read. `time`: only the newer spans were read. */
 export type PartialReason = 'limit' | 'sample' | 'time';
@@ -19,7 +19,7 @@ export function findPartialReasons({
   more,
   sample,
   summarisedFrom = null,
-}: Partial<Sampled & Summarised>): PartialReason[] {
+}: Partial<SampleCoverage & RollupCoverage>): PartialReason[] {
   return [
     ...(more === true ? ['limit' as const] : []),
     ...(sample !== undefined && sample.blocks < sample.of ? ['sample' as const] : []),

@@ -9,7 +9,7 @@ import {
   byService,
   byVersion,
   type CallSeries,
-  inAll,
+  forWholeService,
 } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
@@ -60,7 +60,9 @@ export async function statisticsRoutes(
   serveStatistics(
     routes.getServiceRates,
     (statistics, { params, query, nowMs }) => {
-      const by = { operation: byOperation, call: byCall, service: inAll, version: byVersion }[query.by](params.service);
+      const by = { operation: byOperation, call: byCall, service: forWholeService, version: byVersion }[query.by](
+        params.service,
+      );
       return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), by);
     },
     bodyOfSeries,

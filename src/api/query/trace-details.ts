@@ -5,7 +5,7 @@
 import { MatchingSpanCollector, type SpanOrder } from '../../query/search/matching-spans.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { TraceColumns } from '../../query/search/trace-columns.ts';
-import { TraceTurns } from '../../query/analysis/trace-turns.ts';
+import { TurnCollector } from '../../query/analysis/trace-turns.ts';
 import type { SearchRequest } from '../../service/searches.ts';
 import type { PriceList } from '../prices/prices.ts';
 import type { QueryParameters } from '../v1/route.ts';
@@ -30,7 +30,7 @@ export function detailsIn(
   { order, traces, prices }: Listed,
 ): TraceDetails {
   const { columns: names, matching: maxSpansPerTrace } = query;
-  const turns = query.turns ? new TraceTurns(prices.costOf.bind(prices)) : null;
+  const turns = query.turns ? new TurnCollector(prices.costOf.bind(prices)) : null;
   const columns = names.length === 0 ? null : new TraceColumns(names);
   const spans =
     maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });
@@ -44,7 +44,7 @@ export function detailsIn(
       },
     },
     take: (traceId) => {
-      const turn = turns?.of(traceId) ?? null;
+      const turn = turns?.get(traceId) ?? null;
       return {
         ...(columns === null ? {} : { columns: columns.get(traceId) }),
         ...spans?.take(traceId),

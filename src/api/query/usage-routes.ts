@@ -5,7 +5,7 @@
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import type { UsageResponse } from '../../common/api-types.ts';
-import { wantedCalls } from '../../query/analysis/agent-usage.ts';
+import { toCallSelection } from '../../query/analysis/agent-usage.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { freshnessHeaders } from './freshness.ts';
@@ -21,7 +21,7 @@ export async function usageRoutes(
   serve(routes.getUsage, async ({ query, nowMs, principal }, reply) => {
     const { by } = query;
     const { traces, lastMs } = query.q;
-    const calls = wantedCalls(traces);
+    const calls = toCallSelection(traces);
     if (calls === null) throw badRequest('usage is counted span by span: leave out braces and conditions about traces');
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const { searches } = store.readsFor(principal.services);
@@ -29,7 +29,7 @@ export async function usageRoutes(
       calls,
       steps,
       by,
-      costOf: prices.costOf.bind(prices),
+      estimateCost: prices.costOf.bind(prices),
       defersTotals: query.deferTotals,
     };
     const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.usage(

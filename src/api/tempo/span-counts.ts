@@ -1,7 +1,7 @@
 /** The spans that a metric of TraceQL is about, counted on one node. */
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
-import { countRepeatedSpans } from '../../query/aggregate/repeated-spans.ts';
+import { countResentSpans } from '../../query/aggregate/resent-spans.ts';
 import {
   bytesIn,
   type CountedMetric,
@@ -55,7 +55,7 @@ export const countingOn = (reads: Pick<NodeReads, 'searches' | 'statistics'>): C
     if (condition === null) return found;
     const time = timeOf(gridOf(found.isByMinute));
     const { repeated } = await reads.searches.within(limits.searchStreamMs, null, async (means) => ({
-      repeated: await countRepeatedSpans({ condition, time }, means),
+      repeated: await countResentSpans({ condition, time }, means),
     }));
     return { ...found, repeated };
   };

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import type { Services } from '../../otlp/services.ts';
 import { mergeTrace } from '../../otlp/trace-merge.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
-import { CalledNames } from '../../query/analysis/called-names.ts';
+import { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { Consistency } from '../../service/consistency.ts';
@@ -19,7 +19,7 @@ import { joinedStatistics } from './joined-statistics.ts';
 import { type Places, readPage } from './read-page.ts';
 
 export interface JoinOptions extends JoinedSearchOptions {
-  readonly names: CalledNames;
+  readonly names: CalleeResolver;
   /** Who must be asked for one trace: see `Cell.holders`. */
   readonly holders: () => readonly AskedCell[];
 }
@@ -32,7 +32,7 @@ export function boundedReads(options: Omit<JoinOptions, 'turns' | 'large' | 'nam
     ...options,
     turns: new Semaphore({ clock, permits: limits.searchesAtOnce, timeoutMessage }),
     large: createLargeLookupSemaphore(clock),
-    names: new CalledNames(clock),
+    names: new CalleeResolver(clock),
   };
 }
 

@@ -12,8 +12,12 @@ import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Semaphore } from '../../platform/semaphore.ts';
-import type { AgentUsage, AskedUsage } from '../../query/analysis/agent-usage.ts';
-import { type ComparedSamples, type ComparedTraces, compareTraces } from '../../query/analysis/compare-traces.ts';
+import type { AgentUsage, UsageRequest } from '../../query/analysis/agent-usage.ts';
+import {
+  type TraceComparison,
+  type TraceComparisonRequest,
+  compareTraces,
+} from '../../query/analysis/compare-traces.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
@@ -126,7 +130,7 @@ export class JoinedSearches implements NodeSearches {
     };
   }
 
-  differences(compared: ComparedTraces, asked: Consistency | null): Promise<ComparedSamples & Freshness> {
+  differences(compared: TraceComparisonRequest, asked: Consistency | null): Promise<TraceComparison & Freshness> {
     return this.within(limits.sampleMs, asked, (options) => compareTraces(compared, options));
   }
 
@@ -134,7 +138,7 @@ export class JoinedSearches implements NodeSearches {
     return this.within(limits.sampleMs, asked, (options) => countOverTime(query, steps, options));
   }
 
-  usage(wanted: AskedUsage, asked: Consistency | null): Promise<AgentUsage & Freshness> {
+  usage(wanted: UsageRequest, asked: Consistency | null): Promise<AgentUsage & Freshness> {
     return joinUsage(wanted, asked, { options: this.#options, within: this.within.bind(this) });
   }
 

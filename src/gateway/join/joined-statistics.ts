@@ -8,14 +8,18 @@ import {
   mergeAttributeNames,
   mergeAttributeValues,
 } from '../../query/aggregate/attribute-values.ts';
-import { byOperation, type CallRatesAnswer, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
-import { mergeGroups, type SpanGroupsAnswer } from '../../query/aggregate/grouped-spans.ts';
-import { type ConditionList, mergeConditions } from '../../query/aggregate/named-conditions.ts';
-import { type HistogramAnswer, mergeHistograms } from '../../query/aggregate/spans-over-time.ts';
-import { mergeBaselines, type UsualAnswer } from '../../query/aggregate/usual-durations.ts';
-import type { CalledNames } from '../../query/analysis/called-names.ts';
-import { type FoundCalls, mergeCalls, togetherShare } from '../../query/analysis/joined-calls.ts';
-import { ServiceMap } from '../../query/analysis/service-map.ts';
+import { byOperation, type CallRatesResult, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
+import { mergeGroups, type SpanGroupsResult } from '../../query/aggregate/grouped-spans.ts';
+import { type ConditionList, mergeConditions } from '../../query/aggregate/suggestions.ts';
+import { type HistogramResult, mergeSpanHistograms } from '../../query/aggregate/span-histogram.ts';
+import { mergeBaselines, type BaselinesResult } from '../../query/aggregate/baselines.ts';
+import type { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
+import {
+  type SampledCallGraph,
+  mergeCallGraphs,
+  estimateColocationProbability,
+} from '../../query/analysis/call-graph-sampler.ts';
+import { CallGraphBuilder } from '../../query/analysis/call-graph.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { formatGroupKey } from '../../query/language/group-key.ts';
@@ -41,7 +45,7 @@ const readTracesMax = 500;
 type NodeStatistics = TraceReads['statistics'];
 
 export function joinedStatistics(
-  options: AskOptions & { readonly names: CalledNames; readonly visibility: Visibility },
+  options: AskOptions & { readonly names: CalleeResolver; readonly visibility: Visibility },
   searches: JoinedSearches,
 ): NodeStatistics {
   const read = <Answer extends object>(
@@ -61,7 +65,7 @@ export function joinedStatistics(
       read(asked, async (cells) => {
         const { fromMs, toMs } = time;
         const q = formatQuery({ traces: query, lastMs: null });
-        const answers = await cells.json<UsualAnswer>('/api/v1/usual', { ...rangeOf(time), q });
+        const answers = await cells.json<BaselinesResult>('/api/v1/usual', { ...rangeOf(time), q });
         return { fromMs: answers[0]?.fromMs ?? fromMs, toMs: answers[0]?.toMs ?? toMs, ...mergeBaselines(answers) };
       }),
     attributes: (asked, time, service) =>
@@ -87,72 +91,76 @@ export function joinedStatistics(
       read(asked, async (cells) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const wanted = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
-        return mergeGroups(await inSteps<SpanGroupsAnswer>(cells, '/api/v1/groups', steps, wanted), limit);
+        return mergeGroups(await inSteps<SpanGroupsResult>(cells, '/api/v1/groups', steps, wanted), limit);
       }),
     joinedCalls: (asked, time) => read(asked, (cells) => joinedCalls(cells, asked, time)),
     serviceMap: (asked, time, around) => {
       const mark = markOf(options.client);
-      const names: Pick<CalledNames, 'known' | 'answerers'> = {
-        known: (name, ...rest) => options.names.known(`${mark} ${name}`, ...rest),
-        answerers: (name, ...rest) => options.names.answerers(`${mark} ${name}`, ...rest),
+      const names: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
+        getCached: (name, ...rest) => options.names.getCached(`${mark} ${name}`, ...rest),
+        resolve: (name, ...rest) => options.names.resolve(`${mark} ${name}`, ...rest),
       };
       return readServiceMap({ statistics, searches, names, visibility: options.visibility }, asked, time, around);
     },
     histogram: (asked, steps, query) =>
       read(asked, async (cells) => {
         const q = formatQuery({ traces: query, lastMs: null });
-        const results = await inSteps<HistogramAnswer>(cells, '/api/v1/traces/histogram', steps, { q });
+        const results = await inSteps<HistogramResult>(cells, '/api/v1/traces/histogram', steps, { q });
         if (results.length === 0) throw bug('A gateway has no cells');
         const { fromMs, stepMs } = steps;
-        return { fromMs, stepMs, ...mergeHistograms(results) };
+        return { fromMs, stepMs, ...mergeSpanHistograms(results) };
       }),
   };
 
   return statistics;
 
   /** All calls of a small number of spans, from whole traces. Of many spans, an estimate: see `mergeCalls`. */
-  async function joinedCalls(cells: AskedCells, asked: Consistency | null, time: TimeRangeNs): Promise<FoundCalls> {
+  async function joinedCalls(
+    cells: AskedCells,
+    asked: Consistency | null,
+    time: TimeRangeNs,
+  ): Promise<SampledCallGraph> {
     const range = { from: digitsOf(time.fromNs), to: digitsOf(time.toNs) };
-    const answers = await cells.jsonWith<FoundCalls>('/api/v1/map', range, { addresses: 'false' });
-    const { firstMs } = mergeCalls(answers, 1);
+    const answers = await cells.jsonWith<SampledCallGraph>('/api/v1/map', range, { addresses: 'false' });
+    const { firstMs } = mergeCallGraphs(answers, 1);
     if (answers.length > 1 && spansOf(answers) <= readSpansMax) {
-      const map = new ServiceMap(options.visibility, time);
+      const map = new CallGraphBuilder(options.visibility, time);
       const { isAll } = await searches.sample(asked, time, readTracesMax, (spans) => map.addTrace(spans));
       // Spans can come long after they started. Then these traces are others than those of the cells.
       if (isAll && 2 * map.spans >= spansOf(answers))
         return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs };
     }
     const steps = createDefaultSteps(time);
-    const rates = await inSteps<CallRatesAnswer>(cells, '/api/v1/services', steps);
+    const rates = await inSteps<CallRatesResult>(cells, '/api/v1/services', steps);
     const spans = rates.map(({ series }) =>
       Array.from({ length: steps.count }, (_, step) => sumCounts(series.map(({ calls }) => calls[step] ?? 0))),
     );
-    return mergeCalls(answers, togetherShare(spans));
+    return mergeCallGraphs(answers, estimateColocationProbability(spans));
   }
 }
 
-const spansOf = (answers: readonly FoundCalls[]): number => sumCounts(answers.map(({ sample }) => sample.of));
+const spansOf = (answers: readonly SampledCallGraph[]): number => sumCounts(answers.map(({ sample }) => sample.of));
 
 async function ratesOf(
   cells: AskedCells,
   steps: TimeSteps,
   { by, service, kinds }: Grouping,
-): Promise<CallRatesAnswer> {
+): Promise<CallRatesResult> {
   const { fromMs, stepMs } = steps;
   if (service === null) {
-    const rates = await inSteps<CallRatesAnswer>(cells, '/api/v1/services', steps, {}, by === 'address' ? { by } : {});
+    const rates = await inSteps<CallRatesResult>(cells, '/api/v1/services', steps, {}, by === 'address' ? { by } : {});
     return { fromMs, stepMs, ...mergeRates(rates) };
   }
   const path = `/api/v1/services/${encodeURIComponent(service)}/red`;
   const wanted = kinds === undefined ? by : 'operation';
   const found =
     wanted === 'call'
-      ? await inSteps<CallRatesAnswer>(cells, path, steps, {}, { by: wanted })
-      : await inSteps<CallRatesAnswer>(cells, path, steps, { by: wanted });
+      ? await inSteps<CallRatesResult>(cells, path, steps, {}, { by: wanted })
+      : await inSteps<CallRatesResult>(cells, path, steps, { by: wanted });
   return { fromMs, stepMs, ...mergeRates(kinds === undefined ? found : found.map(onlyKinds)) };
 
   /** Operations say of which kind their spans are, and a service does not. */
-  function onlyKinds({ series, ...rest }: CallRatesAnswer): CallRatesAnswer {
+  function onlyKinds({ series, ...rest }: CallRatesResult): CallRatesResult {
     const counted = series.filter(({ kind = '' }) => kinds?.has(spanKinds.findIndex((one) => one === kind)));
     return {
       ...rest,

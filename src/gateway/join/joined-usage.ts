@@ -6,8 +6,8 @@ import type { UsageResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
-import { type AgentUsage, type AskedUsage, ModelCallCounter } from '../../query/analysis/agent-usage.ts';
-import { UsageSums } from '../../query/analysis/usage-sums.ts';
+import { type AgentUsage, type UsageRequest, ModelCallCounter } from '../../query/analysis/agent-usage.ts';
+import { UsageAccumulator } from '../../query/analysis/usage-accumulator.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import type { ReadView } from '../../query/read-view.ts';
@@ -20,7 +20,7 @@ import { AskedCells, type AskOptions, timeText } from './asked-cells.ts';
 const concurrentTraces = 16;
 
 export async function joinUsage(
-  wanted: AskedUsage,
+  wanted: UsageRequest,
   consistency: Consistency | null,
   { options, within }: { readonly options: AskOptions; readonly within: TraceReads['searches']['within'] },
 ): Promise<AgentUsage & Freshness> {
@@ -42,20 +42,20 @@ export async function joinUsage(
       freshness: cells.freshness,
     };
   });
-  const sums = new UsageSums(steps.count);
-  for (const { usage, overTime, more = false } of responses) sums.addAll({ usage, overTime, hasMore: more });
+  const sums = new UsageAccumulator(steps.count);
+  for (const { usage, overTime, more = false } of responses) sums.merge({ usage, overTime, hasMore: more });
   const deferred = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
   if (deferred.length > 0)
     await within(limits.searchStreamMs, consistency, (search) => countTotals(deferred, { wanted, sums }, search));
   const searchedToNs = mergeProgress(
     responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
   );
-  return { ...sums.answer(), searchedToNs, ...freshness };
+  return { ...sums.result(), searchedToNs, ...freshness };
 }
 
 async function countTotals(
   traceIds: readonly string[],
-  { wanted, sums }: { readonly wanted: AskedUsage; readonly sums: UsageSums },
+  { wanted, sums }: { readonly wanted: UsageRequest; readonly sums: UsageAccumulator },
   view: ReadView,
 ): Promise<object> {
   const { executor, clock, untilMs: deadlineMs } = view;

@@ -1,11 +1,11 @@
 /**
- * Runs an aggregation over the spans that meet a condition. It uses the cheapest source that can produce the result:
+ * Runs an aggregation over the spans that meet a condition, using the cheapest source that can produce the result:
  *
  *   rollups      if labels and duration buckets decide the condition. Only partial minutes and unlabeled spans are scanned.
  *   a full scan  if the candidate blocks have at most `countedSpansMax` spans
  *   a sample     otherwise
  *
- * A span counts in the minute of its start, so a chart has as many spans as the search below it. Scans drop resent spans.
+ * A span counts in the minute of its start (rule S5), so a chart has as many spans as the search below it. Scans drop resent spans.
  * Rollups cannot, so `counted` then gives bounds.
  */
 import type { CountAccuracy } from '../../common/api-types.ts';
@@ -29,27 +29,27 @@ import { planSample, type Sample } from '../scan/sample.ts';
 import { scanConcurrency, SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 import { MinuteCoverage, type TimeSteps } from '../scan/time-steps.ts';
 import { WholeHours } from '../scan/whole-hours.ts';
-import { countedOnce, countRepeated, countRepeatedByScan, SeenSpans } from './repeated-spans.ts';
-import { ScannedRows } from './scanned-rows.ts';
+import { toCountBounds, countResent, countResentByScan, SpanDeduplicator } from './resent-spans.ts';
+import { ScannedRollups } from './scanned-rollups.ts';
 
 /** Accumulates one kind of result. It receives only spans that the client may see. */
 export interface Aggregator<Result> {
   /** The number of spans added so far. */
   readonly spans: number;
-  /** Whether the result omits details. A rollup result with omissions is replaced by that of a full scan, if possible. */
+  /** Whether the result omits details. If a result from rollups does, it is replaced by a full scan where possible. */
   hasMore?: boolean;
   /**
    * Defined by an aggregator that selects spans by their labels alone. It then receives all rollups, and the condition
    * only narrows scans. Returns whether spans with these labels count.
    */
   selects?(labels: RollupLabels | null): boolean;
-  /** A job that precedes the rows of each batch. `row.series` is an index into the labels of that batch. */
+  /** Returns a job that runs before the rows of each batch are added. `row.series` indexes the labels of that batch. */
   beginRollups?(rollups: Rollups, isCounted: (minute: number) => boolean): Iterable<void>;
   /** Returns false if the rollups cannot produce the result. */
   addRollup(labels: RollupLabels, row: Rollup): boolean | void;
   /** Adds a row of services whose names are too long for the index. Without this method, their spans are scanned. */
   addUnlabeled?(row: Rollup): boolean | void;
-  /** `fields` has read the span in `bytes`. Without this method, scanned spans are converted to rollups. */
+  /** `fields` describes the span in `bytes`. Without this method, scanned spans are converted to rollups. */
   addSpan?(scope: Scope, bytes: Buffer, fields: SpanFields): void;
   /** Returns the result as if each span had been added `scale` times. */
   result(scale: number): Result;
@@ -71,8 +71,8 @@ export type Aggregated<Result> = Result & {
 };
 
 /**
- * `onProgress` periodically gets the partial result of a long scan, which is complete for the newest steps. Throws a
- * PatternError if the condition has an invalid or oversized pattern.
+ * During a long scan, `onProgress` periodically receives the partial result, which is complete for the newest steps.
+ * Throws a PatternError if the condition has an invalid or oversized pattern.
  */
 export async function aggregate<Result extends object>(
   view: ReadView,
@@ -85,7 +85,7 @@ export async function aggregate<Result extends object>(
   const uncounted = request.needsSpans === true ? null : await addRollups(view, windows, request, aggregator);
   let fromRollups: Aggregated<Result> | null = null;
   if (uncounted !== null) {
-    const counted = countedOnce(aggregator.spans, await countRepeatedRollups(view, windows, request, aggregator));
+    const counted = toCountBounds(aggregator.spans, await countResentInRollups(view, windows, request, aggregator));
     fromRollups = { ...aggregator.result(1), counted, sample: null, uncounted };
     if (aggregator.hasMore !== true || aggregator.addSpan === undefined) return fromRollups;
   }
@@ -119,7 +119,7 @@ export async function addRollups(
   const addBatch = function* (rollups: Rollups, window: RollupWindow | null): Generator<void, boolean, void> {
     const isCounted = (minute: number): boolean => window === null || minutes.isWhole(minute);
     const { labels, rows } = rollups;
-    const verdicts = pruner && new RollupFilter(pruner, rollups);
+    const filter = pruner && new RollupFilter(pruner, rollups);
     yield* aggregator.beginRollups?.({ labels, rows }, isCounted) ?? [];
     let visited = 0;
     for (const row of rows) {
@@ -127,7 +127,7 @@ export async function addRollups(
       if (visited % rowsPerYield === 0) yield;
       const isWhole = isCounted(row.minute);
       if (!isWhole && !minutes.isEdge(row.minute)) continue;
-      const match = verdicts?.matching(row);
+      const match = filter?.match(row);
       if (match === null) continue;
       const series = labels[row.series] ?? null;
       if (window !== null && !isWhole) windowsAtEdges.add(window);
@@ -140,7 +140,7 @@ export async function addRollups(
     return true;
   };
   const addSpans = async (scan: SpanScan, blocks: readonly CandidateBlock[]): Promise<void> => {
-    const scanned = aggregator.addSpan === undefined ? new ScannedRows(Infinity) : null;
+    const scanned = aggregator.addSpan === undefined ? new ScannedRollups(Infinity) : null;
     await scan.visit(blocks, (...span) => (scanned === null ? aggregator.addSpan?.(...span) : scanned.add(...span)));
     if (scanned !== null) await view.executor.run(addBatch(scanned, null));
   };
@@ -170,7 +170,7 @@ export async function addRollups(
   return uncounted;
 }
 
-function countRepeatedRollups(
+function countResentInRollups(
   view: ReadView,
   windows: readonly RollupWindow[],
   { condition, time }: AggregateRequest,
@@ -179,32 +179,32 @@ function countRepeatedRollups(
   const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
   const minutes = new MinuteCoverage(time);
   const countMatches = function* (rollups: Rollups): Generator<void, number, void> {
-    const verdicts = pruner && new RollupFilter(pruner, rollups);
+    const filter = pruner && new RollupFilter(pruner, rollups);
     let spans = 0;
     for (const row of rollups.rows) {
       if (!minutes.isWhole(row.minute) && !minutes.isEdge(row.minute)) continue;
       const labels = rollups.labels[row.series] ?? null;
-      if (verdicts !== null) spans += sumCounts(verdicts.matching(row)?.row.counts ?? []);
+      if (filter !== null) spans += sumCounts(filter.match(row)?.row.counts ?? []);
       else if (view.visibility.allowsLabels(labels) && aggregator.selects?.(labels) === true)
         spans += sumCounts(row.counts);
       yield;
     }
     return spans;
   };
-  const summariser = new Summarizer();
-  return countRepeated(windows, async (source, index) => {
-    const rollups = await readBlockRollups(view, { source, index }, summariser);
+  const summarizer = new Summarizer();
+  return countResent(windows, async (source, index) => {
+    const rollups = await readBlockRollups(view, { source, index }, summarizer);
     return rollups === null ? 0 : view.executor.run(countMatches(rollups));
   });
 }
 
-const addOnce =
-  (seen: SeenSpans, aggregator: Aggregator<unknown>): SpanVisitor =>
+const createDeduplicatingVisitor =
+  (seen: SpanDeduplicator, aggregator: Aggregator<unknown>): SpanVisitor =>
   (scope, bytes, fields) => {
     if (seen.isNew(scope, bytes, fields)) aggregator.addSpan?.(scope, bytes, fields);
   };
 
-/** Scans the newest blocks first, so that the newest steps are complete if it times out. */
+/** Scans the newest blocks first, so that the newest steps are complete if the scan times out. */
 async function scanAll<Result extends object>(
   { clock }: ReadView,
   scan: SpanScan,
@@ -213,7 +213,7 @@ async function scanAll<Result extends object>(
   onProgress?: (partial: Aggregated<Result>) => void,
 ): Promise<Aggregated<Result>> {
   const blocks = candidates.toSorted((a, b) => Number(b.boundNs - a.boundNs));
-  const seen = new SeenSpans(limits.countedSpansToldApart);
+  const seen = new SpanDeduplicator(limits.countedSpansToldApart);
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
   let nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
   let scanned = 0;
@@ -224,7 +224,7 @@ async function scanAll<Result extends object>(
     return { ...aggregator.result(1), counted: 'all', sample: null, uncounted };
   };
   while (scanned < blocks.length && (scanned === 0 || clock.monotonicMs() < deadlineMs)) {
-    await scan.visit(blocks.slice(scanned, scanned + scanConcurrency), addOnce(seen, aggregator));
+    await scan.visit(blocks.slice(scanned, scanned + scanConcurrency), createDeduplicatingVisitor(seen, aggregator));
     scanned = Math.min(scanned + scanConcurrency, blocks.length);
     if (scanned === blocks.length || clock.monotonicMs() < nextProgressMs) continue;
     onProgress?.(snapshot());
@@ -232,8 +232,8 @@ async function scanAll<Result extends object>(
   }
   // `seen` has dropped the resent spans, unless it overflowed or their first copy is in another cell.
   const mayCountTwice = ({ block, before }: RepeatedSpans): boolean => seen.isFull || block === before;
-  const repeated = await countRepeatedByScan(scan, blocks.slice(0, scanned), { filter: mayCountTwice });
-  return { ...snapshot(), counted: countedOnce(aggregator.spans, repeated) };
+  const resent = await countResentByScan(scan, blocks.slice(0, scanned), { filter: mayCountTwice });
+  return { ...snapshot(), counted: toCountBounds(aggregator.spans, resent) };
 }
 
 /** Always finishes the first round. After a timeout, the estimate is that of the last complete round. */
@@ -245,12 +245,12 @@ async function scanSample<Result extends object>(
   aggregator: Aggregator<Result>,
 ): Promise<Aggregated<Result>> {
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
-  const take = addOnce(new SeenSpans(limits.countedSpansToldApart), aggregator);
+  const visit = createDeduplicatingVisitor(new SpanDeduplicator(limits.countedSpansToldApart), aggregator);
   let share = 0;
   let estimate = aggregator.result(1);
-  const isLate = (): boolean => share > 0 && clock.monotonicMs() >= deadlineMs;
+  const isPastDeadline = (): boolean => share > 0 && clock.monotonicMs() >= deadlineMs;
   for (const round of planSample(blocks, spans)) {
-    if (!(await scan.visit(round.blocks, take, isLate))) break;
+    if (!(await scan.visit(round.blocks, visit, isPastDeadline))) break;
     ({ share } = round);
     estimate = aggregator.result(1 / share);
   }

@@ -20,32 +20,31 @@ import {
   mergeMore,
   mergeSamples,
   mergeSummarisedFrom,
-  moreIf,
-  type Sampled,
-  type Summarised,
+  toMoreFlag,
+  type SampleCoverage,
+  type RollupCoverage,
 } from './merge.ts';
 
-/** Longer values are no help to someone who types a query. */
-export const valueBytesMax = 256;
-/** Different values that are counted. */
-const valuesMax = 10_000;
+/** Longer values are useless for autocompletion. */
+export const maxListedValueBytes = 256;
+const maxDistinctValues = 10_000;
 
-export interface CountedValue {
+export interface ValueCount {
   readonly value: string;
-  /** Spans in the sample that have it. */
+  /** The number of sampled spans that have the value. */
   readonly count: number;
-  /** When the first and the last of their blocks were stored: ms since the Unix epoch. */
+  /** The timestamps of the first and last blocks that contain those spans, in ms since the Unix epoch. */
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
-/** What all spans of a scope have, and how many there are. */
-interface SharedValues {
+/** The values that a resource and scope give to all of their spans, and the number of those spans. */
+interface ScopeValues {
   readonly values: ReadonlySet<string>;
   spans: number;
 }
 
-const none: readonly string[] = [];
+const noValues: readonly string[] = [];
 const keyTag = makeTag(1, wireTypes.bytes);
 
 export interface AttributeValueRequest {
@@ -56,9 +55,9 @@ export interface AttributeValueRequest {
   readonly limit: number;
 }
 
-export interface AttributeValueList extends Sampled {
+export interface AttributeValueList extends SampleCoverage {
   /** In descending order of frequency. */
-  readonly values: readonly CountedValue[];
+  readonly values: readonly ValueCount[];
 }
 
 export async function listAttributeValues(
@@ -66,10 +65,10 @@ export async function listAttributeValues(
   time: TimeRangeNs,
   { key, service, prefix, limit }: AttributeValueRequest,
 ): Promise<AttributeValueList> {
-  const counter = new AttributeValues(key, prefix);
+  const counter = new AttributeValueCounter(key, prefix);
   const sample = await sampleListing(view, { time, service, key }, (spans, timeMs) => counter.add(spans, timeMs));
   const { values, hasMore } = counter.top(limit);
-  return { values, sample, ...moreIf(hasMore) };
+  return { values, sample, ...toMoreFlag(hasMore) };
 }
 
 export function mergeAttributeValues(results: readonly AttributeValueList[], limit: number): AttributeValueList {
@@ -90,97 +89,100 @@ export function mergeAttributeValues(results: readonly AttributeValueList[], lim
   };
 }
 
-const byFrequency = (a: CountedValue, b: CountedValue): number => b.count - a.count || compareStrings(a.value, b.value);
+const byFrequency = (a: ValueCount, b: ValueCount): number => b.count - a.count || compareStrings(a.value, b.value);
 
-class AttributeValues {
+class AttributeValueCounter {
   readonly #key: Uint8Array;
   readonly #prefix: string;
-  readonly #found = new Map<string, { count: number; firstMs: number; lastMs: number }>();
-  /** A span has a long value, a map or bytes, which are not listed. */
-  #hasOthers = false;
+  readonly #counts = new Map<string, { count: number; firstMs: number; lastMs: number }>();
+  /** Whether a span has a value that is not listed: a long string, a map or bytes. */
+  #hasUnlistedValues = false;
 
   constructor(key: string, prefix: string) {
     this.#key = Buffer.from(key);
     this.#prefix = prefix;
   }
 
-  /** `timeMs`: when the block was stored. A job that can pause. */
+  /** `timeMs` is the timestamp of the block's entry. */
   *add(blockSpans: BlockSpans, timeMs: number): Generator<void, void, void> {
-    const scopes = new Map<Scope, SharedValues>();
-    const take = ({ bytes, fields, scope }: StoredSpan): void => {
+    const scopes = new Map<Scope, ScopeValues>();
+    const visit = ({ bytes, fields, scope }: StoredSpan): void => {
       let shared = scopes.get(scope);
-      if (shared === undefined) scopes.set(scope, (shared = this.#sharedIn(scope)));
+      if (shared === undefined) scopes.set(scope, (shared = this.#readScopeValues(scope)));
       shared.spans += 1;
-      const own = this.#valuesIn(bytes, fields.attributes);
-      for (const value of own.length < 2 ? own : new Set(own))
+      const spanValues = this.#readValues(bytes, fields.attributes);
+      for (const value of spanValues.length < 2 ? spanValues : new Set(spanValues))
         if (!shared.values.has(value)) this.#count(value, 1, timeMs);
     };
-    yield* blockSpans(take);
+    yield* blockSpans(visit);
     for (const { values, spans } of scopes.values()) for (const value of values) this.#count(value, spans, timeMs);
   }
 
-  #sharedIn({ resourceBytes, scopeBytes }: Scope): SharedValues {
+  #readScopeValues({ resourceBytes, scopeBytes }: Scope): ScopeValues {
     const values = new Set([
-      ...this.#valuesIn(resourceBytes, getResourceAttributes(resourceBytes)),
-      ...this.#valuesIn(scopeBytes, getScopeAttributes(scopeBytes)),
+      ...this.#readValues(resourceBytes, getResourceAttributes(resourceBytes)),
+      ...this.#readValues(scopeBytes, getScopeAttributes(scopeBytes)),
     ]);
     return { values, spans: 0 };
   }
 
-  #valuesIn(bytes: Uint8Array, { length, start, end }: AttributeRanges): readonly string[] {
-    let found: string[] | null = null;
+  #readValues(bytes: Uint8Array, { length, start, end }: AttributeRanges): readonly string[] {
+    let values: string[] | null = null;
     const key = this.#key;
-    for (let at = 0; at < length; at += 1) {
-      const [from, to] = [start[at] as number, end[at] as number];
-      // Nearly all other attributes are told by the length of their key.
+    for (let index = 0; index < length; index += 1) {
+      const [from, to] = [start[index] as number, end[index] as number];
+      // The key length alone rules out nearly all other attributes.
       if (bytes[from] === keyTag && bytes[from + 1] !== key.length && key.length < 0x80) continue;
       const type = canonicalType(bytes, from, to);
       if (type !== 0) {
         if (bytes[from + 1] === key.length && hasBytesAt(key, bytes, from + 2))
-          (found ??= []).push(textOf(type, bytes.subarray(from, to)));
+          (values ??= []).push(formatAttributeValue(type, bytes.subarray(from, to)));
         continue;
       }
-      const { key: odd, messages, types } = canonicalValues(bytes, from, to);
-      if (Buffer.compare(odd, key) !== 0) continue;
-      this.#hasOthers ||= (types & valueTypes.other) !== 0;
-      for (const { type: each, message } of messages)
-        if (message.length - key.length <= valueBytesMax) (found ??= []).push(textOf(each, message));
-        else this.#hasOthers ||= this.#prefix === '' || textOf(each, message).startsWith(this.#prefix);
+      const { key: decodedKey, messages, types } = canonicalValues(bytes, from, to);
+      if (Buffer.compare(decodedKey, key) !== 0) continue;
+      this.#hasUnlistedValues ||= (types & valueTypes.other) !== 0;
+      for (const { type: valueType, message } of messages)
+        if (message.length - key.length <= maxListedValueBytes)
+          (values ??= []).push(formatAttributeValue(valueType, message));
+        else
+          this.#hasUnlistedValues ||=
+            this.#prefix === '' || formatAttributeValue(valueType, message).startsWith(this.#prefix);
     }
-    return found ?? none;
+    return values ?? noValues;
   }
 
   #count(value: string, spans: number, timeMs: number): void {
-    const known = this.#found.get(value);
-    if (known !== undefined) {
-      known.count += spans;
-      known.firstMs = Math.min(known.firstMs, timeMs);
-      known.lastMs = Math.max(known.lastMs, timeMs);
-    } else if (value.startsWith(this.#prefix) && this.#found.size < valuesMax)
-      this.#found.set(value, { count: spans, firstMs: timeMs, lastMs: timeMs });
+    const existing = this.#counts.get(value);
+    if (existing !== undefined) {
+      existing.count += spans;
+      existing.firstMs = Math.min(existing.firstMs, timeMs);
+      existing.lastMs = Math.max(existing.lastMs, timeMs);
+    } else if (value.startsWith(this.#prefix) && this.#counts.size < maxDistinctValues)
+      this.#counts.set(value, { count: spans, firstMs: timeMs, lastMs: timeMs });
   }
 
-  /** The most frequent ones first, and whether there are more. */
-  top(limit: number): { readonly values: readonly CountedValue[]; readonly hasMore: boolean } {
-    const values = [...this.#found].map(([value, found]) => ({ value, ...found })).toSorted(byFrequency);
-    return { values: values.slice(0, limit), hasMore: this.#hasOthers || values.length > limit };
+  /** Returns the most frequent values in descending order. */
+  top(limit: number): { readonly values: readonly ValueCount[]; readonly hasMore: boolean } {
+    const values = [...this.#counts].map(([value, counts]) => ({ value, ...counts })).toSorted(byFrequency);
+    return { values: values.slice(0, limit), hasMore: this.#hasUnlistedValues || values.length > limit };
   }
 }
 
-export interface NamedAttribute {
+export interface AttributeInfo {
   readonly name: string;
-  /** Some of: text, integer, double, bool, other. */
+  /** A subset of `text`, `integer`, `double`, `bool` and `other`. */
   readonly types: readonly string[];
 }
 
-/** The names of all attributes, and the types of their values. */
-class AttributeNames {
+/** Collects attribute names and the types of their values. */
+class AttributeNameCollector {
   readonly #types = new Map<string, number>();
-  /** There may be names that are not known. */
+  /** Whether some names may be missing. */
   hasMore = false;
 
-  /** Notes the names in the blocks that overlap `time`. A job that can pause. */
-  *adding(
+  /** Adds the names in the blocks that overlap `time`. */
+  *addSummary(
     { names, blocks, isWhole }: Pick<WindowSummary, 'names' | 'blocks' | 'isWhole'>,
     time: TimeRangeNs,
   ): Generator<void, void, void> {
@@ -188,33 +190,33 @@ class AttributeNames {
     for (const block of blocks) {
       yield;
       if (getStartUpperBound(block, time) === null) continue;
-      for (const [at, name] of block.names.entries())
-        flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[at] as number));
+      for (const [index, name] of block.names.entries())
+        flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[index] as number));
       if (isWhole && block.hasMoreNames) this.hasMore = true;
     }
-    for (const [name, types] of flags) this.note(names[name] as string, types & ~manyValues);
+    for (const [name, types] of flags) this.add(names[name] as string, types & ~manyValues);
   }
 
-  /** `types`: bits of `valueTypes`. */
-  note(name: string, types: number): void {
-    const known = this.#types.get(name);
-    if (known === undefined && this.#types.size >= limits.statisticsSeriesMax) this.hasMore = true;
-    else this.#types.set(name, (known ?? 0) | types);
+  /** `types` is a bitmask of `valueTypes`. */
+  add(name: string, types: number): void {
+    const existing = this.#types.get(name);
+    if (existing === undefined && this.#types.size >= limits.statisticsSeriesMax) this.hasMore = true;
+    else this.#types.set(name, (existing ?? 0) | types);
   }
 
-  get attributes(): NamedAttribute[] {
-    return [...this.#types].map(([name, types]) => ({ name, types: typeNames(types) })).toSorted(byName);
+  get attributes(): AttributeInfo[] {
+    return [...this.#types].map(([name, types]) => ({ name, types: toTypeNames(types) })).toSorted(byName);
   }
 }
 
-/** The types of values, as they are listed. */
+/** The order in which value types are listed. */
 const typeOrder: readonly string[] = Object.keys(valueTypes);
 
-function typeNames(types: number): string[] {
+function toTypeNames(types: number): string[] {
   return Object.entries(valueTypes).flatMap(([name, bit]) => ((types & bit) === 0 ? [] : [name]));
 }
 
-export type AttributeNameList = (Summarised | Sampled) & { readonly attributes: readonly NamedAttribute[] };
+export type AttributeNameList = (RollupCoverage | SampleCoverage) & { readonly attributes: readonly AttributeInfo[] };
 
 /** The index does not record which service has an attribute, so the names of specific services come from a sample. */
 export async function listAttributeNames(
@@ -222,25 +224,25 @@ export async function listAttributeNames(
   time: TimeRangeNs,
   service: string | null,
 ): Promise<AttributeNameList> {
-  const names = new AttributeNames();
+  const names = new AttributeNameCollector();
   const readNames = service === null ? createAttributeNameReader(view) : null;
   if (readNames === null) {
     const sample = await sampleListing(view, { time, service }, (spans) =>
-      visitAttributes(spans, (bytes, attributes) => noteNames(bytes, attributes, names)),
+      visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, names)),
     );
-    return { attributes: names.attributes, sample, ...moreIf(names.hasMore) };
+    return { attributes: names.attributes, sample, ...toMoreFlag(names.hasMore) };
   }
-  const unsummarised: RollupWindow[] = [];
+  const incompleteWindows: RollupWindow[] = [];
   for (const window of await view.rollupWindows(time)) {
     const summary = await readNames(window);
     if (summary === null) continue;
-    if (!summary.isWhole) unsummarised.push(window);
-    await view.executor.run(names.adding(summary, time));
+    if (!summary.isWhole) incompleteWindows.push(window);
+    await view.executor.run(names.addSummary(summary, time));
   }
   return {
     attributes: names.attributes,
-    summarisedFrom: computeCompleteFromMs(unsummarised),
-    ...moreIf(names.hasMore),
+    summarisedFrom: computeCompleteFromMs(incompleteWindows),
+    ...toMoreFlag(names.hasMore),
   };
 }
 
@@ -254,13 +256,13 @@ export function mergeAttributeNames(results: readonly AttributeNameList[]): Attr
     }),
   ).toSorted(byName);
   const sampled = results.filter((result) => 'sample' in result);
-  const summarised = results.filter((result) => 'summarisedFrom' in result);
+  const summarized = results.filter((result) => 'summarisedFrom' in result);
   return sampled.length > 0
     ? { attributes, sample: mergeSamples(sampled), ...mergeMore(results) }
-    : { attributes, summarisedFrom: mergeSummarisedFrom(summarised), ...mergeMore(results) };
+    : { attributes, summarisedFrom: mergeSummarisedFrom(summarized), ...mergeMore(results) };
 }
 
-const byName = (a: NamedAttribute, b: NamedAttribute): number => compareStrings(a.name, b.name);
+const byName = (a: AttributeInfo, b: AttributeInfo): number => compareStrings(a.name, b.name);
 
 /** Visits the attributes of each span, and those of each resource and scope once. */
 export function visitAttributes(
@@ -277,19 +279,19 @@ export function visitAttributes(
   });
 }
 
-function noteNames(bytes: Uint8Array, { length, start, end }: AttributeRanges, names: AttributeNames): void {
-  for (let at = 0; at < length; at += 1) {
-    const [from, to] = [start[at] as number, end[at] as number];
+function collectNames(bytes: Uint8Array, { length, start, end }: AttributeRanges, names: AttributeNameCollector): void {
+  for (let index = 0; index < length; index += 1) {
+    const [from, to] = [start[index] as number, end[index] as number];
     const type = canonicalType(bytes, from, to);
     if (type === 0) {
       const { key, types } = canonicalValues(bytes, from, to);
-      names.note(decodeUtf8Range(key, 0, key.length), types);
-    } else names.note(decodeUtf8Range(bytes, from + 2, from + 2 + (bytes[from + 1] as number)), type);
+      names.add(decodeUtf8Range(key, 0, key.length), types);
+    } else names.add(decodeUtf8Range(bytes, from + 2, from + 2 + (bytes[from + 1] as number)), type);
   }
 }
 
-/** The value in a canonical KeyValue message, as a query names it. */
-export function textOf(type: number, message: Uint8Array): string {
+/** Returns the value in a canonical KeyValue message as the string that a query would use for it. */
+export function formatAttributeValue(type: number, message: Uint8Array): string {
   const reader = new WireReader(message);
   reader.skip(reader.readTag());
   reader.readTag();

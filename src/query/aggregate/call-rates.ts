@@ -28,118 +28,121 @@ import {
   mergeByKey,
   mergeMore,
   mergeSummarisedFrom,
-  type Summarised,
+  type RollupCoverage,
 } from './merge.ts';
-import { countedOnce, mayBeTwice } from './repeated-spans.ts';
+import { toCountBounds, getMaxDuplicates } from './resent-spans.ts';
 
-const server = 2;
-const consumer = 5;
-const rowsPerStep = 256;
+const serverKind = 2;
+const consumerKind = 5;
+const rowsPerYield = 256;
 
-const kindName = (kind: number): string => spanKinds[kind] ?? 'unknown';
+const formatKind = (kind: number): string => spanKinds[kind] ?? 'unknown';
 
-/** How many spans a series had in each step, and how long they took. */
+/** The number of spans of a series in each step, and their durations. */
 export interface CallSeries {
   readonly name: string;
-  /** Of an operation or an address: the kind of its spans. */
+  /** The span kind. Present when grouping by operation, call or address. */
   readonly kind?: string;
-  /** What was called. Only if addresses are told apart. */
+  /** The called address. Present when grouping by call or address. */
   readonly to?: string;
   readonly calls: number[];
   readonly errors: number[];
-  /** For each step: `[k]` counts durations in (2^(k-1), 2^k] ns, and `[0]` those up to 1 ns. Zeros at the end are left out. */
+  /**
+   * A histogram for each step. Bucket k counts durations in (2^(k-1), 2^k] ns, and bucket 0 those up to 1 ns. Trailing
+   * zeros are omitted.
+   */
   readonly durations: number[][];
-  /** The same, more finely, with the longest call. null: there was none in this step. */
+  /** A finer histogram for each step, which includes the maximum. Null for steps without calls. */
   readonly fineDurations: (DurationHistogram | null)[];
 }
 
-/** Which spans are counted together. */
+/** Assigns spans to series. */
 export interface Grouping {
   readonly by: 'service' | 'operation' | 'call' | 'version' | 'address';
-  /** The service that counts; null: all. */
+  /** Restricts the count to one service. Null selects all services. */
   readonly service: string | null;
-  /** Only spans of these kinds count; absent: all. */
+  /** If present, restricts the count to these span kinds. */
   readonly kinds?: ReadonlySet<number>;
-  /** The series of spans with these labels; null: they do not count. */
-  readonly seriesOf: (labels: RollupLabels) => SeriesOf | null;
+  /** Returns the series for spans with these labels, or null if they are excluded. */
+  readonly getSeries: (labels: RollupLabels) => SeriesIdentity | null;
 }
 
-/** The series that spans with some labels belong to. */
-export interface SeriesOf {
+export interface SeriesIdentity {
   readonly name: string;
   readonly kind?: string;
   readonly to?: string;
-  /** Otherwise the series is listed, but the spans do not count. */
+  /** If false, the series is listed but these spans are not counted. */
   readonly isCall: boolean;
 }
 
 /**
- * One series for each service. Its calls are the spans with which work came in: those of kind server or consumer, and
- * those without a parent. Other spans are steps of that work.
+ * One series per service. Its calls are the entry spans: server, consumer and root spans. Other spans are steps in
+ * handling those calls.
  */
-export const byService: Grouping = { by: 'service', service: null, seriesOf: seriesOfService };
+export const byService: Grouping = { by: 'service', service: null, getSeries: getServiceSeries };
 
-function seriesOfService({ service, kind, isRoot }: Labels): SeriesOf {
-  return { name: service, isCall: kind === server || kind === consumer || isRoot };
+function getServiceSeries({ service, kind, isRoot }: Labels): SeriesIdentity {
+  return { name: service, isCall: kind === serverKind || kind === consumerKind || isRoot };
 }
 
-/** One series for each operation of a service and each kind of span. All spans are calls. */
+/** One series per operation and span kind of a service. Every span counts as a call. */
 export const byOperation = (service: string): Grouping => ({
   by: 'operation',
   service,
-  seriesOf: (labels) =>
-    labels.service === service ? { name: labels.operation, kind: kindName(labels.kind), isCall: true } : null,
+  getSeries: (labels) =>
+    labels.service === service ? { name: labels.operation, kind: formatKind(labels.kind), isCall: true } : null,
 });
 
-/** The same, and apart by what the calls went to: see `getDistinguishingAddress`. */
+/** Like `byOperation`, but also split by the called address where the operation's name does not identify it. */
 export const byCall = (service: string): Grouping => ({
   by: 'call',
   service,
-  seriesOf: ({ service: own, operation: name, kind, to }) =>
-    own === service ? { name, kind: kindName(kind), to: getDistinguishingAddress(name, to), isCall: true } : null,
+  getSeries: ({ service: spanService, operation: name, kind, to }) =>
+    spanService === service
+      ? { name, kind: formatKind(kind), to: getDistinguishingAddress(name, to), isCall: true }
+      : null,
 });
 
-/** The service as one series: see `byService`. */
-export const inAll = (service: string): Grouping => ({
+/** The single series that `byService` would produce for this service. */
+export const forWholeService = (service: string): Grouping => ({
   by: 'service',
   service,
-  seriesOf: (labels) => (labels.service === service ? seriesOfService(labels) : null),
+  getSeries: (labels) => (labels.service === service ? getServiceSeries(labels) : null),
 });
 
-/** One series for each `service.version` of a service. All spans are calls. */
+/** One series per `service.version` of a service. Every span counts as a call. */
 export const byVersion = (service: string): Grouping => ({
   by: 'version',
   service,
-  seriesOf: (labels) => (labels.service === service ? { name: labels.version, isCall: true } : null),
+  getSeries: (labels) => (labels.service === service ? { name: labels.version, isCall: true } : null),
 });
 
 /**
- * One series for each service and each address that it called, or got messages from; and one for the calls that it served. A
- * service with other spans alone has a series without calls.
+ * For each service, one series per address that it called or consumed messages from, and one for the calls that it
+ * served. A service that has only other spans gets a series without calls.
  */
 export const byAddress: Grouping = {
   by: 'address',
   service: null,
-  seriesOf: ({ service, kind, to }) =>
-    kind === server || hasAddress(kind)
-      ? { name: service, kind: kindName(kind), to, isCall: true }
+  getSeries: ({ service, kind, to }) =>
+    kind === serverKind || hasAddress(kind)
+      ? { name: service, kind: formatKind(kind), to, isCall: true }
       : { name: service, kind: 'internal', to: '', isCall: false },
 };
 
-/** A series while its calls are added up. */
-interface OpenSeries extends Omit<CallSeries, 'durations'> {
+interface SeriesAccumulator extends Omit<CallSeries, 'durations'> {
   readonly fineDurations: (HistogramAccumulator | null)[];
 }
 
-/** A series in one window. */
-interface FoundSeries {
-  readonly series: SeriesOf;
+/** A series within the current batch of rollups. */
+interface BatchSeries {
+  readonly series: SeriesIdentity;
   calls: number;
-  /** null: there are too many others. */
-  open: OpenSeries | null;
+  /** Null if the series limit was reached. */
+  accumulator: SeriesAccumulator | null;
 }
 
-export interface CallRatesAnswer extends Summarised {
+export interface CallRatesResult extends RollupCoverage {
   readonly fromMs: number;
   readonly stepMs: number;
   readonly series: readonly CallSeries[];
@@ -149,7 +152,7 @@ export interface CallRatesAnswer extends Summarised {
 interface CallSeriesList {
   /** In descending order of calls. */
   readonly series: CallSeries[];
-  /** There are more series, or spans whose labels are unknown. */
+  /** Whether there are more series, or spans whose labels are unknown. */
   readonly hasMore: boolean;
 }
 
@@ -157,16 +160,16 @@ export function countCalls(view: ReadView, steps: TimeSteps, grouping: Grouping)
   const { service } = grouping;
   const condition: SpanCondition =
     service === null ? everySpan : { kind: 'service', test: { kind: 'equals', text: service } };
-  return aggregate(view, { condition, time: steps.time, steps }, () => new CallRates(steps, grouping));
+  return aggregate(view, { condition, time: steps.time, steps }, () => new CallRateAggregator(steps, grouping));
 }
 
-class CallRates implements Aggregator<CallSeriesList> {
+class CallRateAggregator implements Aggregator<CallSeriesList> {
   readonly #steps: TimeSteps;
   readonly #grouping: Grouping;
-  readonly #seriesMax: number;
-  readonly #series = new Map<string, OpenSeries>();
-  /** By series number in the current batch. Null for spans that do not count. */
-  #batch: (FoundSeries | null | undefined)[] = [];
+  readonly #maxSeries: number;
+  readonly #series = new Map<string, SeriesAccumulator>();
+  /** Indexed by series number in the current batch. Null for spans that do not count. */
+  #batch: (BatchSeries | null | undefined)[] = [];
   spans = 0;
   hasMore = false;
   readonly addUnlabeled?: () => void;
@@ -175,7 +178,7 @@ class CallRates implements Aggregator<CallSeriesList> {
     this.#steps = steps;
     this.#grouping = grouping;
     const { statisticsSeriesMax, statisticsCellsMax } = limits;
-    this.#seriesMax =
+    this.#maxSeries =
       steps.count === 1
         ? limits.listedSeriesMax
         : Math.min(statisticsSeriesMax, Math.ceil(statisticsCellsMax / steps.count));
@@ -184,30 +187,30 @@ class CallRates implements Aggregator<CallSeriesList> {
   }
 
   selects(labels: RollupLabels | null): boolean {
-    return labels !== null && !this.#isNameless(labels) && this.#grouping.seriesOf(labels)?.isCall === true;
+    return labels !== null && !this.#hasUnknownName(labels) && this.#grouping.getSeries(labels)?.isCall === true;
   }
 
   /** Admits the busiest series first. Batches arrive newest first, so the limit keeps the series that are busy now. */
   *beginRollups({ labels, rows }: Rollups, isCounted: (minute: number) => boolean): Generator<void, void, void> {
-    const byName = new Map<string, FoundSeries>();
-    const batch: (FoundSeries | null | undefined)[] = [];
+    const byName = new Map<string, BatchSeries>();
+    const batch: (BatchSeries | null | undefined)[] = [];
     let visited = 0;
     for (const row of rows) {
       visited += 1;
-      if (visited % rowsPerStep === 0) yield;
+      if (visited % rowsPerYield === 0) yield;
       const rowLabels = labels[row.series] ?? null;
       if (rowLabels === null || !isCounted(row.minute)) continue;
-      let found = batch[row.series];
-      if (found === undefined) batch[row.series] = found = this.#foundWith(rowLabels, byName);
-      if (found !== null) found.calls += countRollupSpans(row);
+      let entry = batch[row.series];
+      if (entry === undefined) batch[row.series] = entry = this.#getBatchSeries(rowLabels, byName);
+      if (entry !== null) entry.calls += countRollupSpans(row);
     }
-    for (const [key, found] of [...byName].toSorted(([, a], [, b]) => b.calls - a.calls))
-      found.open = this.#seriesFor(key, found.series);
+    for (const [key, entry] of [...byName].toSorted(([, a], [, b]) => b.calls - a.calls))
+      entry.accumulator = this.#getAccumulator(key, entry.series);
     this.#batch = batch;
   }
 
   addRollup({ status }: RollupLabels, row: Rollup): void {
-    const series = this.#batch[row.series]?.open ?? null;
+    const series = this.#batch[row.series]?.accumulator ?? null;
     if (series === null) return;
     const { calls, errors, fineDurations } = series;
     const step = findStepIndex(this.#steps, row.minute * minuteMs);
@@ -221,69 +224,70 @@ class CallRates implements Aggregator<CallSeriesList> {
   result(): CallSeriesList {
     const series = sortByCalls([...this.#series.values()]).map(({ fineDurations, ...counts }) => ({
       ...counts,
-      durations: fineDurations.map(doublingBuckets),
+      durations: fineDurations.map(toPowerOfTwoBuckets),
       fineDurations,
     }));
     return { series, hasMore: this.hasMore };
   }
 
-  /** The series of spans with these labels. null: they do not count. */
-  #foundWith(labels: RollupLabels, found: Map<string, FoundSeries>): FoundSeries | null {
-    const series = this.#grouping.seriesOf(labels);
-    if (series !== null && this.#isNameless(labels)) this.hasMore = true;
+  /** Returns null if spans with these labels do not count. */
+  #getBatchSeries(labels: RollupLabels, byName: Map<string, BatchSeries>): BatchSeries | null {
+    const series = this.#grouping.getSeries(labels);
+    if (series !== null && this.#hasUnknownName(labels)) this.hasMore = true;
     else if (series !== null) {
       const key = `${series.kind}\0${series.to}\0${series.name}`;
-      const one = found.get(key) ?? { series, calls: 0, open: null };
-      found.set(key, one);
-      return series.isCall ? one : null;
+      const entry = byName.get(key) ?? { series, calls: 0, accumulator: null };
+      byName.set(key, entry);
+      return series.isCall ? entry : null;
     }
     return null;
   }
 
-  /** The service of such spans is known, but not their operations, versions and addresses. */
-  #isNameless({ isOthers }: RollupLabels): boolean {
+  /** The overflow series has a service, but no operation, version or address. */
+  #hasUnknownName({ isOthers }: RollupLabels): boolean {
     return isOthers && this.#grouping.by !== 'service';
   }
 
-  #seriesFor(key: string, { isCall: _isCall, ...names }: SeriesOf): OpenSeries | null {
-    const known = this.#series.get(key);
-    if (known !== undefined) return known;
-    if (this.#series.size >= this.#seriesMax) {
+  #getAccumulator(key: string, { isCall: _isCall, ...names }: SeriesIdentity): SeriesAccumulator | null {
+    const existing = this.#series.get(key);
+    if (existing !== undefined) return existing;
+    if (this.#series.size >= this.#maxSeries) {
       this.hasMore = true;
       return null;
     }
-    const forEach = <Value>(value: () => Value): Value[] => Array.from({ length: this.#steps.count }, value);
-    const series: OpenSeries = {
+    const fillSteps = <Value>(createValue: () => Value): Value[] =>
+      Array.from({ length: this.#steps.count }, createValue);
+    const series: SeriesAccumulator = {
       ...names,
-      calls: forEach(() => 0),
-      errors: forEach(() => 0),
-      fineDurations: forEach(() => null),
+      calls: fillSteps(() => 0),
+      errors: fillSteps(() => 0),
+      fineDurations: fillSteps(() => null),
     };
     this.#series.set(key, series);
     return series;
   }
 }
 
-/** The same in buckets that double: see `CallSeries.durations`. */
-function doublingBuckets(durations: DurationHistogram | null): number[] {
-  const doubling: number[] = [];
-  if (durations === null) return doubling;
+/** Converts a fine histogram to the buckets of `CallSeries.durations`. */
+function toPowerOfTwoBuckets(durations: DurationHistogram | null): number[] {
+  const coarse: number[] = [];
+  if (durations === null) return coarse;
   const { buckets, counts } = durations;
-  for (let at = 0; at < buckets.length; at += 1)
-    addToBucket(doubling, toCoarseBucket(buckets[at] as number), counts[at] as number);
-  return doubling;
+  for (let i = 0; i < buckets.length; i += 1)
+    addToBucket(coarse, toCoarseBucket(buckets[i] as number), counts[i] as number);
+  return coarse;
 }
 
 const toSeriesKey = ({ name, kind, to }: Pick<CallSeries, 'name' | 'kind' | 'to'>): string => `${name}\0${kind}\0${to}`;
 
 /** Sorts by descending calls, then by name. */
-const sortByCalls = <Series extends Omit<CallSeries, 'durations'>>(all: readonly Series[]): Series[] =>
-  all
+const sortByCalls = <Series extends Omit<CallSeries, 'durations'>>(list: readonly Series[]): Series[] =>
+  list
     .map((series) => ({ series, calls: sumCounts(series.calls) }))
     .toSorted((a, b) => b.calls - a.calls || compareStrings(toSeriesKey(a.series), toSeriesKey(b.series)))
     .map(({ series }) => series);
 
-type CellRates = Omit<CallRatesAnswer, 'fromMs' | 'stepMs'>;
+type CellRates = Omit<CallRatesResult, 'fromMs' | 'stepMs'>;
 
 export function mergeRates(results: readonly CellRates[]): CellRates {
   const series = mergeByKey(
@@ -302,7 +306,10 @@ export function mergeRates(results: readonly CellRates[]): CellRates {
   );
   return {
     series: sortByCalls(series),
-    counted: countedOnce(sumCounts(series.map(({ calls }) => sumCounts(calls))), sumCounts(results.map(mayBeTwice))),
+    counted: toCountBounds(
+      sumCounts(series.map(({ calls }) => sumCounts(calls))),
+      sumCounts(results.map(getMaxDuplicates)),
+    ),
     summarisedFrom: mergeSummarisedFrom(results),
     ...mergeMore(results),
   };

@@ -1,105 +1,108 @@
-/** Reads what a span is grouped by. */
+/** Reads the values of a group-by key from spans and from rollup labels. */
 import { getResourceAttributes, getScopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { AttributeMatcher } from '../filter/attribute-matcher.ts';
 import type { GroupField, GroupKey } from '../language/group-key.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
-import { ScannedRows } from './scanned-rows.ts';
+import { ScannedRollups } from './scanned-rollups.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { joinInt64 } from '../filter/value-predicates.ts';
 
-/** The groups of a span, each once. Empty: it has only values that no group can have. null: it lacks the attribute. */
-export type GroupTexts = readonly string[] | null;
+/** The distinct values of a span. Empty if none of its values can form a group, and null if it lacks the attribute. */
+export type SpanGroupValues = readonly string[] | null;
 
-export interface GroupValues {
-  /** `fields` has read the span in `bytes`. */
-  ofSpan(scope: Scope, bytes: Buffer, fields: SpanFields): GroupTexts;
+export interface GroupValueReader {
+  /** `fields` must already have been read from the span in `bytes`. */
+  read(scope: Scope, bytes: Buffer, fields: SpanFields): SpanGroupValues;
 }
 
-/** No query could name a longer value. */
-export const valueCharactersMax = 1_024;
-const none: readonly string[] = [];
-/** If a block has too many series, some spans have any of these. */
-export const namesOfOthers: ReadonlySet<GroupField> = new Set(['operation', 'version', 'to']);
+/** A longer value could not be used in a query. */
+export const maxGroupValueCharacters = 1_024;
+const noValues: readonly string[] = [];
+/** A block with too many series puts the excess into an overflow series, which does not record these fields. */
+export const fieldsLostInOverflow: ReadonlySet<GroupField> = new Set(['operation', 'version', 'to']);
 
-export const groupValues = (key: GroupKey): GroupValues =>
-  'field' in key ? new FieldValues(key.field) : new AttributeTexts(key.attribute);
+export const createGroupValueReader = (key: GroupKey): GroupValueReader =>
+  'field' in key ? new FieldValueReader(key.field) : new AttributeValueReader(key.attribute);
 
-/** The group of all spans with these labels. */
-export function textOfLabels(field: GroupField, labels: RollupLabels): string | null {
+/** Returns the group of the spans with these labels, or null if the labels do not determine one. */
+export function getLabelValue(field: GroupField, labels: RollupLabels): string | null {
   const { service, version, to, operation, isCut, kind, status, isOthers } = labels;
-  if (isOthers && namesOfOthers.has(field)) return null;
-  const texts = {
+  if (isOthers && fieldsLostInOverflow.has(field)) return null;
+  const values = {
     service,
     version,
     to,
-    // The last character may be cut in two.
+    // Truncation may have split the last character.
     operation: isCut ? operation.replace(/\ufffd$/, '') : operation,
     kind: spanKinds[kind] ?? null,
     status: statuses[status] ?? null,
   };
-  const text = texts[field];
-  // Different names can look the same.
-  return text?.includes(replacementCharacter) === true ? null : text;
+  const value = values[field];
+  // Different names with invalid UTF-8 can decode to the same string.
+  return value?.includes(replacementCharacter) === true ? null : value;
 }
 
-class FieldValues implements GroupValues {
+class FieldValueReader implements GroupValueReader {
   readonly #field: GroupField;
-  readonly #rows = new ScannedRows();
-  readonly #known: (readonly string[])[] = [];
+  readonly #rollups = new ScannedRollups();
+  readonly #valuesBySeries: (readonly string[])[] = [];
 
   constructor(field: GroupField) {
     this.#field = field;
   }
 
-  ofSpan(scope: Scope, bytes: Buffer, fields: SpanFields): GroupTexts {
-    const series = this.#rows.seriesOf(scope, bytes, fields);
-    const labels = this.#rows.labels[series] ?? null;
-    const text = labels === null ? null : textOfLabels(this.#field, labels);
-    return (this.#known[series] ??= text === null ? none : [text]);
+  read(scope: Scope, bytes: Buffer, fields: SpanFields): SpanGroupValues {
+    const series = this.#rollups.getSeriesIndex(scope, bytes, fields);
+    const labels = this.#rollups.labels[series] ?? null;
+    const value = labels === null ? null : getLabelValue(this.#field, labels);
+    return (this.#valuesBySeries[series] ??= value === null ? noValues : [value]);
   }
 }
 
-class AttributeTexts implements GroupValues {
-  readonly #found = new Set<string>();
-  readonly #values: AttributeMatcher;
+class AttributeValueReader implements GroupValueReader {
+  readonly #collected = new Set<string>();
+  readonly #collector: AttributeMatcher;
   readonly #exists: AttributeMatcher;
-  readonly #shared = new WeakMap<Scope, GroupTexts>();
+  readonly #valuesByScope = new WeakMap<Scope, SpanGroupValues>();
 
   constructor(key: string) {
-    const note = (text: string): boolean => {
-      if (text.length <= valueCharactersMax && !text.includes(replacementCharacter)) this.#found.add(text);
-      // So the search for a value that passes goes on to the next.
+    const collect = (text: string): boolean => {
+      if (text.length <= maxGroupValueCharacters && !text.includes(replacementCharacter)) this.#collected.add(text);
+      // Report a mismatch, so that the matcher continues with the next value.
       return false;
     };
-    this.#values = new AttributeMatcher(key, {
-      string: (bytes, start, end) => note(decodeUtf8Range(bytes, start, end)),
-      bool: (value) => note(String(value)),
-      integer: (high, low) => note(String(joinInt64(high, low))),
-      // Adding zero turns negative zero into zero. No query finds NaN or an infinity.
-      double: (value) => Number.isFinite(value) && note(String(value + 0)),
+    this.#collector = new AttributeMatcher(key, {
+      string: (bytes, start, end) => collect(decodeUtf8Range(bytes, start, end)),
+      bool: (value) => collect(String(value)),
+      integer: (high, low) => collect(String(joinInt64(high, low))),
+      // Adding zero turns negative zero into zero. No query can match NaN or an infinity.
+      double: (value) => Number.isFinite(value) && collect(String(value + 0)),
     });
     this.#exists = new AttributeMatcher(key, null);
   }
 
-  ofSpan(scope: Scope, bytes: Buffer, { attributes }: SpanFields): GroupTexts {
-    let shared = this.#shared.get(scope);
-    if (shared === undefined) this.#shared.set(scope, (shared = this.#inScope(scope)));
-    this.#found.clear();
-    this.#values.matches(bytes, attributes);
-    const own = [...this.#found];
-    if (own.length > 0) return (shared ?? none).length === 0 ? own : [...new Set([...own, ...(shared ?? none)])];
-    return shared ?? (this.#exists.matches(bytes, attributes) ? none : null);
+  read(scope: Scope, bytes: Buffer, { attributes }: SpanFields): SpanGroupValues {
+    let scopeValues = this.#valuesByScope.get(scope);
+    if (scopeValues === undefined) this.#valuesByScope.set(scope, (scopeValues = this.#readScope(scope)));
+    this.#collected.clear();
+    this.#collector.matches(bytes, attributes);
+    const spanValues = [...this.#collected];
+    if (spanValues.length > 0)
+      return (scopeValues ?? noValues).length === 0
+        ? spanValues
+        : [...new Set([...spanValues, ...(scopeValues ?? noValues)])];
+    return scopeValues ?? (this.#exists.matches(bytes, attributes) ? noValues : null);
   }
 
-  #inScope({ resourceBytes, scopeBytes }: Scope): GroupTexts {
+  #readScope({ resourceBytes, scopeBytes }: Scope): SpanGroupValues {
     const [resource, scope] = [getResourceAttributes(resourceBytes), getScopeAttributes(scopeBytes)];
-    this.#found.clear();
-    this.#values.matches(resourceBytes, resource);
-    this.#values.matches(scopeBytes, scope);
+    this.#collected.clear();
+    this.#collector.matches(resourceBytes, resource);
+    this.#collector.matches(scopeBytes, scope);
     const exists = this.#exists.matches(resourceBytes, resource) || this.#exists.matches(scopeBytes, scope);
-    return exists ? [...this.#found] : null;
+    return exists ? [...this.#collected] : null;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The spans that match a query, by the values of a field or an attribute: how many there were over time, how many failed, and
- * how long they took.
+ * Groups the spans that match a query by a field or an attribute, and reports the counts, errors and durations of each
+ * group.
  */
 import {
   type DurationHistogram,
@@ -23,7 +23,13 @@ import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
-import { type GroupTexts, groupValues, type GroupValues, namesOfOthers, textOfLabels } from './group-values.ts';
+import {
+  type SpanGroupValues,
+  createGroupValueReader,
+  type GroupValueReader,
+  fieldsLostInOverflow,
+  getLabelValue,
+} from './group-values.ts';
 import {
   addCounts,
   compareStrings,
@@ -31,14 +37,14 @@ import {
   mergeCounted,
   mergeMore,
   mergeSummarisedFrom,
-  type Summarised,
+  type RollupCoverage,
 } from './merge.ts';
 
 export interface SpanSeries {
-  /** One number for each step. */
+  /** One count per step. */
   readonly calls: readonly number[];
   readonly errors: readonly number[];
-  /** Those of the whole time. */
+  /** One histogram for the whole time range. */
   readonly fineDurations: DurationHistogram;
 }
 
@@ -47,105 +53,108 @@ export interface SpanGroup extends SpanSeries {
 }
 
 export interface SpanGroups {
-  /** The largest first. */
+  /** In descending order of size. */
   readonly groups: readonly SpanGroup[];
-  /** Spans that are in none of them, but have the attribute. null: there are none. */
+  /** The spans that have the attribute but are in none of the listed groups, or null if there are none. */
   readonly others: SpanSeries | null;
-  /** Spans without the attribute. */
+  /** The spans that lack the attribute, or null if there are none. */
   readonly without: SpanSeries | null;
-  /** A group can have more spans than it says. */
+  /** Whether the counts of a group may be too low. */
   readonly hasMore: boolean;
 }
 
-export interface Grouped {
+export interface GroupRequest {
   readonly key: GroupKey;
   readonly steps: TimeSteps;
-  /** Groups that are listed. */
+  /** Maximum number of groups to list. */
   readonly limit: number;
 }
 
-/** Different values that are counted. If there are more, those with the fewest spans are no longer told apart. */
-const valuesMax = 20_000;
+/** Beyond this many distinct values, the smallest groups are folded into `others`. */
+const maxDistinctValues = 20_000;
 
-/** Groups in one answer with so many steps. */
-export const groupsMax = (steps: number): number =>
+/** Returns the maximum number of groups in a response with the given number of steps. */
+export const computeMaxGroups = (steps: number): number =>
   Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / steps));
 
-export interface SpanGroupsAnswer extends Summarised, Omit<SpanGroups, 'hasMore'> {
+export interface SpanGroupsResult extends RollupCoverage, Omit<SpanGroups, 'hasMore'> {
   readonly counted: CountAccuracy;
 }
 
-/** See `aggregate`. */
-export function groupedSpans(view: ReadView, query: TraceCondition, grouped: Grouped): Promise<Aggregated<SpanGroups>> {
-  const { key, steps } = grouped;
+export function groupSpans(
+  view: ReadView,
+  query: TraceCondition,
+  groupRequest: GroupRequest,
+): Promise<Aggregated<SpanGroups>> {
+  const { key, steps } = groupRequest;
   const request = { condition: getPrimarySpanCondition(query), time: steps.time, steps, needsSpans: !('field' in key) };
-  return aggregate(view, request, () => new GroupSums(grouped));
+  return aggregate(view, request, () => new GroupAggregator(groupRequest));
 }
 
-interface SpansAlike {
+interface SpanBatch {
   readonly step: number;
   readonly durations: DurationHistogram;
   readonly isError: boolean;
   readonly spans: number;
 }
 
-/** Most values have few spans, so only what is there takes space. */
-class SeriesSum {
+/** Sparse, because most values have few spans. */
+class SeriesAccumulator {
   spans = 0;
   readonly #calls = new Map<number, number>();
   readonly #errors = new Map<number, number>();
   readonly #durations = new HistogramAccumulator();
 
-  add({ step, durations, isError, spans }: SpansAlike): void {
+  add({ step, durations, isError, spans }: SpanBatch): void {
     this.spans += spans;
-    addTo(this.#calls, step, spans);
-    if (isError) addTo(this.#errors, step, spans);
+    increment(this.#calls, step, spans);
+    if (isError) increment(this.#errors, step, spans);
     this.#durations.add(durations);
   }
 
-  join(other: SeriesSum): void {
+  merge(other: SeriesAccumulator): void {
     this.spans += other.spans;
     this.#durations.add(other.#durations);
-    for (const [step, spans] of other.#calls) addTo(this.#calls, step, spans);
-    for (const [step, spans] of other.#errors) addTo(this.#errors, step, spans);
+    for (const [step, spans] of other.#calls) increment(this.#calls, step, spans);
+    for (const [step, spans] of other.#errors) increment(this.#errors, step, spans);
   }
 
-  series(steps: number, scale: number): SpanSeries {
-    const scaled = (spans = 0): number => Math.round(spans * scale);
-    const overTime = (counts: ReadonlyMap<number, number>): number[] =>
-      Array.from({ length: steps }, (_, step) => scaled(counts.get(step)));
+  toSeries(steps: number, scale: number): SpanSeries {
+    const applyScale = (spans = 0): number => Math.round(spans * scale);
+    const toStepCounts = (counts: ReadonlyMap<number, number>): number[] =>
+      Array.from({ length: steps }, (_, step) => applyScale(counts.get(step)));
     const fineDurations = scaleHistogram(this.#durations, scale);
-    return { calls: overTime(this.#calls), errors: overTime(this.#errors), fineDurations };
+    return { calls: toStepCounts(this.#calls), errors: toStepCounts(this.#errors), fineDurations };
   }
 }
 
-function addTo(counts: Map<number, number>, at: number, spans: number): void {
-  counts.set(at, (counts.get(at) ?? 0) + spans);
+function increment(counts: Map<number, number>, step: number, spans: number): void {
+  counts.set(step, (counts.get(step) ?? 0) + spans);
 }
 
-export class GroupSums implements Aggregator<SpanGroups> {
-  readonly #grouped: Grouped;
-  readonly #values: GroupValues;
-  /** Spans with one value. */
-  readonly #single = new Map<string, SeriesSum>();
-  /** Spans with several, by all of them. */
-  readonly #several = new Map<string, { readonly texts: readonly string[]; readonly sum: SeriesSum }>();
-  readonly #others = new SeriesSum();
-  readonly #without = new SeriesSum();
+export class GroupAggregator implements Aggregator<SpanGroups> {
+  readonly #request: GroupRequest;
+  readonly #reader: GroupValueReader;
+  /** Spans with one value, by that value. */
+  readonly #singleValued = new Map<string, SeriesAccumulator>();
+  /** Spans with several values, by the set of values. */
+  readonly #multiValued = new Map<string, { readonly values: readonly string[]; readonly sum: SeriesAccumulator }>();
+  readonly #others = new SeriesAccumulator();
+  readonly #without = new SeriesAccumulator();
   hasMore = false;
   spans = 0;
 
-  constructor(grouped: Grouped) {
-    this.#grouped = grouped;
-    this.#values = groupValues(grouped.key);
+  constructor(request: GroupRequest) {
+    this.#request = request;
+    this.#reader = createGroupValueReader(request.key);
   }
 
   addRollup(labels: RollupLabels, row: Rollup): void {
-    const { key, steps } = this.#grouped;
+    const { key, steps } = this.#request;
     if (!('field' in key)) return;
-    if (labels.isOthers && namesOfOthers.has(key.field)) this.hasMore = true;
-    const text = textOfLabels(key.field, labels);
-    this.#add(text === null ? [] : [text], {
+    if (labels.isOthers && fieldsLostInOverflow.has(key.field)) this.hasMore = true;
+    const value = getLabelValue(key.field, labels);
+    this.#add(value === null ? [] : [value], {
       step: findStepIndex(steps, row.minute * minuteMs),
       durations: toDurationHistogram(row),
       isError: labels.status === statusCodes.error,
@@ -155,89 +164,93 @@ export class GroupSums implements Aggregator<SpanGroups> {
 
   addSpan(scope: Scope, bytes: Buffer, fields: SpanFields): void {
     const { startNs, durationNs, statusCode } = fields;
-    this.#add(this.#values.ofSpan(scope, bytes, fields), {
-      step: findStepIndex(this.#grouped.steps, Number(startNs / nsPerMs)),
+    this.#add(this.#reader.read(scope, bytes, fields), {
+      step: findStepIndex(this.#request.steps, Number(startNs / nsPerMs)),
       durations: toSingleValueHistogram(durationNs),
       isError: statusCode === statusCodes.error,
       spans: 1,
     });
   }
 
-  #add(texts: GroupTexts, spans: SpansAlike): void {
-    if (spans.step < 0) return;
-    this.spans += spans.spans;
-    this.#sumOf(texts).add(spans);
+  #add(values: SpanGroupValues, batch: SpanBatch): void {
+    if (batch.step < 0) return;
+    this.spans += batch.spans;
+    this.#getAccumulator(values).add(batch);
   }
 
-  #sumOf(texts: GroupTexts): SeriesSum {
-    if (texts === null) return this.#without;
-    const [text] = texts;
-    if (text === undefined) return this.#others;
-    if (this.#single.size + this.#several.size >= valuesMax) this.#forgetSmall();
-    if (texts.length === 1) {
-      let single = this.#single.get(text);
-      if (single === undefined) this.#single.set(text, (single = new SeriesSum()));
+  #getAccumulator(values: SpanGroupValues): SeriesAccumulator {
+    if (values === null) return this.#without;
+    const [value] = values;
+    if (value === undefined) return this.#others;
+    if (this.#singleValued.size + this.#multiValued.size >= maxDistinctValues) this.#evictSmallGroups();
+    if (values.length === 1) {
+      let single = this.#singleValued.get(value);
+      if (single === undefined) this.#singleValued.set(value, (single = new SeriesAccumulator()));
       return single;
     }
-    const ordered = texts.toSorted();
-    const id = JSON.stringify(ordered);
-    let several = this.#several.get(id);
-    if (several === undefined) this.#several.set(id, (several = { texts: ordered, sum: new SeriesSum() }));
-    return several.sum;
+    const sorted = values.toSorted();
+    const id = JSON.stringify(sorted);
+    let multi = this.#multiValued.get(id);
+    if (multi === undefined) this.#multiValued.set(id, (multi = { values: sorted, sum: new SeriesAccumulator() }));
+    return multi.sum;
   }
 
-  /** Those with the fewest spans, half of all, become others. */
-  #forgetSmall(): void {
+  /** Folds the smaller half of the groups into `others`. */
+  #evictSmallGroups(): void {
     this.hasMore = true;
-    const all = [
-      ...Array.from(this.#single, ([id, sum]) => ({ sum, forget: () => this.#single.delete(id) })),
-      ...Array.from(this.#several, ([id, { sum }]) => ({ sum, forget: () => this.#several.delete(id) })),
-    ].toSorted((one, other) => one.sum.spans - other.sum.spans);
-    for (const { sum, forget } of all.slice(0, valuesMax / 2)) {
-      this.#others.join(sum);
-      forget();
+    const groups = [
+      ...Array.from(this.#singleValued, ([id, sum]) => ({ sum, evict: () => this.#singleValued.delete(id) })),
+      ...Array.from(this.#multiValued, ([id, { sum }]) => ({ sum, evict: () => this.#multiValued.delete(id) })),
+    ].toSorted((a, b) => a.sum.spans - b.sum.spans);
+    for (const { sum, evict } of groups.slice(0, maxDistinctValues / 2)) {
+      this.#others.merge(sum);
+      evict();
     }
   }
 
-  /** All spans of each value. */
-  #byText(): ReadonlyMap<string, SeriesSum> {
-    const sums = new Map(this.#single);
-    const joined = new Set<string>();
-    for (const { texts, sum } of this.#several.values())
-      for (const text of texts) {
-        if (!joined.has(text)) {
-          const alone = sums.get(text);
-          sums.set(text, new SeriesSum());
-          if (alone !== undefined) sums.get(text)?.join(alone);
-          joined.add(text);
+  /** Returns the totals per value. A span with several values counts toward each of them. */
+  #sumByValue(): ReadonlyMap<string, SeriesAccumulator> {
+    const sums = new Map(this.#singleValued);
+    const copied = new Set<string>();
+    for (const { values, sum } of this.#multiValued.values())
+      for (const value of values) {
+        if (!copied.has(value)) {
+          const single = sums.get(value);
+          sums.set(value, new SeriesAccumulator());
+          if (single !== undefined) sums.get(value)?.merge(single);
+          copied.add(value);
         }
-        sums.get(text)?.join(sum);
+        sums.get(value)?.merge(sum);
       }
     return sums;
   }
 
   result(scale: number): SpanGroups {
-    const { steps, limit } = this.#grouped;
-    const sums = this.#byText();
+    const { steps, limit } = this.#request;
+    const sums = this.#sumByValue();
     const listed = [...sums]
-      .toSorted(([one, { spans: a }], [other, { spans: b }]) => b - a || (one < other ? -1 : 1))
+      .toSorted(
+        ([valueA, { spans: spansA }], [valueB, { spans: spansB }]) => spansB - spansA || (valueA < valueB ? -1 : 1),
+      )
       .slice(0, limit);
-    const names = new Set(listed.map(([text]) => text));
-    const others = new SeriesSum();
-    others.join(this.#others);
-    for (const [text, sum] of this.#single) if (!names.has(text)) others.join(sum);
-    for (const { texts, sum } of this.#several.values()) if (!texts.some((text) => names.has(text))) others.join(sum);
-    const seriesIn = (sum: SeriesSum): SpanSeries | null => (sum.spans === 0 ? null : sum.series(steps.count, scale));
+    const names = new Set(listed.map(([value]) => value));
+    const others = new SeriesAccumulator();
+    others.merge(this.#others);
+    for (const [value, sum] of this.#singleValued) if (!names.has(value)) others.merge(sum);
+    for (const { values, sum } of this.#multiValued.values())
+      if (!values.some((value) => names.has(value))) others.merge(sum);
+    const toOptionalSeries = (sum: SeriesAccumulator): SpanSeries | null =>
+      sum.spans === 0 ? null : sum.toSeries(steps.count, scale);
     return {
-      groups: listed.map(([value, sum]) => ({ value, ...sum.series(steps.count, scale) })),
-      others: seriesIn(others),
-      without: seriesIn(this.#without),
+      groups: listed.map(([value, sum]) => ({ value, ...sum.toSeries(steps.count, scale) })),
+      others: toOptionalSeries(others),
+      without: toOptionalSeries(this.#without),
       hasMore: this.hasMore,
     };
   }
 }
 
-/** Drops the other fields of a cell's response, such as a query that names only that cell's values. */
+/** Drops the other fields of a cell's response, such as a query that lists only that cell's values. */
 const pickCounts = ({ calls, errors, fineDurations }: SpanSeries): SpanSeries => ({ calls, errors, fineDurations });
 
 const addSeries = <Series extends SpanSeries>(a: Series, b: SpanSeries): Series => ({
@@ -247,14 +260,14 @@ const addSeries = <Series extends SpanSeries>(a: Series, b: SpanSeries): Series 
   fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
 });
 
-const sumSeries = (all: readonly SpanSeries[]): SpanSeries | null =>
-  all.length === 0 ? null : all.map(pickCounts).reduce((a, b) => addSeries(a, b));
+const sumSeries = (list: readonly SpanSeries[]): SpanSeries | null =>
+  list.length === 0 ? null : list.map(pickCounts).reduce((a, b) => addSeries(a, b));
 
 /**
  * Each result should list as many groups as its cell allows. A span with several values counts in `others` once for each
  * value that `limit` cuts off.
  */
-export function mergeGroups(results: readonly SpanGroupsAnswer[], limit: number): SpanGroupsAnswer {
+export function mergeGroups(results: readonly SpanGroupsResult[], limit: number): SpanGroupsResult {
   const cellGroups = results.flatMap(({ groups }) =>
     groups.map((group) => ({ value: group.value, ...pickCounts(group) })),
   );
@@ -263,7 +276,7 @@ export function mergeGroups(results: readonly SpanGroupsAnswer[], limit: number)
     .toSorted((a, b) => b.spans - a.spans || compareStrings(a.group.value, b.group.value))
     .map(({ group }) => group);
   // A cell that truncated its list may have unlisted spans of a value that another cell lists.
-  const isTruncated = results.some(({ groups }) => groups.length >= groupsMax(groups[0]?.calls.length ?? 1));
+  const isTruncated = results.some(({ groups }) => groups.length >= computeMaxGroups(groups[0]?.calls.length ?? 1));
   return {
     groups: merged.slice(0, limit),
     others: sumSeries([...merged.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),

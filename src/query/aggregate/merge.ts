@@ -7,25 +7,25 @@ import { addToBucket, sumCounts } from '../counts.ts';
 import type { Sample } from '../scan/sample.ts';
 
 /** `more` is present if the result omits something. */
-export interface More {
+export interface MoreFlag {
   readonly more?: true;
 }
 
-export interface Summarised extends More {
+export interface RollupCoverage extends MoreFlag {
   /** The time in ms from which the result is complete, or null if all of it is. */
   readonly summarisedFrom: number | null;
 }
 
-export interface Sampled extends More {
+export interface SampleCoverage extends MoreFlag {
   readonly sample: Sample;
 }
 
-export const moreIf = (hasMore: boolean): More => (hasMore ? { more: true } : {});
+export const toMoreFlag = (hasMore: boolean): MoreFlag => (hasMore ? { more: true } : {});
 
-export const mergeMore = (results: readonly More[], isTruncated = false): More =>
-  moreIf(isTruncated || results.some(({ more }) => more === true));
+export const mergeMore = (results: readonly MoreFlag[], isTruncated = false): MoreFlag =>
+  toMoreFlag(isTruncated || results.some(({ more }) => more === true));
 
-export function mergeSummarisedFrom(results: readonly Summarised[]): number | null {
+export function mergeSummarisedFrom(results: readonly RollupCoverage[]): number | null {
   const times = results.flatMap(({ summarisedFrom }) => summarisedFrom ?? []);
   return times.length === 0 ? null : Math.max(...times);
 }
@@ -34,20 +34,20 @@ export function mergeSummarisedFrom(results: readonly Summarised[]): number | nu
 export const mergeProgress = (searchedToNs: readonly (bigint | null)[]): bigint | null =>
   searchedToNs.reduce((a, b) => (a === null || (b !== null && b > a) ? b : a), null);
 
-export const mergeSamples = (results: readonly Sampled[]): Sample => ({
+export const mergeSamples = (results: readonly SampleCoverage[]): Sample => ({
   blocks: sumCounts(results.map(({ sample }) => sample.blocks)),
   of: sumCounts(results.map(({ sample }) => sample.of)),
 });
 
 /** A cell that needed no sample does not report its number of blocks. */
-export function mergeOptionalSamples(results: readonly Partial<Sampled>[]): { readonly sample?: Sample } {
+export function mergeOptionalSamples(results: readonly Partial<SampleCoverage>[]): { readonly sample?: Sample } {
   const sampled = results.flatMap(({ sample }) => (sample === undefined ? [] : [{ sample }]));
   return sampled.length === 0 ? {} : { sample: mergeSamples(sampled) };
 }
 
 export function addCounts(a: readonly number[], b: readonly number[]): number[] {
   const sum = [...a];
-  for (const [at, count] of b.entries()) addToBucket(sum, at, count);
+  for (const [index, count] of b.entries()) addToBucket(sum, index, count);
   return sum;
 }
 

@@ -1,13 +1,14 @@
 /**
- * What AI agents used: calls, failures, time, tokens and money, by model, tool, agent, user or conversation. Model calls are counted
- * trace by trace, because only a whole trace shows which spans report the same tokens. The newest traces come first.
+ * Aggregates the usage of AI agents (calls, errors, time, tokens and cost) by model, tool, agent, user or conversation.
+ * Model calls are counted trace by trace, newest first, because only a whole trace shows which spans report the same
+ * tokens.
  */
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { overlaps, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { SeenSpans } from '../aggregate/repeated-spans.ts';
-import { SpansOfTraces } from '../aggregate/spans-over-time.ts';
+import { SpanDeduplicator } from '../aggregate/resent-spans.ts';
+import { TraceSpanFeeder } from '../aggregate/span-histogram.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
@@ -20,65 +21,77 @@ import type { SpanSlice } from '../scan/trace-spans.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { readShort } from '../traceql/stored-span.ts';
-import { type CostOf, findTraceCalls, readCallSpans, toCallSpan, toUsage, type TraceCall } from './trace-calls.ts';
-import { type SummedUsage, UsageSums } from './usage-sums.ts';
+import {
+  type CallCostEstimator,
+  findTraceCalls,
+  readCallSpans,
+  toCallSpan,
+  toUsage,
+  type TraceCall,
+} from './trace-calls.ts';
+import { type SummedUsage, UsageAccumulator } from './usage-accumulator.ts';
 
-/** By what calls are counted together. */
+/** The keys by which usage can be grouped. */
 export const usageKeys = ['model', 'tool', 'agent', 'user', 'conversation', 'trace'] as const;
 export type UsageKey = (typeof usageKeys)[number];
 
 export interface AgentUsage extends SummedUsage {
-  /** All calls that began later are counted: ns since the Unix epoch. null: all are. */
+  /**
+   * All calls that started after this time, in ns since the Unix epoch, were counted. Null if the result is complete.
+   */
   readonly searchedToNs: bigint | null;
-  /** With `defersTotals`: the traces whose totals were left out. */
+  /** Present with `defersTotals`: the traces whose totals were omitted. */
   readonly deferredTraces?: readonly string[];
 }
 
-/** Which calls count. */
-export interface WantedCalls {
+/** Selects the calls to count. */
+export interface CallSelection {
   readonly condition: SpanCondition;
-  /** Only in traces that meet this; null: in all. */
+  /** Restricts the count to matching traces. Null selects all traces. */
   readonly traces: TraceCondition | null;
 }
 
-export const allCalls: WantedCalls = { condition: everySpan, traces: null };
+export const allCalls: CallSelection = { condition: everySpan, traces: null };
 
 /**
- * What a query means for calls. Many SDKs name the agent or the conversation only on one span of a trace, so these words choose whole
- * traces. null: it has other conditions about traces.
+ * Converts a query into a selection of calls. Many SDKs record the agent or conversation on only one span of a trace,
+ * so those keywords select whole traces. Returns null if the query has any other conditions on traces.
  */
-export function wantedCalls(query: TraceCondition): WantedCalls | null {
+export function toCallSelection(query: TraceCondition): CallSelection | null {
   if (hasOnlySpanConditions(query)) {
     const condition = getPrimarySpanCondition(query);
     return isTraceScoped(condition) ? { condition: everySpan, traces: query } : { condition, traces: null };
   }
-  const parts = query.kind === 'and' ? query.of : [query];
-  const [first, ...others] = parts.filter(
-    (one) => !((one.kind === 'some' || one.kind === 'none') && isTraceScoped(one.spans)),
+  const operands = query.kind === 'and' ? query.of : [query];
+  const [first, ...others] = operands.filter(
+    (operand) => !((operand.kind === 'some' || operand.kind === 'none') && isTraceScoped(operand.spans)),
   );
   if (others.length > 0 || (first !== undefined && first.kind !== 'some')) return null;
   return { condition: first?.spans ?? everySpan, traces: query };
 }
 
-export interface AskedUsage {
-  readonly calls: WantedCalls;
+export interface UsageRequest {
+  readonly calls: CallSelection;
   readonly steps: TimeSteps;
   readonly by: UsageKey;
-  readonly costOf: CostOf;
-  /** For one of several cells. Another cell may have the calls that an agent's total includes, so the gateway counts totals itself. */
+  readonly estimateCost: CallCostEstimator;
+  /**
+   * Set when a gateway queries several cells. Another cell may hold the calls that an agent's total includes, so the
+   * gateway counts totals itself.
+   */
   readonly defersTotals?: boolean;
 }
 
-const deferredTracesMax = 10_000;
+const maxDeferredTraces = 10_000;
 
-export async function agentUsage(asked: AskedUsage, options: SearchOptions): Promise<AgentUsage> {
-  if (asked.by === 'tool') return countToolCalls(asked, options);
-  const { calls, steps, defersTotals = false } = asked;
-  const sums = new UsageSums(steps.count);
+export async function computeAgentUsage(request: UsageRequest, options: SearchOptions): Promise<AgentUsage> {
+  if (request.by === 'tool') return countToolCalls(request, options);
+  const { calls, steps, defersTotals = false } = request;
+  const sums = new UsageAccumulator(steps.count);
   const deferred = new Set<string>();
-  const counter = new ModelCallCounter(asked, sums, (call, traceId) => {
+  const counter = new ModelCallCounter(request, sums, (call, traceId) => {
     if (!defersTotals || !call.isTotal) return true;
-    if (deferred.size < deferredTracesMax) deferred.add(traceId);
+    if (deferred.size < maxDeferredTraces) deferred.add(traceId);
     else sums.markIncomplete();
     return false;
   });
@@ -87,40 +100,43 @@ export async function agentUsage(asked: AskedUsage, options: SearchOptions): Pro
     ...options,
     visit: (traceId, spans) => counter.add(traceId, spans),
   });
-  return { ...sums.answer(), searchedToNs, ...(defersTotals && { deferredTraces: [...deferred] }) };
+  return { ...sums.result(), searchedToNs, ...(defersTotals && { deferredTraces: [...deferred] }) };
 }
 
-/** Adds the model calls of traces to `sums`: those that `accepts` returns true for, if one of their spans meets the condition. */
+/** Adds a model call to `sums` if one of its spans meets the condition and `accepts` returns true for it. */
 export class ModelCallCounter {
-  readonly #asked: AskedUsage;
-  readonly #sums: UsageSums;
+  readonly #request: UsageRequest;
+  readonly #sums: UsageAccumulator;
   readonly #accepts: (call: TraceCall<SpanSlice>, traceId: string) => boolean;
   readonly #matcher: SpanMatcher;
   readonly #fields = new SpanFields();
-  /** Two instrumentations without a common parent span put the same call into two traces. */
+  /** By response ID. Two instrumentations without a common parent span record the same call in two traces. */
   readonly #responses = new Map<string, Pick<ReportingSpan, 'name' | 'startNs' | 'endNs'>>();
 
-  constructor(asked: AskedUsage, sums: UsageSums, accepts: (call: TraceCall<SpanSlice>, traceId: string) => boolean) {
-    this.#asked = asked;
+  constructor(
+    request: UsageRequest,
+    sums: UsageAccumulator,
+    accepts: (call: TraceCall<SpanSlice>, traceId: string) => boolean,
+  ) {
+    this.#request = request;
     this.#sums = sums;
     this.#accepts = accepts;
-    this.#matcher = compileSpanCondition(asked.calls.condition);
+    this.#matcher = compileSpanCondition(request.calls.condition);
   }
 
-  /** A job that can pause. */
   *add(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
-    const { steps, by, costOf } = this.#asked;
+    const { steps, by, estimateCost } = this.#request;
     for (const call of findTraceCalls(yield* readCallSpans(spans))) {
       const [{ startNs }] = call.spans;
       if (startNs < steps.time.fromNs || startNs > steps.time.toNs) continue;
       if (
         !call.spans.some(({ source }) => this.#matches(source)) ||
         !this.#accepts(call, traceId) ||
-        this.#isRepeated(call)
+        this.#isDuplicate(call)
       )
         continue;
       const value = by === 'trace' ? traceId : by === 'tool' ? null : call[by];
-      this.#sums.addCall(toUsage(call, value, costOf), findStepIndex(steps, Number(startNs / nsPerMs)));
+      this.#sums.addCall(toUsage(call, value, estimateCost), findStepIndex(steps, Number(startNs / nsPerMs)));
       yield;
     }
   }
@@ -130,40 +146,43 @@ export class ModelCallCounter {
     return this.#matcher.forScope(scope).matches(bytes, this.#fields);
   }
 
-  #isRepeated({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<SpanSlice>): boolean {
+  #isDuplicate({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<SpanSlice>): boolean {
     if (responseId === null) return false;
-    const known = this.#responses.get(responseId);
-    if (known !== undefined && known.name !== name && overlaps(known, { startNs, endNs })) return true;
+    const previous = this.#responses.get(responseId);
+    if (previous !== undefined && previous.name !== name && overlaps(previous, { startNs, endNs })) return true;
     if (this.#responses.size < limits.countedSpansToldApart) this.#responses.set(responseId, { name, startNs, endNs });
     return false;
   }
 }
 
-async function countToolCalls({ calls, steps, costOf }: AskedUsage, options: SearchOptions): Promise<AgentUsage> {
+async function countToolCalls(
+  { calls, steps, estimateCost }: UsageRequest,
+  options: SearchOptions,
+): Promise<AgentUsage> {
   const { time } = steps;
-  const sums = new UsageSums(steps.count);
-  const seen = new SeenSpans(limits.countedSpansToldApart);
+  const sums = new UsageAccumulator(steps.count);
+  const seen = new SpanDeduplicator(limits.countedSpansToldApart);
   const addSpan: SpanVisitor = (scope, bytes, fields) => {
     if (!seen.isNew(scope, bytes, fields)) return;
     const span = toCallSpan(readShort({ scope, bytes, start: fields.start, end: fields.end }), null);
     if (span.metadata?.kind !== 'tool') return;
-    const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, costOf);
+    const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, estimateCost);
     sums.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
   };
   const condition: SpanCondition = { kind: 'and', of: [calls.condition, buildCallCondition('tool')] };
-  const spans = new SpansOfTraces({ kind: 'some', spans: condition }, time, { addSpan });
+  const feeder = new TraceSpanFeeder({ kind: 'some', spans: condition }, time, { addSpan });
   const searchedToNs =
     calls.traces === null
       ? (await scanSpans({ condition, time }, options, addSpan)).searchedToNs
-      : await visitTraces(calls.traces, time, { ...options, visit: (_, found) => spans.add(found) });
-  return { ...sums.answer(), searchedToNs };
+      : await visitTraces(calls.traces, time, { ...options, visit: (_, traceSpans) => feeder.add(traceSpans) });
+  return { ...sums.result(), searchedToNs };
 }
 
-/** Resolves with the time down to which all matching traces were visited, or null if none are left. */
+/** Resolves with the time after which all matching traces were visited, or with null if none remain. */
 async function visitTraces(traces: TraceCondition, time: TimeRangeNs, options: SearchOptions): Promise<bigint | null> {
-  const found = search({ traces, time, limit: Infinity, after: null }, options);
+  const results = search({ traces, time, limit: Infinity, after: null }, options);
   for (;;) {
-    const step = await found.next();
+    const step = await results.next();
     if (step.done === true) return step.value.searchedToNs;
   }
 }

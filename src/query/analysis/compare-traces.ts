@@ -1,4 +1,4 @@
-/** Says how some traces differ from others, from a sample of both. */
+/** Finds how one set of traces differs from another, from a sample of each. */
 import { limits } from '../../common/limits.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
@@ -9,95 +9,96 @@ import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { type TraceDifference, TraceDifferences } from './trace-differences.ts';
+import { type TraceDifference, DifferenceAnalyzer } from './trace-differences.ts';
 
-/** Two kinds of traces. */
-export interface ComparedTraces {
+/** `inside` selects the traces of interest, and `outside` the control group. */
+export interface TraceComparisonRequest {
   readonly inside: TraceCondition;
   readonly outside: TraceCondition;
   readonly time: TimeRangeNs;
   /**
-   * Traces outside have the operations of the spans that `inside` counts, and have them equally often. Otherwise an operation that
-   * always takes long would be the reason for whatever is slow.
+   * Stratifies the outside sample so that it has the same mix of operations as the spans that `inside` selects.
+   * Otherwise an operation that is always slow would appear to explain any slowness.
    */
-  readonly isAlike: boolean;
-  /** See `TraceDifferences.comparing`. */
-  readonly isGiven: (condition: SpanCondition) => boolean;
+  readonly isStratified: boolean;
+  /** See `DifferenceAnalyzer.compare`. */
+  readonly isImplied: (condition: SpanCondition) => boolean;
 }
 
-export interface ComparedSamples {
+export interface TraceComparison {
   readonly inside: TraceSample;
   readonly outside: TraceSample;
   readonly differences: readonly TraceDifference[];
 }
 
-export async function compareTraces(compared: ComparedTraces, options: SearchOptions): Promise<ComparedSamples> {
-  const { inside, outside, time, isAlike, isGiven } = compared;
-  const found = new TraceDifferences();
+export async function compareTraces(request: TraceComparisonRequest, options: SearchOptions): Promise<TraceComparison> {
+  const { inside, outside, time, isStratified, isImplied } = request;
+  const analyzer = new DifferenceAnalyzer();
   const maxTraces = limits.comparedTracesMax;
-  const samples = isAlike
-    ? await sampleAlike(compared, found, options)
+  const samples = isStratified
+    ? await sampleStratified(request, analyzer, options)
     : await Promise.all([
-        sampleTraces({ traces: inside, time, maxTraces, visit: (spans) => found.add('inside', spans) }, options),
-        sampleTraces({ traces: outside, time, maxTraces, visit: (spans) => found.add('outside', spans) }, options),
+        sampleTraces({ traces: inside, time, maxTraces, visit: (spans) => analyzer.add('inside', spans) }, options),
+        sampleTraces({ traces: outside, time, maxTraces, visit: (spans) => analyzer.add('outside', spans) }, options),
       ]);
-  const differences = await options.executor.run(found.comparing(isGiven));
+  const differences = await options.executor.run(analyzer.compare(isImplied));
   return { inside: samples[0], outside: samples[1], differences };
 }
 
-async function sampleAlike(
-  { inside, outside, time }: ComparedTraces,
-  found: TraceDifferences,
+async function sampleStratified(
+  { inside, outside, time }: TraceComparisonRequest,
+  analyzer: DifferenceAnalyzer,
   options: SearchOptions,
 ): Promise<[TraceSample, TraceSample]> {
   const operations = new OperationCounts(inside);
   const nowMs = options.clock.monotonicMs();
-  const ours = await sampleTraces(
+  const insideSample = await sampleTraces(
     {
       traces: inside,
       time,
       maxTraces: limits.comparedTracesMax,
       *visit(spans) {
         operations.add(spans);
-        yield* found.add('inside', spans);
+        yield* analyzer.add('inside', spans);
       },
     },
-    // The others need time, too.
+    // Leave half of the time for the outside sample.
     { ...options, untilMs: nowMs + (options.untilMs - nowMs) / 2 },
   );
-  // More others make a few traces clearer.
-  const each = Math.max(1, Math.floor(limits.comparedTracesMax / Math.max(1, ours.traces)));
+  // A larger control group gives a small inside sample more statistical power.
+  const outsidePerInside = Math.max(1, Math.floor(limits.comparedTracesMax / Math.max(1, insideSample.traces)));
   const seen = new Set<string>();
-  // On a busy node, the first operation would take all the time, and then seem to be the difference.
-  const shareOf = (turns: number): number => {
+  // Divide the time evenly. On a busy node, the first operation would use all of it and then appear to be the
+  // difference.
+  const splitDeadline = (remainingSamples: number): number => {
     const now = options.clock.monotonicMs();
-    return now + Math.max(0, options.untilMs - now) / turns;
+    return now + Math.max(0, options.untilMs - now) / remainingSamples;
   };
-  const sampleOthers = (traces: TraceCondition, maxTraces: number, turns: number): Promise<TraceSample> =>
+  const sampleOutside = (traces: TraceCondition, maxTraces: number, remainingSamples: number): Promise<TraceSample> =>
     sampleTraces(
       {
         traces,
         time,
         maxTraces,
         visit(spans, traceId) {
-          // It can have several of the operations.
+          // A trace can contain several of the operations.
           if (seen.has(traceId)) return [];
           seen.add(traceId);
-          return found.add('outside', spans);
+          return analyzer.add('outside', spans);
         },
       },
-      { ...options, untilMs: shareOf(turns) },
+      { ...options, untilMs: splitDeadline(remainingSamples) },
     );
   const { counts } = operations;
-  for (const [at, { condition, traces }] of counts.entries())
-    await sampleOthers(narrowQuery(outside, condition), each * traces, counts.length - at);
-  // Of an operation that always fails, there are no others. Then it is the difference.
-  const wanted = each * ours.traces;
-  const rest = seen.size < wanted ? await sampleOthers(outside, wanted - seen.size, 1) : null;
-  return [ours, { traces: seen.size, isAll: seen.size >= wanted || rest?.isAll === true }];
+  for (const [index, { condition, traces }] of counts.entries())
+    await sampleOutside(narrowQuery(outside, condition), outsidePerInside * traces, counts.length - index);
+  // An operation that always fails has no outside traces. Fill up with others, so that it shows up as the difference.
+  const targetSize = outsidePerInside * insideSample.traces;
+  const rest = seen.size < targetSize ? await sampleOutside(outside, targetSize - seen.size, 1) : null;
+  return [insideSample, { traces: seen.size, isAll: seen.size >= targetSize || rest?.isAll === true }];
 }
 
-/** In how many traces an operation is the first that makes them match. */
+/** Counts traces by the operation of their first matching span. */
 class OperationCounts {
   readonly #matcher: SpanMatcher;
   readonly #fields = new SpanFields();
@@ -107,9 +108,9 @@ class OperationCounts {
     this.#matcher = compileSpanCondition(getPrimarySpanCondition(traces));
   }
 
-  /** Those in the most traces first. */
+  /** In descending order of traces. */
   get counts(): { readonly condition: SpanCondition; readonly traces: number }[] {
-    return [...this.#counts.values()].toSorted((one, other) => other.traces - one.traces);
+    return [...this.#counts.values()].toSorted((a, b) => b.traces - a.traces);
   }
 
   add(spans: readonly SpanSlice[]): void {
@@ -129,8 +130,8 @@ class OperationCounts {
 
   #count(service: string, operation: string): void {
     const key = `${service}\0${operation}`;
-    const known = this.#counts.get(key);
-    if (known !== undefined) known.traces += 1;
+    const existing = this.#counts.get(key);
+    if (existing !== undefined) existing.traces += 1;
     else
       this.#counts.set(key, {
         condition: {

@@ -1,6 +1,6 @@
 /**
- * How many spans each one of a sample stands for. The index knows how many there are of each service, kind and operation. So the calls
- * of a large import count as they are, and not as if the whole log were like it.
+ * Computes sampling weights by post-stratification. The rollups give the true span count of each service, kind and
+ * operation, so a large import in the sample is not extrapolated to the whole log.
  */
 import { nsPerMinute } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
@@ -12,41 +12,41 @@ import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { isLongService } from '../language/long-service.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 
-/** Spans of a sample that have the same service, kind and operation. */
+/** The sampled spans that have the same service, kind and operation. */
 export interface SampledSeries {
-  readonly number: number;
+  readonly id: number;
   readonly group: SampledGroup;
   spans: number;
 }
 
-/** Those with the same service and kind. */
+/** The sampled spans that have the same service and kind. */
 interface SampledGroup {
   readonly series: Map<string, SampledSeries>;
-  /** The index does not keep the name of the service. */
-  readonly isLong: boolean;
+  /** Whether the service name is too long for the index. */
+  readonly hasLongName: boolean;
   spans: number;
 }
 
-const kindMax = 7;
-const keyOf = (service: string, kind: number): string => `${kind} ${service}`;
+const maxKind = 7;
+const toGroupKey = (service: string, kind: number): string => `${kind} ${service}`;
 
 export class SampledSpans {
   readonly #groups = new Map<string, SampledGroup>();
-  #series = 0;
-  /** Those that count. */
+  #nextSeriesId = 0;
+  /** The number of spans passed to `count`. */
   spans = 0;
 
-  /** `fields` has read the span in `bytes`. */
-  seriesOf(service: string, bytes: Uint8Array, { nameOffset, nameLength, kind }: SpanFields): SampledSeries {
-    const key = keyOf(service, Math.min(kind >>> 0, kindMax));
+  /** `fields` must already have been read from the span in `bytes`. */
+  getSeries(service: string, bytes: Uint8Array, { nameOffset, nameLength, kind }: SpanFields): SampledSeries {
+    const key = toGroupKey(service, Math.min(kind >>> 0, maxKind));
     let group = this.#groups.get(key);
     if (group === undefined)
-      this.#groups.set(key, (group = { series: new Map(), isLong: isLongService(service), spans: 0 }));
+      this.#groups.set(key, (group = { series: new Map(), hasLongName: isLongService(service), spans: 0 }));
     const operation = decodeUtf8Range(bytes, nameOffset, nameOffset + Math.min(nameLength, nameBytesMax));
     let series = group.series.get(operation);
     if (series === undefined) {
-      group.series.set(operation, (series = { number: this.#series, group, spans: 0 }));
-      this.#series += 1;
+      group.series.set(operation, (series = { id: this.#nextSeriesId, group, spans: 0 }));
+      this.#nextSeriesId += 1;
     }
     return series;
   }
@@ -57,37 +57,37 @@ export class SampledSpans {
     series.spans += 1;
   }
 
-  groupOf({ service, kind }: RollupLabels): SampledGroup | undefined {
-    return this.#groups.get(keyOf(service, kind));
+  findGroup({ service, kind }: RollupLabels): SampledGroup | undefined {
+    return this.#groups.get(toGroupKey(service, kind));
   }
 }
 
 export class SpanWeights implements Aggregator<SpanWeights> {
   readonly #sampled: SampledSpans;
   /** The share of each minute that lies in the time range. */
-  readonly #shares = new Map<number, number>();
+  readonly #minuteShares = new Map<number, number>();
   readonly #time: TimeRangeNs;
   readonly #stored = new Map<SampledSeries, number>();
-  /** Stored spans of operations that the sample does not have. */
-  readonly #others = new Map<SampledGroup, number>();
-  /** About how many spans of this time are stored. */
+  /** The number of stored spans of operations that are missing from the sample. */
+  readonly #storedUnsampled = new Map<SampledGroup, number>();
+  /** The estimated number of stored spans in the time range. */
   spans = 0;
 
-  /** Each span of the sample stands for stored ones that started in `time`. */
+  /** The weights scale `sampled` to the stored spans that start in `time`. */
   constructor(sampled: SampledSpans, time: TimeRangeNs) {
     this.#sampled = sampled;
     this.#time = time;
   }
 
   addRollup(labels: RollupLabels | null, row: Rollup): void {
-    const share = this.#shares.get(row.minute) ?? this.#shareOf(row.minute);
-    this.#shares.set(row.minute, share);
+    const share = this.#minuteShares.get(row.minute) ?? this.#computeMinuteShare(row.minute);
+    this.#minuteShares.set(row.minute, share);
     const spans = share * countRollupSpans(row);
     this.spans += spans;
-    const group = labels === null ? undefined : this.#sampled.groupOf(labels);
+    const group = labels === null ? undefined : this.#sampled.findGroup(labels);
     const series = group?.series.get(labels?.operation ?? '');
-    if (series !== undefined && series.spans > 0) addTo(this.#stored, series, spans);
-    else if (group !== undefined) addTo(this.#others, group, spans);
+    if (series !== undefined && series.spans > 0) increment(this.#stored, series, spans);
+    else if (group !== undefined) increment(this.#storedUnsampled, group, spans);
   }
 
   addUnlabeled(row: Rollup): void {
@@ -98,8 +98,7 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     return this;
   }
 
-  /** How much of a minute is in the time. */
-  #shareOf(minute: number): number {
+  #computeMinuteShare(minute: number): number {
     const startNs = BigInt(minute) * nsPerMinute;
     const { fromNs, toNs } = this.#time;
     const from = fromNs > startNs ? fromNs : startNs;
@@ -107,18 +106,21 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     return end <= from ? 0 : Number(end - from) / Number(nsPerMinute);
   }
 
-  /** How many calls one of the sample stands for. `sides`: its spans. The rarer kind of span says most about it. */
-  of(sides: readonly SampledSeries[]): number {
+  /**
+   * Returns the number of calls that one sampled call represents. `sides` are the series of its spans, of which the
+   * rarest gives the best estimate.
+   */
+  getWeight(sides: readonly SampledSeries[]): number {
     const [rarest] = sides
-      .filter(({ group, spans }) => spans > 0 && !group.isLong)
+      .filter(({ group, spans }) => spans > 0 && !group.hasLongName)
       .map((series) => ({ series, stored: this.#stored.get(series) ?? 0 }))
-      .toSorted((one, other) => one.stored - other.stored);
+      .toSorted((a, b) => a.stored - b.stored);
     if (rarest === undefined) return this.spans / Math.max(1, this.#sampled.spans);
     const { series, stored } = rarest;
-    return stored / series.spans + (this.#others.get(series.group) ?? 0) / series.group.spans;
+    return stored / series.spans + (this.#storedUnsampled.get(series.group) ?? 0) / series.group.spans;
   }
 }
 
-function addTo<Key>(sums: Map<Key, number>, key: Key, spans: number): void {
+function increment<Key>(sums: Map<Key, number>, key: Key, spans: number): void {
   sums.set(key, (sums.get(key) ?? 0) + spans);
 }

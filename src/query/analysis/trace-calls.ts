@@ -1,4 +1,4 @@
-/** Finds the model calls in the stored spans of one trace, and prices them. */
+/** Finds the model calls in the stored spans of one trace, and computes their cost. */
 import type { ModelUsage } from '../../common/api-types.ts';
 import { type CallMetadata, readCallMetadata } from '../../otlp/agents/call.ts';
 import {
@@ -17,10 +17,10 @@ import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 import { readShort } from '../traceql/stored-span.ts';
-import { keptValue, together } from './usage-sums.ts';
+import { replaceLongValue, mergeUsage } from './usage-accumulator.ts';
 
 /** Returns the cost in US dollars of a call whose spans report none, or null if it is unknown. */
-export type CostOf = (call: BilledCall) => number | null;
+export type CallCostEstimator = (call: BilledCall) => number | null;
 
 /** Some SDKs put these only on the span of the agent that makes a call. */
 const inheritedFacts = ['agent', 'user', 'conversation'] as const;
@@ -33,8 +33,8 @@ export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<Dec
 
 export type TraceCall<Source> = ModelCall<CallSpan<Source>> & Inherited;
 
-const spansPerStep = 16;
-const relevant = compileSpanCondition({
+const spansPerYield = 16;
+const callSpanMatcher = compileSpanCondition({
   kind: 'or',
   of: [usageReportCondition, buildCallCondition('agent'), buildCallCondition('tool')],
 });
@@ -50,16 +50,16 @@ export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<
   metadata: readCallMetadata(span),
 });
 
-/** Decodes only the spans that can affect the calls. The others just connect the tree. A job that can pause. */
+/** Decodes only the spans that can affect the calls. The others just connect the tree. */
 export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, CallSpan<SpanSlice>[], void> {
   const fields = new SpanFields();
   const result: CallSpan<SpanSlice>[] = [];
-  for (const [at, source] of spans.entries()) {
-    if (at % spansPerStep === 0) yield;
+  for (const [index, source] of spans.entries()) {
+    if (index % spansPerYield === 0) yield;
     const { scope, bytes, start, end } = source;
     fields.read(bytes, start, end);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs, endNs } = fields;
-    if (relevant.forScope(scope).matches(bytes, fields)) result.push(toCallSpan(readShort(source), source));
+    if (callSpanMatcher.forScope(scope).matches(bytes, fields)) result.push(toCallSpan(readShort(source), source));
     else {
       const spanId = bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes);
       const parentSpanId = bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
@@ -81,8 +81,9 @@ export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): read
     walkTree(spans, ({ startNs }) => startNs),
     ({ span, depth }) => {
       const { metadata } = span;
-      const above = contexts[depth - 1] ?? common;
-      const context = metadata?.kind === 'agent' ? buildInherited((name) => metadata[name] ?? above[name]) : above;
+      const parentContext = contexts[depth - 1] ?? common;
+      const context =
+        metadata?.kind === 'agent' ? buildInherited((name) => metadata[name] ?? parentContext[name]) : parentContext;
       contexts[depth] = context;
       return { ...span, depth, context };
     },
@@ -102,40 +103,40 @@ const buildInherited = (get: (name: keyof Inherited) => string | null): Inherite
 });
 
 /** Returns null if the call used no tokens, or has no known price. */
-export const priceCall = (call: BilledCall, costOf: CostOf): number | null =>
-  call.cost ?? (hasTokens(call.tokens) ? costOf(call) : null);
+export const priceCall = (call: BilledCall, estimateCost: CallCostEstimator): number | null =>
+  call.cost ?? (hasTokens(call.tokens) ? estimateCost(call) : null);
 
 /** A call that failed without tokens is free. One that succeeded without them, as streams often do, has an unknown cost. */
 export const isBillable = ({ tokens, spans: [span] }: Pick<TraceCall<unknown>, 'tokens' | 'spans'>): boolean =>
   hasTokens(tokens) || (!span.isError && span.metadata?.kind === 'model');
 
-const nothing = { calls: 0, read: 0, cached: 0, written: 0 };
+const noUsage = { calls: 0, read: 0, cached: 0, written: 0 };
 
 /** `value` is the key by which the call is grouped. */
 export function toUsage(
   call: BilledCall & Pick<TraceCall<unknown>, 'spans'>,
   value: string | null,
-  costOf: CostOf,
+  estimateCost: CallCostEstimator,
 ): ModelUsage {
   const [{ startNs, endNs, isError }] = call.spans;
   const used = { calls: 1, ...sumTokens([call]) };
-  const cost = priceCall(call, costOf);
+  const cost = priceCall(call, estimateCost);
   return {
-    value: value && keptValue(value),
-    model: call.model && keptValue(call.model),
+    value: value && replaceLongValue(value),
+    model: call.model && replaceLongValue(call.model),
     ...used,
     errors: isError ? 1 : 0,
     tookNs: Math.max(0, Number(endNs - startNs)),
     cost,
-    unpriced: cost === null && isBillable(call) ? used : nothing,
+    unpriced: cost === null && isBillable(call) ? used : noUsage,
     overTime: null,
   };
 }
 
 /** Returns the sum of all model calls in a trace, or null if it has none. */
-export function sumTraceUsage(spans: readonly DecodedSpan[], costOf: CostOf): ModelUsage | null {
+export function sumTraceUsage(spans: readonly DecodedSpan[], estimateCost: CallCostEstimator): ModelUsage | null {
   const [first, ...others] = findTraceCalls(spans.map((span) => toCallSpan(span, null))).map((call) =>
-    toUsage(call, call.model, costOf),
+    toUsage(call, call.model, estimateCost),
   );
-  return first === undefined ? null : others.reduce(together, first);
+  return first === undefined ? null : others.reduce(mergeUsage, first);
 }

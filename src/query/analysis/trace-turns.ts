@@ -1,6 +1,6 @@
 /**
- * What AI agents were asked in each trace that a search finds, what went wrong, and what it cost. Of other traces, it looks only at
- * the names of attributes.
+ * Summarizes the AI agent turn in each trace that a search returns: the user's prompt, any failure, and the cost.
+ * Traces without agent calls are rejected by their attribute names, without being decoded.
  */
 import type { TurnOverview } from '../../common/api-types.ts';
 import { type CallMetadata, readCall } from '../../otlp/agents/call.ts';
@@ -9,115 +9,132 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import { hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
-import { type CallSpan, type CostOf, findTraceCalls, isBillable, priceCall, toCallSpan } from './trace-calls.ts';
+import {
+  type CallSpan,
+  type CallCostEstimator,
+  findTraceCalls,
+  isBillable,
+  priceCall,
+  toCallSpan,
+} from './trace-calls.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 import { readShort, readStored } from '../traceql/stored-span.ts';
 
-const spansPerStep = 64;
-/** A larger trace would take too long. */
-const spansMax = 5_000;
-/** Each call repeats the history. So the first ones have what was asked, and those with very long texts are not worth the wait. */
-const [askedSpansMax, askedBytesMax] = [4, 1024 * 1024];
-const charactersMax = 300;
+const spansPerYield = 64;
+/** Larger traces would take too long, and are skipped. */
+const maxSpansPerTrace = 5_000;
+/**
+ * Each call repeats the conversation history, so the first few contain the prompt. Very large spans are too slow to
+ * decode.
+ */
+const [maxPromptSpans, maxPromptSpanBytes] = [4, 1024 * 1024];
+const maxExcerptCharacters = 300;
 
-const calls = compileSpanCondition({ kind: 'or', of: [usageReportCondition, buildCallCondition('tool')] });
+const callMatcher = compileSpanCondition({ kind: 'or', of: [usageReportCondition, buildCallCondition('tool')] });
 
-/** A call of a model, a tool or an agent. Its texts are read again when they are needed. */
-interface FoundCall {
-  readonly found: SpanSlice;
+/** A call of a model, a tool or an agent. Its messages are decoded from `slice` on demand. */
+interface AgentCall {
+  readonly slice: SpanSlice;
   readonly startNs: bigint;
   readonly facts: CallMetadata;
-  /** null: it did not fail. */
+  /** Null if the call succeeded. */
   readonly error: string | null;
 }
 
-export class TraceTurns {
-  readonly #costOf: CostOf;
-  readonly #found = new Map<string, TurnOverview>();
+export class TurnCollector {
+  readonly #estimateCost: CallCostEstimator;
+  readonly #turns = new Map<string, TurnOverview>();
   readonly #fields = new SpanFields();
 
-  constructor(costOf: CostOf) {
-    this.#costOf = costOf;
+  constructor(estimateCost: CallCostEstimator) {
+    this.#estimateCost = estimateCost;
   }
 
-  /** Takes the spans of a trace that a search has found: see `SearchOptions`. */
+  /** The `visit` callback of `SearchOptions`. */
   readonly visit = (traceId: string, spans: readonly SpanSlice[]): Iterable<void, void> =>
-    this.#reading(traceId, spans);
+    this.#collect(traceId, spans);
 
-  *#reading(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
-    if (spans.length > spansMax || !(yield* this.#hasCalls(spans))) return;
-    const all: FoundCall[] = [];
+  *#collect(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
+    if (spans.length > maxSpansPerTrace || !(yield* this.#hasCalls(spans))) return;
+    const agentCalls: AgentCall[] = [];
     const tree: CallSpan<null>[] = [];
-    for (const found of spans) {
-      const span = readShort(found);
+    for (const slice of spans) {
+      const span = readShort(slice);
       const callSpan = toCallSpan(span, null);
       tree.push(callSpan);
       const { metadata } = callSpan;
-      if (metadata !== null) all.push(foundCall(found, span, metadata));
+      if (metadata !== null) agentCalls.push(toAgentCall(slice, span, metadata));
       yield;
     }
-    all.sort((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0));
-    this.#found.set(traceId, { ...(yield* asked(all)), ...this.#summed(all, tree) });
+    agentCalls.sort((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0));
+    this.#turns.set(traceId, { ...(yield* extractPrompts(agentCalls)), ...this.#summarize(agentCalls, tree) });
   }
 
   *#hasCalls(spans: readonly SpanSlice[]): Generator<void, boolean, void> {
-    for (const [at, { scope, bytes, start, end }] of spans.entries()) {
-      if (at % spansPerStep === 0) yield;
+    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+      if (index % spansPerYield === 0) yield;
       this.#fields.read(bytes, start, end);
-      if (calls.forScope(scope).matches(bytes, this.#fields)) return true;
+      if (callMatcher.forScope(scope).matches(bytes, this.#fields)) return true;
     }
     return false;
   }
 
-  #summed(all: readonly FoundCall[], tree: readonly CallSpan<null>[]): Omit<TurnOverview, 'asked' | 'first'> {
+  #summarize(agentCalls: readonly AgentCall[], tree: readonly CallSpan<null>[]): Omit<TurnOverview, 'asked' | 'first'> {
     const models = findTraceCalls(tree);
-    const costs = models.flatMap((call) => priceCall(call, this.#costOf) ?? []);
-    const unpricedCalls = models.filter((call) => isBillable(call) && priceCall(call, this.#costOf) === null).length;
-    const firstOf = (fact: 'agent' | 'conversation'): string | null =>
-      all.find(({ facts }) => facts[fact] !== null)?.facts[fact] ?? null;
+    const costs = models.flatMap((call) => priceCall(call, this.#estimateCost) ?? []);
+    const unpricedCalls = models.filter(
+      (call) => isBillable(call) && priceCall(call, this.#estimateCost) === null,
+    ).length;
+    const findFirst = (fact: 'agent' | 'conversation'): string | null =>
+      agentCalls.find(({ facts }) => facts[fact] !== null)?.facts[fact] ?? null;
     return {
-      agent: firstOf('agent'),
-      conversation: firstOf('conversation'),
-      failed: failureIn(all),
+      agent: findFirst('agent'),
+      conversation: findFirst('conversation'),
+      failed: findFailure(agentCalls),
       tokens: models.reduce((sum, { tokens }) => sum + tokens.read + tokens.written, 0),
       cost: costs.length === 0 ? null : costs.reduce((sum, cost) => sum + cost, 0),
       ...(costs.length > 0 && unpricedCalls > 0 && { unpricedCalls }),
     };
   }
 
-  /** null: no agent called anything in it, or the trace is too large. */
-  of(traceId: string): TurnOverview | null {
-    return this.#found.get(traceId) ?? null;
+  /** Returns null if the trace has no agent calls or is too large. */
+  get(traceId: string): TurnOverview | null {
+    return this.#turns.get(traceId) ?? null;
   }
 }
 
-const foundCall = (found: SpanSlice, span: DecodedSpan, facts: CallMetadata): FoundCall => ({
-  found,
+const toAgentCall = (slice: SpanSlice, span: DecodedSpan, facts: CallMetadata): AgentCall => ({
+  slice,
   facts,
   startNs: span.startTimeUnixNano,
   error: hasFailed(span) ? describeFailure(span) : null,
 });
 
-/** What people said, as the first call has it. */
-function* asked(all: readonly FoundCall[]): Generator<void, Pick<TurnOverview, 'asked' | 'first'>, void> {
-  const short = all.filter(({ found: { start, end } }) => end - start <= askedBytesMax);
-  for (const { found } of short.filter(({ facts }) => facts.kind !== 'tool').slice(0, askedSpansMax)) {
-    const said = (readCall(readStored(found))?.input ?? [])
+/** Returns the last (`asked`) and first user message in the input of the earliest call that has any. */
+function* extractPrompts(
+  agentCalls: readonly AgentCall[],
+): Generator<void, Pick<TurnOverview, 'asked' | 'first'>, void> {
+  const smallCalls = agentCalls.filter(({ slice: { start, end } }) => end - start <= maxPromptSpanBytes);
+  for (const { slice } of smallCalls.filter(({ facts }) => facts.kind !== 'tool').slice(0, maxPromptSpans)) {
+    const messages = (readCall(readStored(slice))?.input ?? [])
       .filter(({ role }) => role === 'user')
       .map(({ parts }) => parts.flatMap((part) => (part.kind === 'text' ? part.text : [])).join('\n'))
       .filter((text) => text.trim() !== '');
     yield;
-    if (said.length > 0) return { asked: beginningOf(said.at(-1)), first: beginningOf(said[0]) };
+    if (messages.length > 0) return { asked: toExcerpt(messages.at(-1)), first: toExcerpt(messages[0]) };
   }
   return { asked: null, first: null };
 }
 
-const beginningOf = (text = ''): string => text.slice(0, charactersMax).toWellFormed();
+const toExcerpt = (text = ''): string => text.slice(0, maxExcerptCharacters).toWellFormed();
 
-/** A model that refused is usually asked again, so only the last call of one counts. */
-function failureIn(all: readonly FoundCall[]): TurnOverview['failed'] {
-  const last = all.findLast(({ facts }) => facts.kind === 'model');
-  const failed = all.find(({ facts, error }) => facts.kind === 'tool' && error !== null) ?? last;
+/**
+ * Returns the first failed tool call, or else the last model call if it failed. Earlier model failures are usually
+ * retried.
+ */
+function findFailure(agentCalls: readonly AgentCall[]): TurnOverview['failed'] {
+  const last = agentCalls.findLast(({ facts }) => facts.kind === 'model');
+  const failed = agentCalls.find(({ facts, error }) => facts.kind === 'tool' && error !== null) ?? last;
   if (failed === undefined || failed.error === null) return null;
-  return { name: failed.facts.toolName ?? failed.facts.model, error: beginningOf(failed.error) };
+  return { name: failed.facts.toolName ?? failed.facts.model, error: toExcerpt(failed.error) };
 }

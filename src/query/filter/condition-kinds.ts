@@ -44,14 +44,15 @@ interface ConditionHandler {
 }
 
 /** Partially evaluates a condition for a scope. Returns a boolean if the scope decides it for all of its spans. */
-export type ScopePredicate = (scope: DecodedScope) => boolean | ResidualPredicate;
+export type ScopePredicate = (scope: ScopeFields) => boolean | ResidualPredicate;
 
-export interface DecodedScope extends Scope {
+export interface ScopeFields extends Scope {
   readonly service: Uint8Array;
   readonly resource: AttributeRanges;
   readonly scope: AttributeRanges;
 }
 
+/** The part of a condition that remains to be tested on each span once the scope is known. */
 export interface ResidualPredicate {
   /** Bytes that every matching span of the scope contains, or null if none are known. */
   readonly requiredSubstring: Buffer | null;

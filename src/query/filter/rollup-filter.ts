@@ -31,7 +31,7 @@ export class RollupFilter {
   }
 
   /** Returns null if no span of the row can match. */
-  matching(row: Rollup): RollupMatch | null {
+  match(row: Rollup): RollupMatch | null {
     const { series, buckets, counts } = row;
     let seriesVerdict = this.#seriesVerdicts[series];
     if (seriesVerdict === undefined) this.#seriesVerdicts[series] = seriesVerdict = this.#evaluate(series);

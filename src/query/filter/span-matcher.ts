@@ -7,7 +7,7 @@ import { ScopeTable, type Scope } from '../../store/blocks/scope-table.ts';
 import {
   getConditionHandler,
   type ScopePredicate,
-  type DecodedScope,
+  type ScopeFields,
   type ResidualPredicate,
 } from './condition-kinds.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -58,7 +58,7 @@ function toScopeMatcher(result: boolean | ResidualPredicate): ScopeMatcher {
   return { verdict: result ? 'all' : 'none', requiredSubstring: null, matches: () => result };
 }
 
-function decodeScope({ resourceBytes, scopeBytes }: Scope): DecodedScope {
+function decodeScope({ resourceBytes, scopeBytes }: Scope): ScopeFields {
   const resource = getResourceAttributes(resourceBytes);
   return {
     resourceBytes,

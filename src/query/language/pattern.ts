@@ -1,7 +1,7 @@
 /**
  * Compiles RE2 patterns. A simple pattern costs less than 0.1 µs per byte, and is tested against whole strings. The
- * cost of others can grow with the product of string length and pattern size, so both are limited to keep any one test
- * well below a second.
+ * cost of others can grow with the product of string length and pattern size, so both are limited and no test takes
+ * seconds.
  */
 import { RE2JS } from 're2js';
 import { limits } from '../../common/limits.ts';

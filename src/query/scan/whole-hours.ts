@@ -16,9 +16,9 @@ export class WholeHours {
   readonly #partialHours: ReadonlySet<number>;
   readonly #partialRanges: readonly TimeRangeNs[];
 
-  private constructor(selectPartial: ReadonlySet<number>) {
-    this.#partialHours = selectPartial;
-    this.#partialRanges = [...selectPartial].map((hour) => ({
+  private constructor(partialHours: ReadonlySet<number>) {
+    this.#partialHours = partialHours;
+    this.#partialRanges = [...partialHours].map((hour) => ({
       fromNs: BigInt(hour) * nsPerHour,
       toNs: BigInt(hour + 1) * nsPerHour - 1n,
     }));
@@ -27,14 +27,13 @@ export class WholeHours {
   /** Returns null if most hours are partial, so that hourly rollups would not help. */
   static forSteps(steps: TimeSteps): WholeHours | null {
     const { fromMs, stepMs, count, time } = steps;
-    const selectPartial = new Set<number>();
-    for (const ns of [time.fromNs, time.toNs + 1n])
-      if (ns % nsPerHour !== 0n) selectPartial.add(Number(ns / nsPerHour));
+    const partialHours = new Set<number>();
+    for (const ns of [time.fromNs, time.toNs + 1n]) if (ns % nsPerHour !== 0n) partialHours.add(Number(ns / nsPerHour));
     for (let step = 0; step <= count; step += 1) {
       const ms = fromMs + step * stepMs;
-      if (ms % hourMs !== 0) selectPartial.add(Math.floor(ms / hourMs));
+      if (ms % hourMs !== 0) partialHours.add(Math.floor(ms / hourMs));
     }
-    return 2 * selectPartial.size * hourMs > getStepsEndMs(steps) - fromMs ? null : new WholeHours(selectPartial);
+    return 2 * partialHours.size * hourMs > getStepsEndMs(steps) - fromMs ? null : new WholeHours(partialHours);
   }
 
   #isInPartialHour(minute: number): boolean {

@@ -121,7 +121,7 @@ export class MatchingSpanCollector {
 }
 
 /** Sorts by descending rank and truncates to `count`, in place. */
-function keepTop(items: Ranked[], maxSpansPerTrace: number): void {
+function keepTop(items: Ranked[], count: number): void {
   items.sort((a, b) => (a.rank > b.rank ? -1 : a.rank < b.rank ? 1 : 0));
-  items.length = Math.min(items.length, maxSpansPerTrace);
+  items.length = Math.min(items.length, count);
 }

@@ -2,7 +2,7 @@
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { parseGroupKey } from '../language/group-key.ts';
-import { type GroupValues, groupValues } from '../aggregate/group-values.ts';
+import { type GroupValueReader, createGroupValueReader } from '../aggregate/group-values.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 
 /** The distinct values of each column, in span order. Columns without values are omitted. */
@@ -13,15 +13,17 @@ const maxValuesPerColumn = 5;
 const spansPerYield = 64;
 
 /** `names` have the syntax of `parseGroupKey`. */
-const createColumnReaders = (names: readonly string[]): { readonly name: string; readonly reader: GroupValues }[] =>
-  names.map((name) => ({ name, reader: groupValues(parseGroupKey(name)) }));
+const createColumnReaders = (
+  names: readonly string[],
+): { readonly name: string; readonly reader: GroupValueReader }[] =>
+  names.map((name) => ({ name, reader: createGroupValueReader(parseGroupKey(name)) }));
 
 export function createSpanColumnReader(
   names: readonly string[],
 ): (scope: Scope, bytes: Buffer, fields: SpanFields) => ColumnValues {
   const readers = createColumnReaders(names);
   return (scope, bytes, fields) => {
-    const columns = readers.map(({ name, reader }) => [name, reader.ofSpan(scope, bytes, fields) ?? []] as const);
+    const columns = readers.map(({ name, reader }) => [name, reader.read(scope, bytes, fields) ?? []] as const);
     return Object.fromEntries(
       columns
         .filter(([, values]) => values.length > 0)
@@ -50,7 +52,7 @@ export class TraceColumns {
       this.#fields.read(bytes, start, end);
       for (const { reader, values } of columns)
         if (values.size < maxValuesPerColumn)
-          for (const value of reader.ofSpan(scope, bytes, this.#fields) ?? []) values.add(value);
+          for (const value of reader.read(scope, bytes, this.#fields) ?? []) values.add(value);
     }
     const nonEmpty = columns.filter(({ values }) => values.size > 0);
     this.#valuesByTrace.set(

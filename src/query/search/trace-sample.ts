@@ -44,10 +44,10 @@ export async function sampleTraces(
   };
   const slices = splitTimeRange(time, options);
   const tracesPerRound = options.remote === undefined ? batchSize : remoteBatchSize;
-  const pending: { readonly driverTime: TimeRangeNs; readonly after: SearchPosition | null }[] = computeSpreadOrder(
+  const pending: { readonly scanTime: TimeRangeNs; readonly after: SearchPosition | null }[] = computeSpreadOrder(
     slices.length,
     slices.length,
-  ).map((index) => ({ driverTime: slices[index] as TimeRangeNs, after: null }));
+  ).map((index) => ({ scanTime: slices[index] as TimeRangeNs, after: null }));
   for (let slice = pending.shift(); slice !== undefined; slice = pending.shift()) {
     // The remaining slices make up for those that have too few traces.
     const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seen.size) / (pending.length + 1)));

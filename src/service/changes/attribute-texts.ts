@@ -1,5 +1,5 @@
 /** Attributes that may tell calls apart: short texts, numbers and truth values. */
-import { textOf } from '../../query/aggregate/attribute-values.ts';
+import { formatAttributeValue } from '../../query/aggregate/attribute-values.ts';
 import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 
 /** Longer values are no names. */
@@ -15,6 +15,8 @@ export function addText(texts: Map<string, string>, bytes: Buffer, start: number
   const type = canonicalType(bytes, start, end);
   const isText = type === valueTypes.text;
   // Nearly all are texts. Before the text are two tags, each with a length.
-  const value = isText ? bytes.toString('utf8', keyEnd + 4, end) : textOf(type, bytes.subarray(start, end));
+  const value = isText
+    ? bytes.toString('utf8', keyEnd + 4, end)
+    : formatAttributeValue(type, bytes.subarray(start, end));
   texts.set(bytes.toString('utf8', start + 2, keyEnd), value);
 }

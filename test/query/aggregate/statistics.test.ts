@@ -9,16 +9,16 @@ import {
   type CallSeries,
   countCalls,
   type Grouping,
-  inAll,
+  forWholeService,
 } from '../../../src/query/aggregate/call-rates.ts';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
-import { CallSamples } from '../../../src/query/analysis/joined-calls.ts';
+import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { getDistinguishingAddress } from '../../../src/otlp/peer-address.ts';
-import { type SpansOverTime, spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
+import { type SpanHistogram, computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { getStepsEndMs, createStepsBetween, createStepsWithin } from '../../../src/query/scan/time-steps.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
@@ -75,7 +75,7 @@ async function rates(grouping: Grouping): Promise<CallSeries[]> {
 }
 
 /** The durations of a series as the exponents of its buckets. */
-function bucketsOf({ durations }: Pick<SpansOverTime, 'durations'>): number[][] {
+function bucketsOf({ durations }: Pick<SpanHistogram, 'durations'>): number[][] {
   return durations.map((step) => step.flatMap((count, bucket) => Array<number>(count).fill(bucket)));
 }
 
@@ -130,7 +130,7 @@ describe('calls, errors and durations', () => {
       }
     const labels = { service: 'loans', isCut: false, kind: 3, status: 0, isRoot: false, version: '', isOthers: false };
     const addressOf = (operation: string, to: string): string | undefined =>
-      byCall('loans').seriesOf({ ...labels, operation, to })?.to;
+      byCall('loans').getSeries({ ...labels, operation, to })?.to;
     expect(addressOf('GET', 'bureau.example')).toBe('bureau.example');
     // Machines come and go, and some names have the address already.
     expect(addressOf('GET', '10.0.0.1')).toBe('');
@@ -173,7 +173,7 @@ describe('calls, errors and durations', () => {
     expect(byName).toMatchObject({ series: [], hasMore: true });
     const ofOther = await countCalls(createTestView([window]), steps, byOperation('ads'));
     expect(ofOther).toMatchObject({ series: [], hasMore: false });
-    const whole = await countCalls(createTestView([window]), steps, inAll('cart'));
+    const whole = await countCalls(createTestView([window]), steps, forWholeService('cart'));
     expect(whole.series.map(({ calls }) => sumOf(calls))).toEqual([7]);
   });
 });
@@ -208,10 +208,10 @@ describe('matching spans over time', () => {
     }));
     const { traces } = parseQuery(text);
     const inSteps = all.filter((span) => stepOf(span) >= 0 && stepOf(span) < steps.count);
-    expect(sumOf((await spansOverTime(createTestView(closed), traces, whole)).counts)).toBe(
+    expect(sumOf((await computeSpanHistogram(createTestView(closed), traces, whole)).counts)).toBe(
       inSteps.filter(matching(text)).length,
     );
-    const found = await spansOverTime(createTestView(windows), traces, steps);
+    const found = await computeSpanHistogram(createTestView(windows), traces, steps);
     const isFound = matching(text);
     expect(found).toMatchObject({ counts: naiveCounts(isFound), counted: 'all', sample: null });
     expect(found.errors).toEqual(naiveCounts((span) => isFound(span) && isError(span)));
@@ -224,7 +224,7 @@ describe('matching spans over time', () => {
   test.each(['user.tier=gold', 'service:checkout >10ms', 'db.system=postgresql or service:cart'])(
     '%j is exact, because all blocks that may match are opened',
     async (text) => {
-      const found = await spansOverTime(createTestView(windows), parseQuery(text).traces, steps);
+      const found = await computeSpanHistogram(createTestView(windows), parseQuery(text).traces, steps);
       expect(found).toMatchObject({ counts: naiveCounts(matching(text)), counted: 'all', sample: null });
       expect(bucketsOf(found)).toEqual(naiveBuckets(matching(text)));
     },
@@ -244,16 +244,16 @@ describe('matching spans over time', () => {
   ])('the chart of %j has as many traces as the list', async (text) => {
     const query = parseQuery(text);
     const { length } = naiveSearch(all, query, time);
-    const { counts } = await spansOverTime(createTestView(windows), query.traces, steps);
+    const { counts } = await computeSpanHistogram(createTestView(windows), query.traces, steps);
     expect(sumOf(counts)).toBe(length);
   });
 
   test('a chart that takes long comes in parts, the newest time first', async () => {
     let nowMs = 0;
     const slow = { ...platform, clock: { monotonicMs: () => (nowMs += 0.6 * limits.searchWorkMs) } };
-    const parts: SpansOverTime[] = [];
+    const parts: SpanHistogram[] = [];
     const { traces } = parseQuery('user.tier=gold');
-    const found = await spansOverTime(createTestView(windows, slow), traces, steps, (part) => parts.push(part));
+    const found = await computeSpanHistogram(createTestView(windows, slow), traces, steps, (part) => parts.push(part));
     expect(parts.length).toBeGreaterThan(0);
     const expected = naiveCounts(matching('user.tier=gold'));
     let before = Infinity;
@@ -271,8 +271,8 @@ describe('matching spans over time', () => {
     if (newest === undefined || old === undefined) throw new Error('there are several windows');
     const unknown = { ...old, readRollups: async () => null };
     const { traces } = parseQuery('');
-    const found = await spansOverTime(createTestView([newest, unknown, ...rest]), traces, steps);
-    const without = await spansOverTime(createTestView([newest, ...rest]), traces, steps);
+    const found = await computeSpanHistogram(createTestView([newest, unknown, ...rest]), traces, steps);
+    const without = await computeSpanHistogram(createTestView([newest, ...rest]), traces, steps);
     expect(found).toEqual({ ...without, uncounted: [unknown] });
     const fromMs = computeCompleteFromMs(found.uncounted) ?? 0;
     expect(fromMs % minuteMs).toBe(0);
@@ -280,14 +280,14 @@ describe('matching spans over time', () => {
     expect(spans.every((span) => startOf(span) < BigInt(fromMs) * 1_000_000n)).toBe(true);
     // A window that has expired meanwhile is no reason to say so.
     const expired = { ...unknown, summary: async () => null };
-    expect((await spansOverTime(createTestView([expired]), traces, steps)).uncounted).toEqual([]);
+    expect((await computeSpanHistogram(createTestView([expired]), traces, steps)).uncounted).toEqual([]);
   });
 
   test('a span that was sent twice counts once, if spans are looked at', async () => {
     const { traces } = parseQuery('user.tier=gold');
-    const once = await spansOverTime(createTestView(windows), traces, steps);
+    const once = await computeSpanHistogram(createTestView(windows), traces, steps);
     expect(sumOf(once.counts)).toBeGreaterThan(0);
-    expect(await spansOverTime(createTestView([...windows, ...windows]), traces, steps)).toEqual(once);
+    expect(await computeSpanHistogram(createTestView([...windows, ...windows]), traces, steps)).toEqual(once);
   });
 });
 
@@ -319,7 +319,7 @@ describe('a sample', () => {
 
   test('is taken if too many spans may match, says its share, and is about right', async () => {
     const query = parseQuery('thread>=0').traces;
-    const { counts, counted, sample } = await spansOverTime(createTestView(large), query, whole);
+    const { counts, counted, sample } = await computeSpanHistogram(createTestView(large), query, whole);
     const { share } = counted as { readonly share: number };
     expect(share).toBeGreaterThan(0.05);
     expect(share).toBeLessThan(0.25);
@@ -327,19 +327,19 @@ describe('a sample', () => {
     const { length } = spans.filter(matching('thread>=0'));
     expect(Math.abs(sumOf(counts) / length - 1)).toBeLessThan(0.25);
     // Chance has no part in it.
-    expect(await spansOverTime(createTestView(large), query, whole)).toMatchObject({ counts, counted });
+    expect(await computeSpanHistogram(createTestView(large), query, whole)).toMatchObject({ counts, counted });
   });
 
   test('is not taken of fewer spans if the time is up: the newest steps are complete', async () => {
     let nowMs = 0;
     const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / 20) };
     const query = parseQuery('thread>=0').traces;
-    const { counts, uncounted } = await spansOverTime(
+    const { counts, uncounted } = await computeSpanHistogram(
       createTestView(blocks.windows, { ...platform, clock }),
       query,
       whole,
     );
-    const every = await spansOverTime(createTestView(blocks.windows), query, whole);
+    const every = await computeSpanHistogram(createTestView(blocks.windows), query, whole);
     expect(sumOf(every.counts)).toBe(spans.filter(matching('thread>=0')).length);
     const first = Math.ceil(((computeCompleteFromMs(uncounted) ?? 0) - whole.fromMs) / whole.stepMs);
     expect(first).toBeGreaterThan(0);
@@ -350,7 +350,7 @@ describe('a sample', () => {
   test('is not needed for a rare value in a large store, because few blocks can have it', async () => {
     const ids = spans.flatMap((span) => naiveAttributes(span).filter(({ key }) => key === 'order.id'));
     const text = `order.id=${ids[ids.length >> 1]?.value?.stringValue}`;
-    const { counts, counted } = await spansOverTime(createTestView(large), parseQuery(text).traces, whole);
+    const { counts, counted } = await computeSpanHistogram(createTestView(large), parseQuery(text).traces, whole);
     expect(counted).toBe('all');
     const { length } = spans.filter(matching(text));
     expect(length).toBeGreaterThan(0);
@@ -439,7 +439,7 @@ describe('calls without an address', () => {
 
   test('are those between two services, and those to databases', async () => {
     const asked = { fromNs: 0n, toNs: starts.at(-1) as bigint };
-    const { nodes, edges, sample } = await new CallSamples().find(createTestView(windows), asked);
+    const { nodes, edges, sample } = await new CallGraphSampler().sample(createTestView(windows), asked);
     expect(sample).toEqual({ spans: all.length, of: all.length });
     // Rows have the calls of these.
     const addressed = new Set(

@@ -47,7 +47,7 @@ test.each([60, 90, 1_000])('after %i steps, no route seems to be why traces are 
   const { differences } = await compareTraces(
     {
       ...{ inside: parseQuery('slow=yes').traces, outside: parseQuery('slow=no').traces },
-      ...{ time: { fromNs: 0n, toNs: 200n }, isAlike: true, isGiven: () => false },
+      ...{ time: { fromNs: 0n, toNs: 200n }, isStratified: true, isImplied: () => false },
     },
     createReadView({
       clock: { monotonicMs: () => (nowMs += 1) },

@@ -23,7 +23,7 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
 import { createReadView, type RemoteTraces, type RollupWindow } from '../../../src/query/read-view.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import { computeBaselines, slowForTheirKind } from '../../../src/query/aggregate/usual-durations.ts';
+import { computeBaselines, buildSlowCallCondition } from '../../../src/query/aggregate/baselines.ts';
 import { BankRound, roundMinutes, roundStartMs } from '../../service/changes/bank-round.ts';
 import { type Differences, pickBestDifference } from '../../../ui/views/traces/differences.ts';
 import { type PerOperationResult, compareByOperation } from '../../../ui/views/traces/per-operation-differences.ts';
@@ -137,12 +137,12 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
   const window = { readRollups: async () => rows, resentSpans: [], hour: null } as unknown as RollupWindow;
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const usual = await computeBaselines(createTestView([window]), time, query);
-  const slow = slowForTheirKind(usual.operations);
+  const slow = buildSlowCallCondition(usual.operations);
   const { inside, outside, differences } = await compareTraces(
     {
       ...{ inside: narrowQuery(query, slow), outside: narrowQuery(query, { kind: 'not', of: slow }) },
       time: { fromNs: traces[0]?.startNs ?? 0n, toNs: traces.at(-1)?.startNs ?? 0n },
-      ...{ isAlike: true, isGiven: () => false },
+      ...{ isStratified: true, isImplied: () => false },
     },
     createReadView({
       clock: { monotonicMs: () => 0 },

@@ -1,10 +1,10 @@
 /** A service whose name is longer than the index keeps must not make statistics read the spans of all others. */
 import { expect, test } from 'vitest';
-import { byService, countCalls, inAll } from '../../../src/query/aggregate/call-rates.ts';
+import { byService, countCalls, forWholeService } from '../../../src/query/aggregate/call-rates.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
-import { groupedSpans } from '../../../src/query/aggregate/grouped-spans.ts';
+import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
+import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
@@ -46,9 +46,7 @@ test('only blocks with such a service are read', async () => {
   const read = { hours: 0, blocks: 0 };
   const windows = readable(node, read);
   const grouped = { key: { field: 'service' }, steps, limit: 10 } as const;
-  const found = await node.machine.wait(
-    groupedSpans(createTestView(windows, platform), parseQuery('').traces, grouped),
-  );
+  const found = await node.machine.wait(groupSpans(createTestView(windows, platform), parseQuery('').traces, grouped));
   expect(found.groups.map(({ value, calls }) => [value, sumCounts(calls)])).toEqual([
     ['cart', count('cart')],
     [whole, count(whole)],
@@ -68,7 +66,7 @@ test('only blocks with such a service are read', async () => {
       .map((name) => [name, count(name), services.filter((one, at) => one === name && at % 2 === 0).length]),
   );
   expect(rates.hasMore).toBe(false);
-  const one = await node.machine.wait(countCalls(createTestView(windows, platform), steps, inAll(longName)));
+  const one = await node.machine.wait(countCalls(createTestView(windows, platform), steps, forWholeService(longName)));
   expect(sumCounts(one.series.flatMap(({ calls }) => calls))).toBe(count(longName));
 
   for (const [q, expected] of [
@@ -77,7 +75,7 @@ test('only blocks with such a service are read', async () => {
     [`service:${longName}`, count(longName)],
   ] as const) {
     const { counts } = await node.machine.wait(
-      spansOverTime(createTestView(windows, platform), parseQuery(q).traces, steps),
+      computeSpanHistogram(createTestView(windows, platform), parseQuery(q).traces, steps),
     );
     expect(sumCounts(counts), q).toBe(expected);
   }

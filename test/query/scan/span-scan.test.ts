@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { scanSpans } from '../../../src/query/scan/span-scan.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
-import { countRepeatedSpans } from '../../../src/query/aggregate/repeated-spans.ts';
+import { countResentSpans } from '../../../src/query/aggregate/resent-spans.ts';
 import { createReadView } from '../../../src/query/read-view.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
@@ -42,10 +42,7 @@ test('exports that came again at other times, or with other spans, are not read 
   });
   const count = (operation: string): Promise<number> =>
     node.machine.wait(
-      countRepeatedSpans(
-        { condition: { kind: 'operation', test: { kind: 'equals', text: operation } }, time },
-        options,
-      ),
+      countResentSpans({ condition: { kind: 'operation', test: { kind: 'equals', text: operation } }, time }, options),
     );
   expect([await count('job 2'), read]).toEqual([1, [4]]);
   expect([await count('job 1'), read]).toEqual([0, [4]]);

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { byService, countCalls } from '../../../src/query/aggregate/call-rates.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
-import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
+import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
 import { MetricAggregator, minuteSteps } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
@@ -73,7 +73,7 @@ test('after late spans, trims, restarts and rebuilds', async () => {
         const steps = createStepsBetween(fromMs, fromMs + 14 * hourMs, stepMs);
         const windows = readable(node, read);
         const { counts } = await machine.wait(
-          spansOverTime(createTestView(windows, machine.platform), everySpan, steps),
+          computeSpanHistogram(createTestView(windows, machine.platform), everySpan, steps),
         );
         expect(counts, `seed ${seed}, round ${round}, steps of ${stepMs}`).toEqual(scanned(node, steps));
         expect(await machine.wait(measured(windows, steps, machine.platform))).toEqual(counts);

@@ -1,7 +1,7 @@
 /** Calls without an address in a log of which only a sample is looked at, against a plain list of all calls that were sent. */
 import { expect, test } from 'vitest';
-import { CallSamples, type FoundCalls } from '../../../src/query/analysis/joined-calls.ts';
-import { sampledTraces } from '../../../src/query/analysis/service-map.ts';
+import { CallGraphSampler, type SampledCallGraph } from '../../../src/query/analysis/call-graph-sampler.ts';
+import { traceSamplingInterval } from '../../../src/query/analysis/call-graph.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
@@ -35,7 +35,7 @@ const idOf = (length: number): Buffer => Buffer.from(Array.from({ length }, () =
 function sampledTrace(): Buffer {
   for (;;) {
     const id = idOf(16);
-    if (computeFingerprint(id) % sampledTraces === 0) return id;
+    if (computeFingerprint(id) % traceSamplingInterval === 0) return id;
   }
 }
 
@@ -71,16 +71,16 @@ test('are about as many as were sent, also after large imports, and the same whe
     for (const node of nodes) await node.take(spans.flat());
   }
   const time = { fromNs: 0n, toNs: BigInt(nowMs) * 1_000_000n };
-  const answers: FoundCalls[] = [];
+  const answers: SampledCallGraph[] = [];
   for (const node of nodes) {
     const windows = readable(node, { hours: 0, blocks: 0 });
-    const samples = new CallSamples(8_000);
-    const find = (): Promise<FoundCalls> =>
-      node.machine.wait(samples.find(createTestView(windows, node.machine.platform), time));
+    const samples = new CallGraphSampler(8_000);
+    const find = (): Promise<SampledCallGraph> =>
+      node.machine.wait(samples.sample(createTestView(windows, node.machine.platform), time));
     answers.push(await find());
     expect(await find()).toEqual(answers.at(-1));
   }
-  const [{ edges, sample }, other] = answers as [FoundCalls, FoundCalls];
+  const [{ edges, sample }, other] = answers as [SampledCallGraph, SampledCallGraph];
   expect(other.edges).toEqual(edges);
   expect(sample.spans).toBeLessThan(sample.of / 2);
   const found = new Map(edges.map(({ from, to, calls }) => [`${from} > ${to}`, calls]));
@@ -100,18 +100,18 @@ test('on a node that is too busy for all blocks, those that it has seen are the 
   const time = { fromNs: 0n, toNs: BigInt(nowMs) * 1_000_000n };
   const windows = readable(node, { hours: 0, blocks: 0 });
   for (const runBytes of [1e9, 4_000]) {
-    const ask = (samples: CallSamples, isOver: boolean): Promise<FoundCalls> =>
-      samples.find(createTestView(windows, node.machine.platform), time, () => isOver);
-    const find = (samples: CallSamples, isOver: boolean): Promise<FoundCalls> =>
+    const ask = (samples: CallGraphSampler, isOver: boolean): Promise<SampledCallGraph> =>
+      samples.sample(createTestView(windows, node.machine.platform), time, () => isOver);
+    const find = (samples: CallGraphSampler, isOver: boolean): Promise<SampledCallGraph> =>
       node.machine.wait(ask(samples, isOver));
-    const samples = new CallSamples(runBytes);
+    const samples = new CallGraphSampler(runBytes);
     const first = await find(samples, true);
     expect(Math.abs(first.sample.of - 2 * 60 * callsPerBlock)).toBeLessThan(20);
     expect(first.sample.spans).toBeLessThan(first.sample.of / 4);
     expect(first.edges).toMatchObject([{ from: 'busy', to: 'bee' }]);
-    expect(await find(samples, false)).toEqual(await find(new CallSamples(runBytes), false));
+    expect(await find(samples, false)).toEqual(await find(new CallGraphSampler(runBytes), false));
     // Another question looks at further blocks while the first answer is made.
-    const shared = new CallSamples(runBytes);
+    const shared = new CallGraphSampler(runBytes);
     const both = Promise.all([ask(shared, true), ask(shared, false)]);
     expect((await node.machine.wait(both))[0]).toEqual(first);
   }

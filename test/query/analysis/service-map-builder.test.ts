@@ -1,9 +1,9 @@
 /** Lines of the service map, from counted calls and the traces of a few of them. */
 import { expect, test } from 'vitest';
 import { toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
-import type { Answerer } from '../../../src/query/analysis/called-names.ts';
-import { linesIn, namedMap } from '../../../src/query/analysis/named-map.ts';
-import type { JoinedCalls } from '../../../src/query/analysis/service-map.ts';
+import type { Callee } from '../../../src/query/analysis/callee-resolver.ts';
+import { findDependencies, buildServiceMap } from '../../../src/query/analysis/service-map-builder.ts';
+import type { CallGraph } from '../../../src/query/analysis/call-graph.ts';
 import type { CallSeries } from '../../../src/query/aggregate/call-rates.ts';
 
 const called = (name: string, kind: string, to: string, calls: number): CallSeries => ({
@@ -13,23 +13,23 @@ const called = (name: string, kind: string, to: string, calls: number): CallSeri
   durations: [[0, calls], [1]],
   fineDurations: [toSingleValueHistogram(2), null],
 });
-const nobody: Answerer = { service: null, database: null, broker: null };
+const nobody: Callee = { service: null, database: null, broker: null };
 const everything = { at: null, hops: 1 };
 
 /** `answers`: by address. */
 function mapOf(
   series: readonly CallSeries[],
-  answers: Readonly<Record<string, readonly Partial<Answerer>[]>>,
-  joined: JoinedCalls = { nodes: [], edges: [] },
-): ReturnType<typeof namedMap> {
-  const lines = linesIn(series).map((line) => {
+  answers: Readonly<Record<string, readonly Partial<Callee>[]>>,
+  joined: CallGraph = { nodes: [], edges: [] },
+): ReturnType<typeof buildServiceMap> {
+  const lines = findDependencies(series).map((line) => {
     const answerers = (answers[line.series.to ?? ''] ?? []).map((one) => ({ ...nobody, ...one }));
     return { ...line, answerers };
   });
-  return namedMap(series, lines, joined, everything);
+  return buildServiceMap(series, lines, joined, everything);
 }
 
-const textsOf = ({ edges }: ReturnType<typeof namedMap>): string[] =>
+const textsOf = ({ edges }: ReturnType<typeof buildServiceMap>): string[] =>
   edges.map(({ from, to, calls, about }) => `${from} > ${to}: ${about === true ? 'about ' : ''}${calls}`);
 
 test('several addresses of a service are one line, and its query has all of them', () => {

@@ -1,4 +1,4 @@
-/** The histogram: how many spans match a query, by start time and duration. */
+/** Counts the spans that match a query, by start time and duration. */
 import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
@@ -20,19 +20,18 @@ import type { TimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import { addBucketCounts, addCounts, mergeCounted, mergeOptionalSamples, mergeProgress } from './merge.ts';
 
-export interface CountedOverTime {
-  /** Matching spans in each step. */
+export interface HistogramCounts {
+  /** The number of matching spans in each step. */
   readonly counts: readonly number[];
-  /** Those with status error. */
+  /** The number of matching spans with status error in each step. */
   readonly errors: readonly number[];
-  /** `counts` by duration: `[step][k]` counts durations in (2^(k-1), 2^k] ns, `[0]` those up to 1 ns. */
+  /** `counts` by duration: `[step][k]` counts durations in (2^(k-1), 2^k] ns, and `[step][0]` those up to 1 ns. */
   readonly durations: readonly (readonly number[])[];
-  /** The same for `errors`. */
+  /** `errors` by duration, in the same buckets. */
   readonly errorDurations: readonly (readonly number[])[];
 }
 
-/** Spans by step and duration: all, and those with status error. */
-export class StepSum implements Aggregator<CountedOverTime> {
+export class HistogramAggregator implements Aggregator<HistogramCounts> {
   readonly #steps: TimeSteps;
   readonly #all: readonly number[][];
   readonly #errors: readonly number[][];
@@ -47,9 +46,9 @@ export class StepSum implements Aggregator<CountedOverTime> {
   addRollup({ status }: RollupLabels, { minute, buckets, counts }: Rollup): void {
     const step = findStepIndex(this.#steps, minute * minuteMs);
     if (step < 0) return;
-    // A week has millions of buckets, and `entries` would make an object for each.
-    for (let at = 0; at < buckets.length; at += 1)
-      this.#add(step, toCoarseBucket(buckets[at] as number), status === statusCodes.error, counts[at] as number);
+    // An indexed loop, because `entries` would allocate for each of the millions of buckets in a week.
+    for (let i = 0; i < buckets.length; i += 1)
+      this.#add(step, toCoarseBucket(buckets[i] as number), status === statusCodes.error, counts[i] as number);
   }
 
   addSpan(_: Scope, __: Buffer, { startNs, durationNs, statusCode }: SpanFields): void {
@@ -63,17 +62,17 @@ export class StepSum implements Aggregator<CountedOverTime> {
     if (isError) addToBucket(this.#errors[step] as number[], bucket, spans);
   }
 
-  result(scale: number): CountedOverTime {
-    const scaled = (steps: readonly number[][]): number[][] =>
+  result(scale: number): HistogramCounts {
+    const applyScale = (steps: readonly number[][]): number[][] =>
       steps.map((buckets) => buckets.map((spans) => Math.round(spans * scale)));
-    const [durations, errorDurations] = [scaled(this.#all), scaled(this.#errors)];
+    const [durations, errorDurations] = [applyScale(this.#all), applyScale(this.#errors)];
     return { counts: durations.map(sumCounts), errors: errorDurations.map(sumCounts), durations, errorDurations };
   }
 }
 
-export type SpansOverTime = Aggregated<CountedOverTime>;
+export type SpanHistogram = Aggregated<HistogramCounts>;
 
-export interface HistogramAnswer extends CountedOverTime {
+export interface HistogramResult extends HistogramCounts {
   readonly fromMs: number;
   readonly stepMs: number;
   readonly counted: CountAccuracy;
@@ -82,22 +81,21 @@ export interface HistogramAnswer extends CountedOverTime {
   readonly sample?: Sample;
 }
 
-/** See `aggregate`. */
-export function spansOverTime(
+export function computeSpanHistogram(
   view: ReadView,
   query: TraceCondition,
   steps: TimeSteps,
-  onProgress?: (partial: SpansOverTime) => void,
-): Promise<SpansOverTime> {
+  onProgress?: (partial: SpanHistogram) => void,
+): Promise<SpanHistogram> {
   return aggregate(
     view,
     { condition: getPrimarySpanCondition(query), time: steps.time, steps },
-    () => new StepSum(steps),
+    () => new HistogramAggregator(steps),
     onProgress,
   );
 }
 
-export function mergeHistograms(results: readonly HistogramAnswer[]): Omit<HistogramAnswer, 'fromMs' | 'stepMs'> {
+export function mergeSpanHistograms(results: readonly HistogramResult[]): Omit<HistogramResult, 'fromMs' | 'stepMs'> {
   const searchedToNs = mergeProgress(
     results.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
   );
@@ -112,32 +110,34 @@ export function mergeHistograms(results: readonly HistogramAnswer[]): Omit<Histo
   };
 }
 
-const spansPerStep = 64;
+const spansPerYield = 64;
 
-/** Counts the same spans in whole traces. */
-export class SpansOfTraces {
+/**
+ * Passes the spans of whole traces to an aggregator if they meet the primary span condition and start in the time
+ * range.
+ */
+export class TraceSpanFeeder {
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
-  readonly #sum: { readonly addSpan: SpanVisitor };
+  readonly #aggregator: { readonly addSpan: SpanVisitor };
   readonly #fields = new SpanFields();
 
-  /** Throws a PatternError if the query has a pattern that is wrong or too large. */
-  constructor(query: TraceCondition, time: TimeRangeNs, sum: { readonly addSpan: SpanVisitor }) {
+  /** Throws a PatternError if the query has an invalid or oversized pattern. */
+  constructor(query: TraceCondition, time: TimeRangeNs, aggregator: { readonly addSpan: SpanVisitor }) {
     this.#matcher = compileSpanCondition(getPrimarySpanCondition(query));
     this.#time = time;
-    this.#sum = sum;
+    this.#aggregator = aggregator;
   }
 
-  /** A job that can pause. */
   *add(spans: readonly SpanSlice[]): Generator<void, void, void> {
     const fields = this.#fields;
     const { fromNs, toNs } = this.#time;
-    for (const [at, { scope, bytes, start, end }] of spans.entries()) {
-      if (at % spansPerStep === 0) yield;
+    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+      if (index % spansPerYield === 0) yield;
       fields.read(bytes, start, end);
       const { startNs } = fields;
       if (startNs >= fromNs && startNs <= toNs && this.#matcher.forScope(scope).matches(bytes, fields))
-        this.#sum.addSpan(scope, bytes, fields);
+        this.#aggregator.addSpan(scope, bytes, fields);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The rows of spans that are looked at one by one: for minutes of which only a part counts, and for blocks whose rows nobody
- * has made yet.
+ * Builds rollups from scanned spans: for partially covered minutes, and for blocks whose rollups have not been computed
+ * yet.
  */
 import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
@@ -10,41 +10,41 @@ import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../.
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 
-/** More than any number of series. */
-const seriesMax = 2 ** 24;
+/** An upper bound on the series index, which is packed into one key with the minute. */
+const maxSeries = 2 ** 24;
 
-interface OpenRow {
+interface RowAccumulator {
   readonly minute: number;
   readonly series: number;
   longestNs: number;
   readonly counts: Map<number, number>;
 }
 
-/** The names are null if they are too long. */
-interface Place {
-  readonly number: number;
+/** A name is null if it is too long for a label. */
+interface ServiceVersion {
+  readonly id: number;
   readonly service: string | null;
   readonly version: string | null;
 }
 
-export class ScannedRows implements Rollups {
+export class ScannedRollups implements Rollups {
   readonly labels: (RollupLabels | null)[] = [];
   readonly #series = new Map<string, number>();
-  readonly #rows = new Map<number, OpenRow>();
-  readonly #places = new WeakMap<Scope, Place>();
-  readonly #known = new Map<string, Place>();
-  readonly #serviceBytesMax: number;
+  readonly #rows = new Map<number, RowAccumulator>();
+  readonly #servicesByScope = new WeakMap<Scope, ServiceVersion>();
+  readonly #servicesByKey = new Map<string, ServiceVersion>();
+  readonly #maxServiceBytes: number;
 
-  /** Services with longer names have no labels, as in the index. */
-  constructor(serviceBytesMax = nameBytesMax) {
-    this.#serviceBytesMax = serviceBytesMax;
+  /** Services with names longer than `maxServiceBytes` are unlabeled, as in the index. */
+  constructor(maxServiceBytes = nameBytesMax) {
+    this.#maxServiceBytes = maxServiceBytes;
   }
 
-  /** `fields` has read the span in `bytes`. */
+  /** `fields` must already have been read from the span in `bytes`. */
   add(scope: Scope, bytes: Buffer, fields: SpanFields): void {
-    const series = this.seriesOf(scope, bytes, fields);
+    const series = this.getSeriesIndex(scope, bytes, fields);
     const minute = Number(fields.startNs / nsPerMinute);
-    const key = minute * seriesMax + series;
+    const key = minute * maxSeries + series;
     let row = this.#rows.get(key);
     if (row === undefined) this.#rows.set(key, (row = { minute, series, longestNs: 0, counts: new Map() }));
     const { durationNs } = fields;
@@ -55,32 +55,32 @@ export class ScannedRows implements Rollups {
 
   get rows(): Iterable<Rollup> {
     return [...this.#rows.values()].map(({ minute, series, longestNs, counts }) => {
-      const ordered = [...counts].toSorted(([one], [other]) => one - other);
+      const sorted = [...counts].toSorted(([a], [b]) => a - b);
       return {
         minute,
         series,
         longestUs: Math.ceil(longestNs / nsPerUsNumber),
-        buckets: Uint16Array.from(ordered, ([bucket]) => bucket),
-        counts: Uint32Array.from(ordered, ([, count]) => count),
+        buckets: Uint16Array.from(sorted, ([bucket]) => bucket),
+        counts: Uint32Array.from(sorted, ([, count]) => count),
       };
     });
   }
 
-  /** The place of the span's labels in `labels`. */
-  seriesOf(scope: Scope, bytes: Buffer, fields: SpanFields): number {
-    const place = this.#placeOf(scope);
+  /** Returns the index of the span's labels in `labels`, adding them if they are new. */
+  getSeriesIndex(scope: Scope, bytes: Buffer, fields: SpanFields): number {
+    const origin = this.#getServiceVersion(scope);
     const nameEnd = fields.nameOffset + fields.nameLength;
     const kind = Math.min(fields.kind >>> 0, 7);
     const status = Math.min(fields.statusCode >>> 0, 3);
     const isRoot = fields.isRoot(bytes);
-    const to = keptText(readPeerAddress(bytes, fields));
+    const to = decodeLabel(readPeerAddress(bytes, fields));
     const name = bytes.toString('latin1', fields.nameOffset, nameEnd);
-    const key = `${place.number} ${kind}${status}${isRoot}${to?.length} ${to}${name}`;
+    const key = `${origin.id} ${kind}${status}${isRoot}${to?.length} ${to}${name}`;
     let series = this.#series.get(key);
     if (series === undefined) {
       series = this.labels.length;
       this.#series.set(key, series);
-      const { service, version } = place;
+      const { service, version } = origin;
       const bits = { kind, status, isRoot };
       const operation = decodeUtf8Range(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + nameBytesMax));
       const isCut = fields.nameLength > nameBytesMax;
@@ -95,22 +95,22 @@ export class ScannedRows implements Rollups {
     return series;
   }
 
-  #placeOf(scope: Scope): Place {
-    let place = this.#places.get(scope);
-    if (place === undefined) {
+  #getServiceVersion(scope: Scope): ServiceVersion {
+    let origin = this.#servicesByScope.get(scope);
+    if (origin === undefined) {
       const { resourceBytes } = scope;
       const attributes = getResourceAttributes(resourceBytes);
-      const service = keptText(readServiceName(resourceBytes, attributes), this.#serviceBytesMax);
-      const version = keptText(readServiceVersion(resourceBytes, attributes));
+      const service = decodeLabel(readServiceName(resourceBytes, attributes), this.#maxServiceBytes);
+      const version = decodeLabel(readServiceVersion(resourceBytes, attributes));
       const key = JSON.stringify([service, version]);
-      place = this.#known.get(key) ?? { number: this.#known.size, service, version };
-      this.#known.set(key, place);
-      this.#places.set(scope, place);
+      origin = this.#servicesByKey.get(key) ?? { id: this.#servicesByKey.size, service, version };
+      this.#servicesByKey.set(key, origin);
+      this.#servicesByScope.set(scope, origin);
     }
-    return place;
+    return origin;
   }
 }
 
-/** null: the text is so long that blocks do not keep it. */
-const keptText = (text: Uint8Array, bytesMax = nameBytesMax): string | null =>
-  text.length > bytesMax ? null : decodeUtf8Range(text, 0, text.length);
+/** Returns null if the string is too long to be stored as a label. */
+const decodeLabel = (bytes: Uint8Array, maxBytes = nameBytesMax): string | null =>
+  bytes.length > maxBytes ? null : decodeUtf8Range(bytes, 0, bytes.length);

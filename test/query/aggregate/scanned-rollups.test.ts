@@ -5,7 +5,7 @@ import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { runToCompletion } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
-import { ScannedRows } from '../../../src/query/aggregate/scanned-rows.ts';
+import { ScannedRollups } from '../../../src/query/aggregate/scanned-rollups.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
@@ -17,10 +17,10 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { attribute } from '../../support/shop-model.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
-function rowsOf(request: Uint8Array): ScannedRows {
+function rowsOf(request: Uint8Array): ScannedRollups {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_000 });
   builder.add(request, walkExportSync(request, limits));
-  const rows = new ScannedRows();
+  const rows = new ScannedRollups();
   const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
   runToCompletion(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
   return rows;

@@ -6,7 +6,11 @@ import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import { computeBaselines, slowForTheirKind, type UsualAnswer } from '../../../src/query/aggregate/usual-durations.ts';
+import {
+  computeBaselines,
+  buildSlowCallCondition,
+  type BaselinesResult,
+} from '../../../src/query/aggregate/baselines.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import { naiveDuration, naiveMatches, naiveService, type NaiveSpan } from '../naive-search.ts';
 import { createTestView, platform, storedWindows } from '../stored-windows.ts';
@@ -25,7 +29,7 @@ const inTime = exports
   .flatMap(({ spans }) => spans)
   .filter((span) => minuteOf(span) >= minutes.first && minuteOf(span) < minutes.end);
 
-async function usualOf(q: string, services: Services = null, stored = windows): Promise<UsualAnswer> {
+async function usualOf(q: string, services: Services = null, stored = windows): Promise<BaselinesResult> {
   const view = createTestView(stored, platform, Visibility.forServices(services));
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const found = await computeBaselines(view, time, parseQuery(q).traces);
@@ -73,7 +77,7 @@ test('a client that may read one service learns nothing of others', async () => 
 
 test('at most a twentieth of the calls of each operation are slow, and none of them is shorter than another call', async () => {
   const { operations } = await usualOf('');
-  const condition = slowForTheirKind(operations);
+  const condition = buildSlowCallCondition(operations);
   const slow = new Set(inTime.filter((span) => naiveMatches(span, condition)));
   expect(slow.size).toBeGreaterThan(0);
   for (const one of operations) {
@@ -91,7 +95,7 @@ test('requests to a slow server are not slow for their kind', () => {
     fineDurations: joinedDurations(Array.from({ length: 100 }, (_, at) => toSingleValueHistogram(ms * (1 + at) * 1e6))),
   });
   const textOf = (...operations: readonly OperationBaseline[]): string =>
-    formatQuery({ traces: { kind: 'some', spans: slowForTheirKind(operations) }, lastMs: null });
+    formatQuery({ traces: { kind: 'some', spans: buildSlowCallCondition(operations) }, lastMs: null });
   const kind = 'service:loans operation:GET kind:client';
   expect(textOf(callsTo('bureau.example', 900), callsTo('customers', 5), callsTo('10.0.3.7', 30))).toMatch(
     new RegExp(

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
-import { countRepeated } from '../../../src/query/aggregate/repeated-spans.ts';
+import { countResent } from '../../../src/query/aggregate/resent-spans.ts';
 
 test('of thousands of repeated exports, only the newest blocks are looked at, however the windows are cut', async () => {
   const repeated = Array.from({ length: 2_000 }, (_, at) => ({
@@ -14,7 +14,7 @@ test('of thousands of repeated exports, only the newest blocks are looked at, ho
     for (let at = 0; at < repeated.length; at += perWindow)
       windows.push({ resentSpans: repeated.slice(at, at + perWindow) });
     const looked: number[] = [];
-    const spans = await countRepeated(windows, async (_, block) => {
+    const spans = await countResent(windows, async (_, block) => {
       looked.push(block);
       return 1;
     });

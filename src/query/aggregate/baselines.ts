@@ -1,0 +1,228 @@
+/**
+ * Latency baselines per operation, against which slow calls are compared. They come from rollups, so only span labels
+ * can select the operations, and the time range is extended to whole minutes.
+ */
+import {
+  type DurationHistogram,
+  HistogramAccumulator,
+  joinedDurations,
+  computeQuantileNs,
+} from '../../common/duration-histogram.ts';
+import type { CountAccuracy, OperationBaseline } from '../../common/api-types.ts';
+import { limits } from '../../common/limits.ts';
+import { minuteMs } from '../../common/units.ts';
+import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
+import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
+import { toDurationHistogram, sumCounts } from '../counts.ts';
+import { compilePruner, type Pruner } from '../filter/pruning.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
+import { formatQuery } from '../language/format-query.ts';
+import { spanKinds } from '../language/keywords.ts';
+import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import { computeCompleteFromMs } from '../scan/rollups.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../time-range.ts';
+import { aggregate, type Aggregator } from './aggregate.ts';
+import { mergeByKey, mergeMore, mergeSummarisedFrom, toMoreFlag, type RollupCoverage } from './merge.ts';
+import { toCountBounds, getMaxDuplicates } from './resent-spans.ts';
+
+const maxListedOperations = 200;
+
+interface BaselineAccumulator extends OperationBaseline {
+  calls: number;
+  readonly fineDurations: HistogramAccumulator;
+}
+
+interface Baselines {
+  readonly operations: readonly OperationBaseline[];
+  /** The durations of all calls that can match, including those of unlisted operations. */
+  readonly all: DurationHistogram;
+  readonly hasMore: boolean;
+}
+
+export interface BaselinesResult extends RollupCoverage, TimeRangeMs, Omit<Baselines, 'hasMore'> {
+  readonly counted: CountAccuracy;
+}
+
+/** Covers every minute that `time` touches. Throws a PatternError if the query has an invalid or oversized pattern. */
+export async function computeBaselines(
+  view: ReadView,
+  time: TimeRangeMs,
+  query: TraceCondition,
+): Promise<BaselinesResult> {
+  const range = {
+    fromMs: Math.floor(time.fromMs / minuteMs) * minuteMs,
+    toMs: Math.ceil(time.toMs / minuteMs) * minuteMs,
+  };
+  const request = { condition: everySpan, time: toTimeRangeNs(range) };
+  const { operations, all, hasMore, counted, uncounted } = await aggregate(
+    view,
+    request,
+    () => new BaselineAggregator(query),
+  );
+  return {
+    ...range,
+    operations,
+    all,
+    counted,
+    summarisedFrom: computeCompleteFromMs(uncounted),
+    ...toMoreFlag(hasMore),
+  };
+}
+
+/** All results must cover the same time range. */
+export function mergeBaselines(results: readonly BaselinesResult[]): Omit<BaselinesResult, 'fromMs' | 'toMs'> {
+  const merged = mergeByKey(
+    results.flatMap(({ operations }) => operations),
+    toOperationKey,
+    (a, b) => ({
+      ...a,
+      calls: a.calls + b.calls,
+      fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
+    }),
+  );
+  const operations = selectBusiest(merged);
+  const all = joinedDurations(results.map((result) => result.all));
+  return {
+    operations,
+    all,
+    counted: toCountBounds(sumCounts(all.counts), sumCounts(results.map(getMaxDuplicates))),
+    summarisedFrom: mergeSummarisedFrom(results),
+    ...mergeMore(results, operations.length < merged.length),
+  };
+}
+
+class BaselineAggregator implements Aggregator<Baselines> {
+  readonly #pruner: Pruner;
+  readonly #operations = new Map<string, BaselineAccumulator>();
+  readonly #all = new HistogramAccumulator();
+  /** Indexed by series number in the current batch. See `#getAccumulator`. */
+  #batch: (BaselineAccumulator | null | undefined)[] = [];
+  #hasUnlisted = false;
+
+  constructor(query: TraceCondition) {
+    this.#pruner = compilePruner(getPrimarySpanCondition(query));
+  }
+
+  get spans(): number {
+    return sumCounts(this.#all.counts);
+  }
+
+  selects(labels: RollupLabels | null): boolean {
+    return labels === null || this.#pruner.evaluate(labels.isOthers ? { ...labels, isCut: true } : labels) !== false;
+  }
+
+  beginRollups({ labels }: Rollups): Iterable<void> {
+    this.#batch = labels.map((series) => this.#getAccumulator(series));
+    return [];
+  }
+
+  addRollup(_: RollupLabels | null, row: Rollup): void {
+    const accumulator = this.#batch[row.series];
+    if (accumulator === undefined) return;
+    const durations = toDurationHistogram(row);
+    this.#all.add(durations);
+    if (accumulator === null) this.#hasUnlisted = true;
+    else {
+      accumulator.calls += sumCounts(row.counts);
+      accumulator.fineDurations.add(durations);
+    }
+  }
+
+  addUnlabeled(row: Rollup): void {
+    this.addRollup(null, row);
+  }
+
+  result(): Baselines {
+    const hasMore = this.#hasUnlisted || this.#operations.size > maxListedOperations;
+    return { operations: selectBusiest([...this.#operations.values()]), all: this.#all, hasMore };
+  }
+
+  /** Returns undefined if spans with these labels do not count, and null if their operation cannot be listed. */
+  #getAccumulator(labels: RollupLabels | null): BaselineAccumulator | null | undefined {
+    if (!this.selects(labels)) return undefined;
+    if (labels === null || labels.isOthers || labels.isCut) return null;
+    const { service, operation: name, to } = labels;
+    const kind = spanKinds[labels.kind] ?? 'unknown';
+    const key = toOperationKey({ service, name, kind, to });
+    const existing = this.#operations.get(key);
+    if (existing !== undefined) return existing;
+    if (this.#operations.size >= limits.statisticsSeriesMax) return null;
+    const accumulator = { service, name, kind, to, calls: 0, fineDurations: new HistogramAccumulator() };
+    this.#operations.set(key, accumulator);
+    return accumulator;
+  }
+}
+
+const toOperationKey = ({
+  service,
+  name,
+  kind,
+  to,
+}: Pick<OperationBaseline, 'service' | 'name' | 'kind' | 'to'>): string => [service, name, kind, to].join('\0');
+
+/** Returns the operations to list, in descending order of calls. */
+const selectBusiest = (operations: readonly OperationBaseline[]): OperationBaseline[] =>
+  operations
+    .filter(({ calls }) => calls > 0)
+    .toSorted((a, b) => b.calls - a.calls || (toOperationKey(a) < toOperationKey(b) ? -1 : 1))
+    .slice(0, maxListedOperations);
+
+/** With fewer calls, the slowest 5% is less than one call. */
+const minCalls = 20;
+const slowQuantile = 0.95;
+
+/**
+ * Matches calls above the p95 of their operation and called address. Addresses are separate because all requests to a
+ * slow server are slow. `operations` must list the busiest first: the rest are dropped at a length limit, because a
+ * gateway sends the condition to its cells as a query string.
+ */
+export function buildSlowCallCondition(operations: readonly OperationBaseline[]): SpanCondition {
+  const withKnownKind = operations.filter(({ kind }) => spanKinds.some((kindName) => kindName === kind));
+  const byName = Map.groupBy(withKnownKind, ({ service, name, kind }) =>
+    toOperationKey({ service, name, kind, to: '' }),
+  );
+  const slow: SpanCondition[] = [];
+  let characters = 0;
+  const groups = [...byName.values()].flatMap((calls) => {
+    const byAddress = Map.groupBy(calls, ({ name, to }) => getDistinguishingAddress(name, to));
+    return Array.from(byAddress, ([address, baselines]) => ({
+      baselines,
+      addressConditions: buildAddressConditions(address, [...byAddress.keys()]),
+    }));
+  });
+  for (const { baselines, addressConditions } of groups) {
+    const [{ service, name, kind }] = baselines as [OperationBaseline, ...OperationBaseline[]];
+    const durations = new HistogramAccumulator();
+    for (const { fineDurations } of baselines) durations.add(fineDurations);
+    const thresholdNs = computeQuantileNs(durations, slowQuantile);
+    if (thresholdNs === null || sumCounts(durations.counts) < minCalls || durations.longestNs <= thresholdNs) continue;
+    const condition: SpanCondition = {
+      kind: 'and',
+      of: [
+        { kind: 'service', test: { kind: 'equals', text: service } },
+        { kind: 'operation', test: { kind: 'equals', text: name } },
+        { kind: 'span-kind', value: spanKinds.findIndex((kindName) => kindName === kind) },
+        ...addressConditions,
+        { kind: 'duration', compare: '>', ns: BigInt(thresholdNs) },
+      ],
+    };
+    characters += formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }).length;
+    if (characters > limits.suggestedQueryCharactersMax) break;
+    slow.push(condition);
+  }
+  return { kind: 'or', of: slow };
+}
+
+/**
+ * Returns the conditions that distinguish calls to `address` from the other `addresses`. '' stands for all the rest.
+ */
+function buildAddressConditions(address: string, addresses: readonly string[]): readonly SpanCondition[] {
+  const matchAddress = (text: string): SpanCondition => ({ kind: 'to', test: { kind: 'equals', text } });
+  if (addresses.length === 1) return [];
+  return address === ''
+    ? addresses.flatMap((otherAddress) =>
+        otherAddress === '' ? [] : [{ kind: 'not', of: matchAddress(otherAddress) }],
+      )
+    : [matchAddress(address)];
+}

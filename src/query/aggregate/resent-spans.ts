@@ -1,0 +1,118 @@
+/**
+ * Handles spans that are stored twice because their export was resent (rule C4). A scan drops the copies with
+ * `SpanDeduplicator`. Where that is impossible, `countResent` gives an upper bound on their number.
+ */
+import type { CountAccuracy } from '../../common/api-types.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
+import { sumCounts } from '../counts.ts';
+import type { ReadView, ViewWindow } from '../read-view.ts';
+import { computeSpanKey } from '../scan/block-spans.ts';
+import type { CandidateBlock } from '../scan/candidate-blocks.ts';
+import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
+
+/** Returns the bounds on a count of `spans`, up to `resent` of which may be duplicates. */
+export const toCountBounds = (spans: number, resent: number): CountAccuracy =>
+  resent === 0 ? 'all' : { atLeast: Math.max(0, spans - resent), atMost: spans };
+
+/** The inverse of `toCountBounds`. Nodes before version 0.4.0 do not report `counted`. */
+export const getMaxDuplicates = ({ counted = 'all' }: { readonly counted?: CountAccuracy }): number =>
+  typeof counted === 'object' && 'atLeast' in counted ? counted.atMost - counted.atLeast : 0;
+
+interface ResentOptions {
+  /** Selects the resent exports that may have been counted twice. */
+  readonly filter?: (resent: RepeatedSpans) => boolean;
+  /**
+   * The number of blocks to read, at about a millisecond each. In older blocks, all resent spans are assumed to match.
+   */
+  readonly maxBlocks?: number;
+}
+
+/**
+ * A block does not record which export a span came from. So each block contributes the smaller of two numbers: its resent
+ * spans, and its spans that are in the result, which `countMatches` provides.
+ */
+export async function countResent<Window extends Pick<ViewWindow, 'resentSpans'>>(
+  windows: Iterable<Window>,
+  countMatches: (window: Window, block: LogIndex) => Promise<number>,
+  { filter = () => true, maxBlocks = 500 }: ResentOptions = {},
+): Promise<number> {
+  const blocks = [...windows].flatMap((window) =>
+    Array.from(
+      Map.groupBy(window.resentSpans.filter(filter), ({ block }) => block),
+      ([block, exports]) => ({
+        window,
+        block,
+        spans: sumCounts(exports.map(({ spans }) => spans)),
+      }),
+    ),
+  );
+  let sum = 0;
+  for (const [rank, { window, block, spans }] of blocks.toSorted((a, b) => b.block - a.block).entries())
+    sum += rank < maxBlocks ? Math.min(spans, await countMatches(window, block)) : spans;
+  return sum;
+}
+
+/** Like `countResent`, for the spans that `scan` finds in `blocks`. */
+export function countResentByScan(
+  scan: SpanScan,
+  blocks: readonly CandidateBlock[],
+  options: ResentOptions,
+): Promise<number> {
+  const byWindow = Map.groupBy(blocks, ({ window }) => window);
+  const countMatches = async (window: ViewWindow, block: LogIndex): Promise<number> => {
+    let spans = 0;
+    await scan.visit(byWindow.get(window)?.filter(({ index }) => index === block) ?? [], () => (spans += 1));
+    return spans;
+  };
+  return countResent(byWindow.keys(), countMatches, options);
+}
+
+/** Like `countResent`, for the spans that `scanSpans` finds. */
+export async function countResentSpans({ condition, time }: SpanSelection, view: ReadView): Promise<number> {
+  const scan = new SpanScan(view, condition, time);
+  const blocks: CandidateBlock[] = [];
+  for (const window of view.windows(time))
+    if (window.resentSpans.length > 0) blocks.push(...(await scan.findCandidates(window)));
+  return countResentByScan(scan, blocks, { maxBlocks: Infinity });
+}
+
+export class SpanDeduplicator {
+  readonly #capacity: number;
+  readonly #seen = new Set<string>();
+  readonly #scopeChecksums = new WeakMap<Scope, number>();
+
+  /** Spans beyond the first `capacity` are not recorded, so their duplicates go undetected. */
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  /** Whether some duplicates may have gone undetected. */
+  get isFull(): boolean {
+    return this.#seen.size >= this.#capacity;
+  }
+
+  /** `fields` must already have been read from the span in `bytes`. */
+  isNew(scope: Scope, bytes: Uint8Array, { start, end, traceIdOffset, spanIdOffset }: SpanFields): boolean {
+    let scopeChecksum = this.#scopeChecksums.get(scope);
+    if (scopeChecksum === undefined) {
+      const { resourceBytes, scopeBytes } = scope;
+      scopeChecksum = sumBytes(resourceBytes, 0, resourceBytes.length) + sumBytes(scopeBytes, 0, scopeBytes.length);
+      this.#scopeChecksums.set(scope, scopeChecksum);
+    }
+    // Both sides of a call can share a span ID, so compare the content too. A byte sum ignores the order of attributes.
+    const content = `${end - start} ${sumBytes(bytes, start, end)} ${scopeChecksum}`;
+    const key = `${computeSpanKey(bytes, traceIdOffset, spanIdOffset)} ${content}`;
+    if (this.#seen.has(key)) return false;
+    if (this.#seen.size < this.#capacity) this.#seen.add(key);
+    return true;
+  }
+}
+
+function sumBytes(bytes: Uint8Array, start: number, end: number): number {
+  let sum = 0;
+  for (let offset = start; offset < end; offset += 1) sum += bytes[offset] as number;
+  return sum;
+}

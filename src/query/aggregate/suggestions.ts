@@ -1,0 +1,155 @@
+/**
+ * Suggests conditions for a search term: services and operations whose name contains it, and attributes whose value
+ * starts with it. Users often know a value, such as a customer's name, but not which attribute holds it.
+ */
+import type { AttributeRanges } from '../../otlp/span-fields.ts';
+import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
+import type { Labels } from '../../store/blocks/series-labels.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { formatQuery } from '../language/format-query.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import type { BlockSpans, Sample } from '../scan/sample.ts';
+import { readLabels, sampleListing } from '../scan/summaries.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { formatAttributeValue, visitAttributes } from './attribute-values.ts';
+import { mergeByKey, mergeMore, mergeOptionalSamples, type MoreFlag, toMoreFlag } from './merge.ts';
+
+export interface SuggestedCondition {
+  /** In query syntax. */
+  readonly condition: string;
+  /** Whether the whole name or value equals the term, ignoring case. */
+  readonly isExact: boolean;
+}
+
+interface Candidate {
+  readonly condition: SpanCondition;
+  /** 0 for an exact match, 1 for a prefix match, 2 for a substring match. */
+  readonly rank: number;
+  count: number;
+}
+
+const maxCandidates = 5_000;
+/** A shorter term matches too many values to be useful. */
+const minValueSearchCharacters = 2;
+const labelsPerYield = 256;
+const kindOrder = ['service', 'operation', 'attribute'];
+
+export interface ConditionList extends MoreFlag {
+  readonly conditions: readonly SuggestedCondition[];
+  readonly sample?: Sample;
+}
+
+/** Services and operations come from the index, and attribute values from a sample. */
+export async function suggestConditions(
+  view: ReadView,
+  time: TimeRangeNs,
+  text: string,
+  limit: number,
+): Promise<ConditionList> {
+  const collector = new SuggestionCollector(text);
+  for (const window of await view.rollupWindows(time))
+    await view.executor.run(collector.addNames(await readLabels(view, window)));
+  const sample = collector.canSearchValues
+    ? await sampleListing(view, { time, service: null }, (spans) => collector.addValues(spans))
+    : null;
+  return { conditions: collector.top(limit), ...(sample && { sample }), ...toMoreFlag(collector.hasMore(limit)) };
+}
+
+/** Exact matches come first, then the others by their best rank in any cell. */
+export function mergeConditions(results: readonly ConditionList[], limit: number): ConditionList {
+  const merged = mergeByKey(
+    results.flatMap(({ conditions }) => conditions.map((condition, rank) => ({ ...condition, rank }))),
+    ({ condition }) => condition,
+    (a, b) => ({ ...a, rank: Math.min(a.rank, b.rank) }),
+  ).toSorted((a, b) => Number(b.isExact) - Number(a.isExact) || a.rank - b.rank);
+  return {
+    conditions: merged.slice(0, limit).map(({ condition, isExact }) => ({ condition, isExact })),
+    ...mergeOptionalSamples(results),
+    ...mergeMore(results, merged.length > limit),
+  };
+}
+
+class SuggestionCollector {
+  readonly #term: string;
+  readonly #candidates = new Map<string, Candidate>();
+
+  constructor(text: string) {
+    this.#term = text.toLowerCase();
+  }
+
+  get canSearchValues(): boolean {
+    return this.#term.length >= minValueSearchCharacters;
+  }
+
+  /** Adds matching services and operations. */
+  *addNames(labels: readonly Labels[]): Generator<void, void, void> {
+    for (const [index, label] of labels.entries()) {
+      if (index % labelsPerYield === 0) yield;
+      const { service, operation, isCut } = label;
+      this.#addCandidate(`s${service}`, service, () => ({ kind: 'service', test: { kind: 'equals', text: service } }));
+      this.#addCandidate(`o${operation}`, operation, () => ({
+        kind: 'operation',
+        test: { kind: isCut ? 'prefix' : 'equals', text: operation },
+      }));
+    }
+  }
+
+  /** Adds matching attribute values. */
+  addValues(spans: BlockSpans): Generator<void, void, void> {
+    return visitAttributes(spans, (bytes, attributes) => this.#addAttributes(bytes, attributes));
+  }
+
+  #addAttributes(bytes: Uint8Array, { length, start, end }: AttributeRanges): void {
+    for (let index = 0; index < length; index += 1) {
+      const [from, to] = [start[index] as number, end[index] as number];
+      const type = canonicalType(bytes, from, to);
+      // Skip values that are not in canonical form, such as long strings.
+      if (type === 0) continue;
+      const keyEnd = from + 2 + (bytes[from + 1] as number);
+      const text = formatAttributeValue(type, bytes.subarray(from, to));
+      if (!text.toLowerCase().startsWith(this.#term)) continue;
+      const key = decodeUtf8Range(bytes, from + 2, keyEnd);
+      // `addNames` already covers services.
+      if (key === 'service.name') continue;
+      const isString = type === valueTypes.text;
+      this.#addCandidate(`a${type}${key}=${text}`, text, () => ({
+        kind: 'attribute',
+        key,
+        test: { kind: 'equals', text, isString },
+      }));
+    }
+  }
+
+  #addCandidate(id: string, name: string, createCondition: () => SpanCondition): void {
+    const existing = this.#candidates.get(id);
+    if (existing !== undefined) {
+      existing.count += 1;
+      return;
+    }
+    const lower = name.toLowerCase();
+    const position = lower.indexOf(this.#term);
+    if (position === -1 || name === '' || name.includes('\uFFFD') || this.#candidates.size >= maxCandidates) return;
+    const rank = lower === this.#term ? 0 : position === 0 ? 1 : 2;
+    this.#candidates.set(id, { condition: createCondition(), rank, count: 1 });
+  }
+
+  /** Whether `top(limit)` omits some candidates. */
+  hasMore(limit: number): boolean {
+    return this.#candidates.size > limit || this.#candidates.size >= maxCandidates;
+  }
+
+  /**
+   * Returns the closest matches first. Among equally close ones, services precede operations, which precede attributes.
+   */
+  top(limit: number): SuggestedCondition[] {
+    const getKindRank = ({ condition }: Candidate): number => kindOrder.indexOf(condition.kind);
+    return [...this.#candidates.values()]
+      .toSorted((a, b) => a.rank - b.rank || getKindRank(a) - getKindRank(b) || b.count - a.count)
+      .slice(0, limit)
+      .map(({ condition, rank }) => ({
+        condition: formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }),
+        isExact: rank === 0,
+      }));
+  }
+}

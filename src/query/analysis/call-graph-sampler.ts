@@ -1,0 +1,202 @@
+/**
+ * Finds the calls whose callers record no address. If there are many spans, a sample shows which services call which,
+ * and the rollups give each sampled span its weight. The sample does not depend on the exact time range, so it is
+ * cached.
+ */
+import { fromPowerOfTwoBuckets, joinedDurations, scaleHistogram } from '../../common/duration-histogram.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { MapEdge } from '../../common/api-types.ts';
+import { limits } from '../../common/limits.ts';
+import { nsPerMinute } from '../../common/units.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
+import type { Entry } from '../../raft/types.ts';
+import type { BlockReader } from '../../store/blocks/block-reader.ts';
+import { addRollups } from '../aggregate/aggregate.ts';
+import { addCounts, mergeByKey } from '../aggregate/merge.ts';
+import { sumCounts } from '../counts.ts';
+import { everySpan } from '../language/query.ts';
+import type { ReadView, ScanPlatform } from '../read-view.ts';
+import {
+  type RunBlock,
+  selectBlockRuns,
+  type BlockRole,
+  type BlockVisitor,
+  visitBlockRuns,
+} from '../scan/block-runs.ts';
+import { createDefaultSteps } from '../scan/time-steps.ts';
+import { allTime, type TimeRangeNs } from '../time-range.ts';
+import type { Visibility } from '../visibility.ts';
+import { type CallGraph, CallGraphBuilder } from './call-graph.ts';
+import { SpanWeights } from './span-weights.ts';
+
+export interface SampledCallGraph extends CallGraph {
+  /** The number of spans that were read, and the estimated total. */
+  readonly sample: { readonly spans: number; readonly of: number };
+  /** The timestamp of the first block that contains such spans. */
+  readonly firstMs: number | null;
+}
+
+/** Enough for a few time ranges and clients. Operation names that contain IDs make a sample large. */
+const maxCachedSamples = 4;
+
+export class CallGraphSampler {
+  readonly #runBytes: number;
+  readonly #cache = new BoundedCache<string, CallGraphSample>(maxCachedSamples);
+
+  constructor(runBytes: number = limits.sampleRunBytes) {
+    this.#runBytes = runBytes;
+  }
+
+  /** Once `shouldStop` returns true, the blocks read so far form the sample. */
+  async sample(view: ReadView, time: TimeRangeNs, shouldStop: () => boolean = () => false): Promise<SampledCallGraph> {
+    const windows = await view.rollupWindows(time);
+    const blocks = selectBlockRuns(windows, this.#runBytes);
+    const applyWeights = async (builder: CallGraphBuilder): Promise<SampledCallGraph> => {
+      const weights = new SpanWeights(builder.sampled, time);
+      // The weights prorate partial minutes, which saves scanning them.
+      const wholeMinutes = {
+        fromNs: time.fromNs - (time.fromNs % nsPerMinute),
+        toNs: time.toNs - (time.toNs % nsPerMinute) + nsPerMinute - 1n,
+      };
+      await addRollups(
+        view,
+        windows,
+        { condition: everySpan, time: wholeMinutes, steps: createDefaultSteps(time) },
+        weights,
+      );
+      const totalSpans = Math.round(weights.spans);
+      return {
+        ...builder.result(weights),
+        sample: { spans: Math.min(builder.spans, totalSpans), of: totalSpans },
+        firstMs: builder.firstMs,
+      };
+    };
+    if (blocks.some(({ role }) => role !== 'all')) return this.#useCachedSample(blocks, view, shouldStop, applyWeights);
+    const sample = new CallGraphSample(view.visibility, time);
+    return sample.extend(blocks, view, shouldStop, async (builder) => {
+      if (sample.visitedBlocks < blocks.length) return applyWeights(builder);
+      return { ...builder.result(), sample: { spans: builder.spans, of: builder.spans }, firstMs: builder.firstMs };
+    });
+  }
+
+  async #useCachedSample(
+    blocks: readonly RunBlock[],
+    view: ReadView,
+    shouldStop: () => boolean,
+    applyWeights: SampleConsumer,
+  ): Promise<SampledCallGraph> {
+    const runs = new Set(blocks.map(({ window: { log }, run }) => `${log} ${run}`));
+    const key = JSON.stringify([view.visibility.cacheKey, blocks.length, ...runs]);
+    const sample = this.#cache.getOrCreate(key, () => new CallGraphSample(view.visibility, allTime));
+    try {
+      return await sample.extend(blocks, view, shouldStop, applyWeights);
+    } catch (error) {
+      // After a timeout, keep the sample so that the next request resumes it.
+      if (!(error instanceof QuorateError)) this.#cache.delete(key);
+      throw error;
+    }
+  }
+}
+
+type SampleConsumer = (builder: CallGraphBuilder) => Promise<SampledCallGraph>;
+
+class CallGraphSample implements BlockVisitor {
+  visitedBlocks = 0;
+  readonly #builder: CallGraphBuilder;
+  #tail: Promise<unknown> = Promise.resolve();
+
+  constructor(visibility: Visibility, time: TimeRangeNs) {
+    this.#builder = new CallGraphBuilder(visibility, time);
+  }
+
+  /** Reads the remaining `blocks`, which must be the same on every call. Calls are serialized, including `consume`. */
+  extend(
+    blocks: readonly RunBlock[],
+    platform: ScanPlatform,
+    shouldStop: () => boolean,
+    consume: SampleConsumer,
+  ): Promise<SampledCallGraph> {
+    const task = this.#tail.then(async () => {
+      await visitBlockRuns(blocks, platform, this, shouldStop);
+      return consume(this.#builder);
+    });
+    this.#tail = task.catch(() => undefined);
+    return task;
+  }
+
+  add(block: BlockReader, role: BlockRole, { timeMs }: Entry): Iterator<void, void, void> {
+    return this.#builder.add(block, role, timeMs);
+  }
+
+  finishRun(): void {
+    this.#builder.join();
+  }
+}
+
+/**
+ * Returns the probability that two spans of a trace are in the same cell, assuming that each export goes to a random
+ * cell. `spans` holds the span count of each cell in each time step.
+ */
+export function estimateColocationProbability(spans: readonly (readonly number[])[]): number {
+  let colocated = 0;
+  let total = 0;
+  for (const step of spans[0]?.keys() ?? []) {
+    const counts = spans.map((cell) => cell[step] ?? 0);
+    const sum = sumCounts(counts);
+    if (sum === 0) continue;
+    total += sum;
+    colocated += sumCounts(counts.map((count) => count ** 2)) / sum;
+  }
+  return total === 0 ? 1 : colocated / total;
+}
+
+/**
+ * A cell finds a call between two services only if it has the spans of both, so those counts are divided by
+ * `colocationProbability`. Calls to databases and message brokers need only one span, and are not scaled.
+ */
+export function mergeCallGraphs(results: readonly SampledCallGraph[], colocationProbability: number): SampledCallGraph {
+  const nodes = mergeByKey(
+    results.flatMap((result) => result.nodes),
+    ({ name }) => name,
+    (a, b) => (a.kind === 'service' ? b : a),
+  );
+  const services = new Set(nodes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
+  const edges = mergeByKey(
+    results.flatMap((result) => result.edges.map(withFineDurations)),
+    ({ from, to }) => `${from}\0${to}`,
+    (a, b) => ({
+      ...a,
+      calls: a.calls + b.calls,
+      errors: a.errors + b.errors,
+      durations: addCounts(a.durations, b.durations),
+      fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
+    }),
+  ).map((edge) => {
+    const scale = services.has(edge.from) && services.has(edge.to) ? 1 / colocationProbability : 1;
+    const applyScale = (count: number): number => Math.round(count * scale);
+    return {
+      ...edge,
+      calls: applyScale(edge.calls),
+      errors: applyScale(edge.errors),
+      durations: edge.durations.map(applyScale),
+      fineDurations: scaleHistogram(edge.fineDurations, scale),
+      ...(scale === 1 ? {} : { about: true as const }),
+    };
+  });
+  const times = results.flatMap(({ firstMs }) => firstMs ?? []);
+  return {
+    nodes,
+    edges: edges.toSorted((a, b) => b.calls - a.calls),
+    sample: {
+      spans: sumCounts(results.map(({ sample }) => sample.spans)),
+      of: sumCounts(results.map(({ sample }) => sample.of)),
+    },
+    firstMs: times.length === 0 ? null : Math.min(...times),
+  };
+}
+
+/** Nodes before version 0.4.0 report only power-of-two buckets. */
+const withFineDurations = (edge: Omit<MapEdge, 'fineDurations'> & Partial<MapEdge>): MapEdge => ({
+  ...edge,
+  fineDurations: edge.fineDurations ?? joinedDurations([fromPowerOfTwoBuckets(edge.durations)]),
+});

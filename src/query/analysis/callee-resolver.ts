@@ -1,0 +1,161 @@
+/**
+ * Resolves the addresses that services call to the services or systems behind them. Rollups record how often a service
+ * called an address, but not what responded, so a few of the calls are sampled from the start of the newest complete
+ * hour. The result is cached for that hour, which keeps the service map stable across reloads.
+ */
+import { nsPerMinute, nsPerMs } from '../../common/units.ts';
+import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { SpanSlice } from '../scan/trace-spans.ts';
+import { search, type SearchOptions } from '../search/search.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import type { Visibility } from '../visibility.ts';
+import { readSystemName, systemKeys } from './call-graph.ts';
+
+/** What one call reached at an address. */
+export interface Callee {
+  /** Null if no span of another service descends from the call. */
+  readonly service: string | null;
+  /** The database or messaging system, as recorded by the caller. */
+  readonly database: string | null;
+  readonly broker: string | null;
+}
+
+/** The calls of one service to one address. */
+interface AddressCalls {
+  readonly spans: SpanCondition;
+  /** The hours that contain such calls, newest first. */
+  readonly hours: readonly TimeRangeNs[];
+}
+
+/** Half of the calls to an address may go to a second service. A smaller sample would often miss one of the two. */
+const minSampledCalls = 8;
+/**
+ * The shortest of these prefixes of the hour that has enough calls is sampled. Most addresses are called continuously.
+ */
+const samplePrefixesNs = [nsPerMinute, 10n * nsPerMinute];
+/** The callee's spans arrive slightly later than the caller's. */
+const lateSpanGraceNs = 2n * nsPerMinute;
+const maxCacheEntries = 10_000;
+const spansPerYield = 64;
+/** The span kinds server and consumer. */
+const calleeKinds: ReadonlySet<number> = new Set([2, 5]);
+
+export class CalleeResolver {
+  readonly #clock: Pick<Clock, 'nowMs'>;
+  /** By visibility, hour and name. */
+  readonly #cache = new BoundedCache<string, readonly Callee[]>(maxCacheEntries);
+
+  constructor(clock: Pick<Clock, 'nowMs'>) {
+    this.#clock = clock;
+  }
+
+  /** Returns undefined on a cache miss. `name` identifies the service and address. */
+  getCached(name: string, hours: AddressCalls['hours'], visibility: Visibility): readonly Callee[] | undefined {
+    const hour = this.#chooseHour(hours);
+    return hour === undefined ? [] : this.#cache.peek(toCacheKey(name, hour, visibility));
+  }
+
+  /** Samples the calls, and caches the result unless it may be incomplete. */
+  async resolve(name: string, { spans, hours }: AddressCalls, options: SearchOptions): Promise<readonly Callee[]> {
+    const hour = this.#chooseHour(hours);
+    if (hour === undefined) return [];
+    let callees: readonly Callee[] = [];
+    let toNs = hour.fromNs;
+    for (const lengthNs of [...samplePrefixesNs, hour.toNs - hour.fromNs]) {
+      toNs = hour.fromNs + lengthNs;
+      callees = await sampleCallees(spans, { fromNs: hour.fromNs, toNs }, options);
+      if (callees.length >= minSampledCalls) break;
+    }
+    if (this.#isComplete(toNs) && options.clock.monotonicMs() < options.untilMs)
+      this.#cache.set(toCacheKey(name, hour, options.visibility), callees);
+    return callees;
+  }
+
+  #chooseHour(hours: AddressCalls['hours']): TimeRangeNs | undefined {
+    return hours.find(({ toNs }) => this.#isComplete(toNs)) ?? hours[0];
+  }
+
+  #isComplete(toNs: bigint): boolean {
+    return toNs + lateSpanGraceNs < BigInt(Math.floor(this.#clock.nowMs())) * nsPerMs;
+  }
+}
+
+const toCacheKey = (name: string, hour: TimeRangeNs, visibility: Visibility): string =>
+  JSON.stringify([visibility.cacheKey, String(hour.fromNs), name]);
+
+async function sampleCallees(
+  spans: SpanCondition,
+  time: TimeRangeNs,
+  options: SearchOptions,
+): Promise<readonly Callee[]> {
+  const matcher = compileSpanCondition(spans);
+  const byTrace = new Map<string, readonly Callee[]>();
+  const visit = function* (traceId: string, trace: readonly SpanSlice[]): Generator<void, void, void> {
+    byTrace.set(traceId, yield* findCallees(trace, matcher));
+  };
+  const results = search(
+    { traces: { kind: 'some', spans }, time, limit: minSampledCalls, after: null },
+    { ...options, visit },
+  );
+  const callees: Callee[] = [];
+  for (let step = await results.next(); step.done !== true; step = await results.next())
+    callees.push(...(byTrace.get(step.value.traceId) ?? []));
+  return callees;
+}
+
+interface TraceSpan {
+  readonly id: string;
+  readonly service: string;
+  readonly kind: number;
+}
+
+/** Returns the callee of each matching call in a trace. */
+function* findCallees(trace: readonly SpanSlice[], matcher: SpanMatcher): Generator<void, Callee[], void> {
+  const fields = new SpanFields();
+  const services = new Map<Scope, string>();
+  const calls: (TraceSpan & Omit<Callee, 'service'>)[] = [];
+  /**
+   * By parent ID. Some clients use one span ID for both sides of a call, so a server span is also a child of its own
+   * ID.
+   */
+  const children = new Map<string, TraceSpan[]>();
+  const addChild = (parent: string, span: TraceSpan): void => {
+    const spans = children.get(parent);
+    if (spans === undefined) children.set(parent, [span]);
+    else spans.push(span);
+  };
+  for (const [index, { scope, bytes, start, end }] of trace.entries()) {
+    if (index % spansPerYield === 0) yield;
+    fields.read(bytes, start, end);
+    const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind, attributes } = fields;
+    const service = services.get(scope) ?? Buffer.from(readServiceName(scope.resourceBytes)).toString();
+    services.set(scope, service);
+    const span = { id: bytes.toString('latin1', spanIdOffset, spanIdOffset + 8), service, kind };
+    addChild(bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength), span);
+    if (calleeKinds.has(kind)) addChild(span.id, span);
+    if (!matcher.forScope(scope).matches(bytes, fields)) continue;
+    const readSystem = (keys: readonly Uint8Array[]): string | null => readSystemName(bytes, attributes, keys);
+    calls.push({ ...span, database: readSystem(systemKeys.database), broker: readSystem(systemKeys.messaging) });
+  }
+  return calls.map(({ database, broker, ...call }) => ({
+    service: findCalledService(call, children),
+    database,
+    broker,
+  }));
+}
+
+/** A breadth-first search, because the caller can have more spans between the call and the callee. */
+function findCalledService(call: TraceSpan, children: ReadonlyMap<string, readonly TraceSpan[]>): string | null {
+  const ids = new Set([call.id]);
+  for (const id of ids)
+    for (const span of children.get(id) ?? []) {
+      if (span.service !== call.service || calleeKinds.has(span.kind)) return span.service;
+      ids.add(span.id);
+    }
+  return null;
+}

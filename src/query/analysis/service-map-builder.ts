@@ -1,0 +1,221 @@
+/**
+ * Builds the service map. A dependency is all calls of one service to one address. Its numbers come from rollups, so
+ * they are exact, and callee-resolver.ts determines what is behind the address. Calls without an address come from
+ * call-graph.ts.
+ */
+import { joinedDurations } from '../../common/duration-histogram.ts';
+import type { MapEdge, MapNode } from '../../common/api-types.ts';
+import { limits } from '../../common/limits.ts';
+import type { CallSeries } from '../aggregate/call-rates.ts';
+import type { RollupCoverage } from '../aggregate/merge.ts';
+import { addToBucket, sumCounts } from '../counts.ts';
+import { formatQuery } from '../language/format-query.ts';
+import { spanKinds } from '../language/keywords.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { Callee } from './callee-resolver.ts';
+import type { SampledCallGraph } from './call-graph-sampler.ts';
+import { type CallGraph, findNearbyNodes } from './call-graph.ts';
+
+export interface MapDependency {
+  readonly series: CallSeries;
+  /** Selects the dependency's spans among those of its service. */
+  readonly condition: SpanCondition;
+}
+
+export interface ResolvedDependency extends MapDependency {
+  readonly callees: readonly Callee[];
+}
+
+/** The nodes within `hops` edges of the node `at`, in either direction. A null `at` selects the whole map. */
+export interface Neighborhood {
+  readonly at: string | null;
+  readonly hops: number;
+}
+
+export interface ServiceMapResult extends SampledCallGraph, RollupCoverage {}
+
+/** Extracts the dependencies from series that are grouped `byAddress`. */
+export function findDependencies(allSeries: readonly CallSeries[]): MapDependency[] {
+  const dependencies = allSeries.filter(({ to = '', calls }) => to !== '' && sumCounts(calls) > 0);
+  const toAddressKey = ({ name, to }: CallSeries): string => JSON.stringify([name, to]);
+  const byAddress = Map.groupBy(dependencies, toAddressKey);
+  return dependencies.map((series) => {
+    const address: SpanCondition = { kind: 'to', test: { kind: 'equals', text: series.to ?? '' } };
+    if (byAddress.get(toAddressKey(series))?.length === 1) return { series, condition: address };
+    const kind: SpanCondition = {
+      kind: 'span-kind',
+      value: spanKinds.findIndex((kindName) => kindName === series.kind),
+    };
+    return { series, condition: { kind: 'and', of: [kind, address] } };
+  });
+}
+
+export const buildDependencyCondition = ({ series, condition }: MapDependency): SpanCondition =>
+  withService(series.name, condition);
+
+const withService = (service: string, condition: SpanCondition): SpanCondition => ({
+  kind: 'and',
+  of: [
+    { kind: 'service', test: { kind: 'equals', text: service } },
+    ...(condition.kind === 'and' ? condition.of : [condition]),
+  ],
+});
+
+interface PendingEdge extends Pick<MapEdge, 'from' | 'to'> {
+  readonly dependencies: ResolvedDependency[];
+}
+
+export function buildServiceMap(
+  allSeries: readonly CallSeries[],
+  dependencies: readonly ResolvedDependency[],
+  callGraph: CallGraph,
+  { at: center, hops }: Neighborhood,
+): CallGraph & { readonly hasMore: boolean } {
+  const nodes = new Map<string, MapNode>(allSeries.map(({ name }) => [name, { name, kind: 'service' }]));
+  for (const node of callGraph.nodes) if (!nodes.has(node.name)) nodes.set(node.name, node);
+  const pendingEdges = new Map<string, PendingEdge>();
+  const backendEdges: MapEdge[] = [];
+  for (const dependency of dependencies) {
+    const { name: service, kind } = dependency.series;
+    const { node, backends } = resolveTarget(dependency, (name) => nodes.get(name)?.kind === 'service');
+    // Omit the calls of a service to itself.
+    if (node.name === service) continue;
+    if (!nodes.has(node.name)) nodes.set(node.name, node);
+    const [from, to] = kind === 'consumer' ? [node.name, service] : [service, node.name];
+    const key = JSON.stringify([from, to]);
+    const edge = pendingEdges.get(key) ?? { from, to, dependencies: [] };
+    pendingEdges.set(key, edge);
+    edge.dependencies.push(dependency);
+    for (const [name, share] of backends) {
+      if (!nodes.has(name)) nodes.set(name, { name, kind: 'service' });
+      backendEdges.push(createBackendEdge(dependency, node.name, name, share));
+    }
+  }
+  const edges = mergeEdges([...Array.from(pendingEdges.values(), toEdge), ...backendEdges, ...callGraph.edges]);
+  const nearby = center === null ? null : findNearbyNodes(center, hops, edges);
+  const isNear = (name: string): boolean => nearby?.has(name) ?? true;
+  const nearbyNodes = [...nodes.values()].filter(({ name }) => isNear(name));
+  const nearbyEdges = edges.filter(({ from, to }) => isNear(from) && isNear(to));
+  const { statisticsSeriesMax: maxItems } = limits;
+  return {
+    nodes: nearbyNodes.slice(0, maxItems).map((node) => withOtherCalls(node, allSeries, edges)),
+    edges: nearbyEdges.slice(0, maxItems),
+    hasMore: Math.max(nearbyNodes.length, nearbyEdges.length) > maxItems,
+  };
+}
+
+/** Returns the node that a dependency points to and, if several services are behind the address, the share of each. */
+function resolveTarget(
+  { series: { name: caller, to: address = '', kind }, callees }: ResolvedDependency,
+  isService: (name: string) => boolean,
+): { readonly node: MapNode; readonly backends: ReadonlyMap<string, number> } {
+  const noBackends = new Map<string, number>();
+  const broker = callees.find((callee) => callee.broker !== null)?.broker ?? null;
+  if (kind === 'producer' || kind === 'consumer')
+    return { node: createSystemNode('messaging', address, broker, isService), backends: noBackends };
+  const serviceNames = callees.flatMap(({ service }) => service ?? []);
+  const services = Map.groupBy(serviceNames, (name) => name);
+  const [only] = services.keys();
+  if (only !== undefined && services.size === 1) return { node: { name: only, kind: 'service' }, backends: noBackends };
+  const nodeName = formatAddressNodeName(caller, address);
+  const shares = new Map([...services].map(([name, { length }]) => [name, length / serviceNames.length]));
+  if (shares.size > 0) return { node: { name: nodeName, kind: 'outside' }, backends: shares };
+  const database = callees.find((callee) => callee.database !== null)?.database ?? null;
+  if (database !== null)
+    return { node: createSystemNode('database', nodeName, database, isService), backends: noBackends };
+  return { node: { name: nodeName, kind: 'outside' }, backends: noBackends };
+}
+
+/** Adds a suffix if a queue or database has the same name as a service. */
+function createSystemNode(
+  kind: 'database' | 'messaging',
+  address: string,
+  system: string | null,
+  isService: (name: string) => boolean,
+): MapNode {
+  const name = isService(address) ? `${address} (${system ?? kind})` : address;
+  return { name, kind, ...(system === null ? {} : { system }) };
+}
+
+/**
+ * Names the node for an address without a single service behind it. `localhost` is a different host for each caller.
+ */
+export const formatAddressNodeName = (caller: string, address: string): string =>
+  isLoopback(address) ? `${address} of ${caller}` : address;
+
+const isLoopback = (address: string): boolean =>
+  /^(localhost|127\.[\d.]+|::1|\[::1\]|0\.0\.0\.0)(:\d+)?$/.test(address);
+
+function toEdge({ from, to, dependencies }: PendingEdge): MapEdge {
+  const [first, ...others] = dependencies as [ResolvedDependency, ...ResolvedDependency[]];
+  const condition: SpanCondition =
+    others.length === 0 ? first.condition : { kind: 'or', of: dependencies.map((dependency) => dependency.condition) };
+  const spans = withService(first.series.name, condition);
+  const query = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
+  return {
+    from,
+    to,
+    ...(query.length < limits.suggestedQueryCharactersMax ? { query } : {}),
+    ...sumMetrics(dependencies.map(({ series }) => series)),
+  };
+}
+
+type EdgeMetrics = Pick<MapEdge, 'calls' | 'errors' | 'durations' | 'fineDurations'>;
+
+function sumMetrics(series: readonly CallSeries[]): EdgeMetrics {
+  const durations: number[] = [];
+  for (const step of series.flatMap((item) => item.durations))
+    for (const [bucket, count] of step.entries()) addToBucket(durations, bucket, count);
+  return {
+    calls: sumCounts(series.flatMap(({ calls }) => calls)),
+    errors: sumCounts(series.flatMap(({ errors }) => errors)),
+    durations,
+    fineDurations: joinedDurations(series.flatMap(({ fineDurations }) => fineDurations)),
+  };
+}
+
+/** Estimates the calls that one of several services behind an address received. */
+function createBackendEdge({ series }: ResolvedDependency, from: string, to: string, share: number): MapEdge {
+  const { calls, errors, durations, fineDurations } = sumMetrics([series]);
+  const applyShare = (count: number): number => Math.round(count * share);
+  return {
+    about: true,
+    from,
+    to,
+    calls: applyShare(calls),
+    errors: applyShare(errors),
+    durations: durations.map(applyShare),
+    fineDurations: { ...fineDurations, counts: Array.from(fineDurations.counts, applyShare) },
+  };
+}
+
+/** Merges the edges between the same pair of nodes, and sorts them by descending calls. */
+function mergeEdges(unmerged: readonly MapEdge[]): MapEdge[] {
+  const toEdgeKey = ({ from, to }: MapEdge): string => JSON.stringify([from, to]);
+  const edges = [...Map.groupBy(unmerged, toEdgeKey).values()].map((parallel) => {
+    const [first, ...others] = parallel as [MapEdge, ...MapEdge[]];
+    if (others.length === 0) return first;
+    const durations: number[] = [];
+    for (const edge of parallel)
+      for (const [bucket, count] of edge.durations.entries()) addToBucket(durations, bucket, count);
+    return {
+      from: first.from,
+      to: first.to,
+      durations,
+      ...(parallel.some(({ about }) => about === true) ? { about: true as const } : {}),
+      calls: sumCounts(parallel.map(({ calls }) => calls)),
+      errors: sumCounts(parallel.map(({ errors }) => errors)),
+      fineDurations: joinedDurations(parallel.map(({ fineDurations }) => fineDurations)),
+    };
+  });
+  return edges.toSorted((a, b) => b.calls - a.calls || (toEdgeKey(a) < toEdgeKey(b) ? -1 : 1));
+}
+
+/** Adds the calls that a service served beyond those on its incoming edges. */
+function withOtherCalls(node: MapNode, allSeries: readonly CallSeries[], edges: readonly MapEdge[]): MapNode {
+  if (node.kind !== 'service') return node;
+  const served = allSeries.filter(({ name, kind }) => name === node.name && kind === 'server');
+  const incoming = edges.filter(({ to }) => to === node.name);
+  const otherCalls = sumCounts(served.flatMap(({ calls }) => calls)) - sumCounts(incoming.map(({ calls }) => calls));
+  return otherCalls > 0 ? { ...node, otherCalls } : node;
+}

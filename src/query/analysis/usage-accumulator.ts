@@ -1,0 +1,108 @@
+/**
+ * Accumulates AI agent usage by group value and model, and per time step. Also merges the totals of several clusters.
+ */
+import type { ModelUsage, UsageTotals, UsageSeries } from '../../common/api-types.ts';
+import { maxGroupValueCharacters } from '../aggregate/group-values.ts';
+
+export interface SummedUsage {
+  /** In descending order of tokens. */
+  readonly usage: readonly ModelUsage[];
+  /** The totals over all values. */
+  readonly overTime: UsageSeries;
+  /** Whether some values were omitted. */
+  readonly hasMore: boolean;
+}
+
+const maxDistinctValues = 20_000;
+const maxListedValues = 1_000;
+/** Maximum number of time steps that are stored across all values. */
+const maxStoredSteps = 60_000;
+
+/** Replaces values that are too long. Their calls count only toward the overall totals. */
+const longValuePlaceholder = '-'.repeat(maxGroupValueCharacters + 1);
+export const replaceLongValue = (value: string): string =>
+  value.length > maxGroupValueCharacters ? longValuePlaceholder : value;
+
+const seriesNames = ['calls', 'errors', 'tokens', 'cost'] as const;
+type Series = Readonly<Record<(typeof seriesNames)[number], number[]>>;
+
+const createEmptySeries = (stepCount: number): Series => {
+  const zeros = (): number[] => Array<number>(stepCount).fill(0);
+  return { calls: zeros(), errors: zeros(), tokens: zeros(), cost: zeros() };
+};
+
+const countTokens = ({ read, written }: UsageTotals): number => read + written;
+
+export class UsageAccumulator {
+  readonly #stepCount: number;
+  readonly #sums = new Map<string, ModelUsage & { readonly overTime: Series | null }>();
+  readonly #overall: Series;
+  #hasMore = false;
+
+  constructor(stepCount: number) {
+    this.#stepCount = stepCount;
+    this.#overall = createEmptySeries(stepCount);
+  }
+
+  addCall(usage: ModelUsage, step: number): void {
+    const { calls, errors, cost } = usage;
+    const used = { calls, errors, tokens: countTokens(usage), cost: cost ?? 0 };
+    for (const series of [this.#overall, this.#add(usage)])
+      if (series !== null) for (const name of seriesNames) series[name][step] = (series[name][step] ?? 0) + used[name];
+  }
+
+  /** Adds another cluster's totals, which must use the same steps. */
+  merge({ usage, overTime, hasMore }: SummedUsage): void {
+    addSeries(this.#overall, overTime);
+    for (const entry of usage) addSeries(this.#add(entry, entry.overTime !== null), entry.overTime);
+    this.#hasMore ||= hasMore;
+  }
+
+  markIncomplete(): void {
+    this.#hasMore = true;
+  }
+
+  result(): SummedUsage {
+    const sorted = [...this.#sums.values()].toSorted((a, b) => countTokens(b) - countTokens(a) || b.calls - a.calls);
+    const hasMore = this.#hasMore || sorted.length > maxListedValues;
+    return { usage: sorted.slice(0, maxListedValues), overTime: this.#overall, hasMore };
+  }
+
+  /** Returns the series to which the value's steps must be added. If some of its steps are unknown, none are stored. */
+  #add(usage: ModelUsage, hasSteps = true): Series | null {
+    const key = JSON.stringify([usage.value, usage.model]);
+    const existing = this.#sums.get(key);
+    const isLong = usage.value === longValuePlaceholder || usage.model === longValuePlaceholder;
+    if (isLong || (existing === undefined && this.#sums.size >= maxDistinctValues)) {
+      this.#hasMore = true;
+      return null;
+    }
+    const hasRoom = (this.#sums.size + 1) * this.#stepCount <= maxStoredSteps;
+    const series = existing === undefined ? (hasRoom ? createEmptySeries(this.#stepCount) : null) : existing.overTime;
+    const overTime = hasSteps ? series : null;
+    this.#sums.set(key, { ...(existing === undefined ? usage : mergeUsage(existing, usage)), overTime });
+    return overTime;
+  }
+}
+
+function addSeries(series: Series | null, addend: UsageSeries | null): void {
+  if (series === null || addend === null) return;
+  for (const name of seriesNames)
+    for (const [step, value] of addend[name].entries()) series[name][step] = (series[name][step] ?? 0) + value;
+}
+
+export const mergeUsage = (a: ModelUsage, b: ModelUsage): ModelUsage => ({
+  ...a,
+  ...addUsed(a, b),
+  errors: a.errors + b.errors,
+  tookNs: a.tookNs + b.tookNs,
+  cost: a.cost === null && b.cost === null ? null : (a.cost ?? 0) + (b.cost ?? 0),
+  unpriced: addUsed(a.unpriced, b.unpriced),
+});
+
+const addUsed = (a: UsageTotals, b: UsageTotals): UsageTotals => ({
+  calls: a.calls + b.calls,
+  read: a.read + b.read,
+  cached: a.cached + b.cached,
+  written: a.written + b.written,
+});
