@@ -18,7 +18,7 @@ class Stage {
   readonly core = {
     role: 'leader' as Raft['role'],
     term: asTerm(1),
-    unreachable: (to: ReplicaId) => void this.failed.push(to),
+    reportUnreachable: (to: ReplicaId) => void this.failed.push(to),
   };
   /** The answers of the disk, in the order of the questions. */
   readonly reads: ((answer: readonly Entry[] | Error) => void)[] = [];
