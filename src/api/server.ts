@@ -17,7 +17,7 @@ import { ConnectionTracker } from './http/connection-tracker.ts';
 import { limitConnections } from './http/connections.ts';
 import { assertRouteHasRole } from './auth/authorizer.ts';
 import { isExport, otlpHttpRoutes, sendOtlpError, tryFastPathExport } from './otlp/otlp-http.ts';
-import { within } from './self-traces/request-span.ts';
+import { runInSpan } from './self-traces/request-span.ts';
 import { requireTls } from './http/tls.ts';
 import { OriginPolicy } from './http/origin-policy.ts';
 import { acceptWebSockets } from './http/web-sockets.ts';
@@ -120,16 +120,16 @@ export async function createHttpServer(
       },
     );
     if (isAudited) audit.logOnClose(request, reply);
-    if (isAudited && isTraced) selfTraces?.follow(request, reply);
+    if (isAudited && isTraced) selfTraces?.traceRequest(request, reply);
     // A cached response could be served to a client with different permissions.
     if (role !== 'open') void reply.header('cache-control', 'no-store');
   });
   // Run the rest of the request in the context of its span. The events that deliver the body lose that context, so
   // enter it again afterward.
-  server.addHook('onRequest', ({ span }, _reply, done) => within(span, done));
-  server.addHook('preValidation', ({ span }, _reply, done) => within(span, done));
+  server.addHook('onRequest', ({ span }, _reply, done) => runInSpan(span, done));
+  server.addHook('preValidation', ({ span }, _reply, done) => runInSpan(span, done));
   server.addHook('onResponse', async ({ method, routeOptions }, { elapsedTime, statusCode }) =>
-    meters.httpRequest(elapsedTime, { method, route: routeOptions.url ?? '', status: statusCode }),
+    meters.recordHttpRequest(elapsedTime, { method, route: routeOptions.url ?? '', status: statusCode }),
   );
   await server.register(otlpHttpRoutes, options);
   await registerRoutes(server);
@@ -165,7 +165,7 @@ function handleClientError(
     return;
   }
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') {
-    options.meters.refused({ limit: 'requestTimeoutMs' });
+    options.meters.countRejection({ limit: 'requestTimeoutMs' });
     // Exporters retry after a 503, but drop their spans after a 408.
     sendRawResponse(socket, options.isExport ? 503 : 408, 'the request did not arrive in time: send it again');
   } else if (error.code === 'HPE_HEADER_OVERFLOW') {

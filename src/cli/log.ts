@@ -5,7 +5,7 @@
 import { pino } from 'pino';
 import type { Logger } from 'pino';
 import pretty from 'pino-pretty';
-import { logFieldsOf } from '../api/self-traces/request-span.ts';
+import { getTraceLogFields } from '../api/self-traces/request-span.ts';
 import type { LogLevel } from '../config/node-flags.ts';
 import { shouldUseColor } from './output/terminal-text.ts';
 
@@ -18,7 +18,7 @@ const prettyOptions = { translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname,n
  * IDs.
  */
 export function createLogger(options: { readonly id: string; readonly level: LogLevel }): Logger {
-  const settings = { level: options.level, base: { node: options.id }, mixin: () => logFieldsOf() };
+  const settings = { level: options.level, base: { node: options.id }, mixin: () => getTraceLogFields() };
   if (process.stdout.isTTY)
     return pino(settings, pretty({ ...prettyOptions, colorize: shouldUseColor(process.stdout) }));
   return pino(settings, pino.destination({ dest: 1, sync: false }));

@@ -28,7 +28,7 @@ export type SendPart = (part: Uint8Array, cell: RoutedCell, isSecondTry: boolean
 export interface TraceRouterOptions {
   readonly clock: Clock;
   readonly executor: Pick<Executor, 'run'>;
-  readonly meters: Pick<Meters, 'counters' | 'gauge' | 'spans'>;
+  readonly meters: Pick<Meters, 'counters' | 'gauge' | 'countSpans'>;
   readonly limits: Pick<ClientLimits, 'spansPerRequestMax'>;
   readonly cells: { readonly writable: readonly RoutedCell[] };
 }
@@ -88,7 +88,7 @@ export class TraceRouter {
     const stored = await mergeAcknowledgements([...owners].map(([owner, own]) => this.#deliver(delivery, owner, own)));
     const { count, firstMessage, countsByReason } = walked.rejected;
     if (firstMessage === null) return stored;
-    this.#options.meters.spans(0, countsByReason);
+    this.#options.meters.countSpans(0, countsByReason);
     return { ...stored, rejectedSpans: stored.rejectedSpans + count, message: firstMessage };
   }
 

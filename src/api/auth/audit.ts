@@ -9,7 +9,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { logFieldsOf } from '../self-traces/request-span.ts';
+import { getTraceLogFields } from '../self-traces/request-span.ts';
 import type { Principal } from './authorizer.ts';
 import type { User } from './users.ts';
 import { switchingProtocols } from '../http/web-sockets.ts';
@@ -82,7 +82,7 @@ export class Audit {
           ...describeRequest(request),
           ...request.outcome,
           status: raw.headersSent || raw.statusCode === switchingProtocols ? raw.statusCode : null,
-          ...logFieldsOf(request.span),
+          ...getTraceLogFields(request.span),
         },
         readsSpans ? 'a client read spans' : 'a client asked for a change of the cluster',
       );

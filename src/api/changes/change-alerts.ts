@@ -1,6 +1,6 @@
 /**
- * `--watch-changes`: looks once a minute for what changed, and tells each new line: as an event, as a metric, and to a webhook. All
- * nodes look, so that the next leader can go on at once. Only the leader tells.
+ * `--watch-changes`: polls for detected changes once a minute, and publishes each new one as an event, a metric and a
+ * webhook call. Every node polls, so that a new leader can continue immediately, but only the leader publishes.
  */
 import { toError } from '../../common/errors.ts';
 import type { DetectedChange } from '../../common/api-types.ts';
@@ -12,42 +12,42 @@ import type { Meters } from '../metrics/meters.ts';
 
 export interface ChangeAlertsOptions {
   readonly changes: Pick<Changes, 'read'>;
-  readonly told: Pick<ToldChanges, 'tell'>;
+  readonly notifier: Pick<ToldChanges, 'tell'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly meters: Pick<Meters, 'gauges' | 'counter'>;
-  /** null: there is none. */
-  readonly webhook: { readonly call: (body: string) => void } | null;
+  /** Null if no webhook is configured. */
+  readonly webhook: { readonly send: (body: string) => void } | null;
 }
 
-const everyMs = 60_000;
-/** While the node still reads the last hours. */
-const readingMs = 5_000;
+const pollIntervalMs = 60_000;
+/** The poll interval while change detection is still catching up on the last few hours. */
+const warmUpPollIntervalMs = 5_000;
 
 export class ChangeAlerts {
   readonly #options: ChangeAlertsOptions;
-  #now: readonly DetectedChange[] = [];
-  #told = 0;
+  #currentChanges: readonly DetectedChange[] = [];
+  #publishedCount = 0;
   #isClosed = false;
   #cancel: () => void;
 
   constructor(options: ChangeAlertsOptions) {
     this.#options = options;
     const { clock, meters } = options;
-    const count = (kind: DetectedChange['kind']): number =>
-      this.#now.filter((change) => change.kind === kind && change.untilMs === null).length;
+    const countOngoing = (kind: DetectedChange['kind']): number =>
+      this.#currentChanges.filter((change) => change.kind === kind && change.untilMs === null).length;
     meters.gauges(
       'kind',
       'quorate_changes',
       'Changes that go on, as the first page of the web UI shows them: calls that fail, that are slow, or that are made more often.',
-      () => ({ failed: count('failed'), slow: count('slow'), calls: count('calls') }),
+      () => ({ failed: countOngoing('failed'), slow: countOngoing('slow'), calls: countOngoing('calls') }),
     );
     meters.counter(
       'quorate_changes_told_total',
       'Changes that this node has told since its start. Only the leader tells them.',
-      () => this.#told,
+      () => this.#publishedCount,
     );
-    this.#cancel = clock.after(readingMs, () => void this.#look());
+    this.#cancel = clock.after(warmUpPollIntervalMs, () => void this.#poll());
   }
 
   close(): void {
@@ -55,28 +55,28 @@ export class ChangeAlerts {
     this.#isClosed = true;
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { changes, clock, logger } = this.#options;
-    let nextMs = readingMs;
+    let delayMs = warmUpPollIntervalMs;
     try {
-      const answer = await changes.read(null);
-      if (!answer.isReading && !this.#isClosed) {
-        nextMs = everyMs;
-        this.#now = answer.changes;
-        await this.#tell(answer.changes);
+      const result = await changes.read(null);
+      if (!result.isReading && !this.#isClosed) {
+        delayMs = pollIntervalMs;
+        this.#currentChanges = result.changes;
+        await this.#publish(result.changes);
       }
     } catch (error) {
-      // The node has no log yet, or stops, or reaches no majority.
+      // The node has no log yet, is shutting down, or cannot reach a majority.
       logger.debug({ error: toError(error).message }, 'this node could not look for changes, or tell them');
     }
-    if (!this.#isClosed) this.#cancel = clock.after(nextMs, () => void this.#look());
+    if (!this.#isClosed) this.#cancel = clock.after(delayMs, () => void this.#poll());
   }
 
-  async #tell(found: readonly DetectedChange[]): Promise<void> {
-    const { told, webhook } = this.#options;
-    for await (const { json } of told.tell(found)) {
-      this.#told += 1;
-      webhook?.call(json);
+  async #publish(changes: readonly DetectedChange[]): Promise<void> {
+    const { notifier, webhook } = this.#options;
+    for await (const { json } of notifier.tell(changes)) {
+      this.#publishedCount += 1;
+      webhook?.send(json);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Calls a webhook for each change. Its URL and headers may be secrets, so they are in a file that the node follows, and never in the
- * log. Nothing waits for the receiver.
+ * Delivers change alerts to a webhook, in the background. Its URL and headers may be secrets, so they come from a
+ * watched file and are never logged.
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -9,29 +9,28 @@ import { Sleeper } from '../../platform/timers.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { createOutboundFetch } from '../../platform/real/outbound-fetch.ts';
 
-interface Target {
+interface WebhookTarget {
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
 }
 
 export interface WebhookOptions {
-  /** What the file says now. */
-  readonly target: () => Target;
+  /** Returns the current target from the file. */
+  readonly target: () => WebhookTarget;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const timeoutMs = 10_000;
-/** Before each further attempt. */
-const pausesMs = [1_000, 5_000, 30_000, 120_000];
-const waitingMax = 100;
+const retryDelaysMs = [1_000, 5_000, 30_000, 120_000];
+const maxQueueLength = 100;
 
 export class Webhook {
   readonly #options: WebhookOptions;
   readonly #fetch = createOutboundFetch();
   readonly #closing = new AbortController();
   readonly #pause: Sleeper;
-  readonly #waiting: string[] = [];
+  readonly #queue: string[] = [];
   #work: Promise<void> | null = null;
 
   constructor(options: WebhookOptions) {
@@ -39,15 +38,15 @@ export class Webhook {
     this.#pause = new Sleeper(options.clock);
   }
 
-  /** `body`: JSON. Calls are made one after the other. */
-  call(body: string): void {
+  /** Queues a JSON body. Bodies are delivered one at a time, in order. */
+  send(body: string): void {
     if (this.#closing.signal.aborted) return;
-    if (this.#waiting.length >= waitingMax) {
-      this.#gaveUp(`${waitingMax} others wait`);
+    if (this.#queue.length >= maxQueueLength) {
+      this.#logDropped(`${maxQueueLength} others wait`);
       return;
     }
-    this.#waiting.push(body);
-    this.#work ??= this.#callAll().finally(() => (this.#work = null));
+    this.#queue.push(body);
+    this.#work ??= this.#deliverQueue().finally(() => (this.#work = null));
   }
 
   async close(): Promise<void> {
@@ -56,45 +55,45 @@ export class Webhook {
     await this.#work;
   }
 
-  async #callAll(): Promise<void> {
-    for (let body = this.#waiting.shift(); body !== undefined; body = this.#waiting.shift()) {
-      let fault = await this.#try(body);
-      for (const pauseMs of pausesMs) {
-        if (fault === null || this.#closing.signal.aborted) break;
-        await this.#pause.sleep(pauseMs);
-        fault = await this.#try(body);
+  async #deliverQueue(): Promise<void> {
+    for (let body = this.#queue.shift(); body !== undefined; body = this.#queue.shift()) {
+      let failure = await this.#deliver(body);
+      for (const delayMs of retryDelaysMs) {
+        if (failure === null || this.#closing.signal.aborted) break;
+        await this.#pause.sleep(delayMs);
+        failure = await this.#deliver(body);
       }
       if (this.#closing.signal.aborted) return;
-      if (fault !== null) this.#gaveUp(fault);
+      if (failure !== null) this.#logDropped(failure);
     }
   }
 
-  #gaveUp(fault: string): void {
+  #logDropped(failure: string): void {
     this.#options.logger.warn(
       {},
-      `a change was not told to the webhook of --change-webhook, because ${fault}. The web UI shows it`,
+      `a change was not told to the webhook of --change-webhook, because ${failure}. The web UI shows it`,
     );
   }
 
-  /** null: the receiver took it. */
-  async #try(body: string): Promise<string | null> {
+  /** Makes one attempt. Returns null on success, and otherwise the reason for the failure. */
+  async #deliver(body: string): Promise<string | null> {
     try {
       const { url, headers } = this.#options.target();
-      const answer = await this.#fetch(url, {
+      const response = await this.#fetch(url, {
         method: 'POST',
         headers: { 'content-type': 'application/json', ...headers },
         body,
-        // Another address must not get the secrets.
+        // Following a redirect could leak the secrets to another host.
         redirect: 'manual',
         signal: AbortSignal.any([this.#closing.signal, AbortSignal.timeout(timeoutMs)]),
       });
-      await answer.body?.cancel();
-      if (answer.ok) return null;
-      const { status } = answer;
-      const isElsewhere = status >= 300 && status < 400;
-      return `it answered ${status}${isElsewhere ? ': write the address to which it redirects into the file' : ''}`;
+      await response.body?.cancel();
+      if (response.ok) return null;
+      const { status } = response;
+      const isRedirect = status >= 300 && status < 400;
+      return `it answered ${status}${isRedirect ? ': write the address to which it redirects into the file' : ''}`;
     } catch (thrown) {
-      // Messages of errors can quote the address.
+      // Report only the code, because the error message may contain the URL.
       const { cause, name } = toError(thrown);
       const { code = name } = (cause ?? thrown) as { readonly code?: string };
       return `it cannot be reached (${code})`;
@@ -102,20 +101,20 @@ export class Webhook {
   }
 }
 
-/** Rejects with one sentence if the file is wrong. */
+/** Rejects with a one-line error if the file is invalid. */
 export async function openWebhook(
   path: string,
   options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'meters'>,
 ): Promise<{ readonly webhook: Webhook; readonly file: WatchedFile }> {
-  let target: Target = { url: '', headers: {} };
-  const load = (text: string): void => void (target = targetIn(text));
+  let target: WebhookTarget = { url: '', headers: {} };
+  const load = (content: string): void => void (target = parseTarget(content));
   const file = await WatchedFile.open(path, { ...options, flag: 'change-webhook', load });
   return { webhook: new Webhook({ ...options, target: () => target }), file };
 }
 
-/** The first line is the URL, and each further one a header. Throws an error with the end of a sentence, without the secrets. */
-function targetIn(text: string): Target {
-  const [url = '', ...lines] = text
+/** The first line is the URL, and each further line is a header. Error messages never quote the content. */
+function parseTarget(content: string): WebhookTarget {
+  const [url = '', ...lines] = content
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '');
@@ -124,12 +123,12 @@ function targetIn(text: string): Target {
   if (parsed.username !== '' || parsed.password !== '')
     throw new Error('its URL holds a password: write it as a header, `Authorization: Basic ...`');
   const headers = new Headers();
-  for (const [at, line] of lines.entries()) {
+  for (const [index, line] of lines.entries()) {
     const [, name = '', value = ''] = /^([^\s:]+):\s*(\S.*)$/.exec(line) ?? [];
     try {
       headers.set(name, value);
     } catch {
-      throw new Error(`header ${at + 1} after its URL is none: write it as \`Authorization: Bearer ...\``);
+      throw new Error(`header ${index + 1} after its URL is none: write it as \`Authorization: Bearer ...\``);
     }
   }
   return { url, headers: Object.fromEntries(headers) };

@@ -50,7 +50,7 @@ export class ConnectionTracker {
     state.pipelinedRequests += 1;
     response.once('close', () => (state.pipelinedRequests -= 1));
     if (state.pipelinedRequests <= limits.pipelinedRequestsMax) return true;
-    meters.refused({ limit: 'pipelinedRequestsMax' });
+    meters.countRejection({ limit: 'pipelinedRequestsMax' });
     socket.destroy();
     return false;
   }

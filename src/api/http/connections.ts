@@ -47,19 +47,19 @@ export function limitConnections(
     const source = socket.remoteAddress ?? '';
     const openCount = countBySource.get(source) ?? 0;
     if (openCount >= maxPerSource) {
-      meters.refused({ limit: 'connectionsPerSourceMax' });
+      meters.countRejection({ limit: 'connectionsPerSourceMax' });
       socket.destroy();
       return;
     }
     countBySource.set(source, openCount + 1);
     sockets.add(socket);
-    meters.connections(protocol, 1);
+    meters.trackConnections(protocol, 1);
     socket.once('close', () => {
       sockets.delete(socket);
       const remaining = (countBySource.get(source) ?? 1) - 1;
       if (remaining === 0) countBySource.delete(source);
       else countBySource.set(source, remaining);
-      meters.connections(protocol, -1);
+      meters.trackConnections(protocol, -1);
     });
   });
   // With TLS, only the decrypted socket shows whether the client has sent a request.
@@ -69,7 +69,7 @@ export function limitConnections(
   });
   const applyTotalLimit = (listener: Server): void => {
     listener.maxConnections = maxTotal;
-    listener.on('drop', () => meters.refused({ limit: 'connectionsPercentMax' }));
+    listener.on('drop', () => meters.countRejection({ limit: 'connectionsPercentMax' }));
   };
   applyTotalLimit(server);
   const extraListeners: Server[] = [];

@@ -34,7 +34,7 @@ interface Means extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
 }
 
 export function addAgentTools({ tool, reads, read, clock, executor, prices = noPrices }: Means): void {
-  const estimateCost = prices.costOf.bind(prices);
+  const estimateCost = prices.computeCost.bind(prices);
 
   /** The newest traces of a conversation, the oldest of them first. */
   const tracesOf = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {

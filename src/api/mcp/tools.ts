@@ -102,7 +102,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
   const search = async (q: string, limit: number, after: string | null = null): Promise<Found> => {
     const asked = parseQueryText(q);
     const time = parseRange({ to: String(latestNs) }, clock.nowMs(), asked.lastMs);
-    const turns = new TurnCollector(prices.costOf.bind(prices));
+    const turns = new TurnCollector(prices.computeCost.bind(prices));
     const request = { query: asked, time, limit, after, workMs: limits.searchStreamMs, visit: turns.visit };
     return { ...(await reads.searches.page(request, null)), query: asked, turns };
   };

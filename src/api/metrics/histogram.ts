@@ -1,4 +1,4 @@
-/** Metrics that are read at each scrape, and durations by labels, which become histograms. */
+/** Prometheus metrics whose values are collected at scrape time, and labeled duration histograms. */
 import type { Metric, Registry } from 'prom-client';
 import { latencyBucketsSeconds, findLatencyBucket, LatencyHistogram } from '../../platform/latency-histogram.ts';
 
@@ -9,81 +9,81 @@ interface Series {
   readonly exemplars: Map<number, Exemplar>;
 }
 
-/** One request of a bucket, and its trace. */
+/** A sample request from a bucket, with its trace ID. */
 interface Exemplar {
   readonly labelSet: Readonly<Record<string, string>>;
-  /** Seconds that it took. */
+  /** The duration in seconds. */
   readonly value: number;
   /** Unix time in seconds. */
   readonly timestamp: number;
 }
 
-interface Branch {
-  readonly branches: Map<string, Branch>;
+interface TrieNode {
+  readonly children: Map<string, TrieNode>;
   series: Series | null;
 }
 
-/** One series for each combination of values, which must be few. */
-export class DurationsByLabels {
+/** A duration histogram with one series for each combination of label values. The cardinality must be low. */
+export class LabeledHistogram {
   readonly labelNames: readonly string[];
-  /** By the value of the first label, then by that of the second, and so on. A joined key would cost 0.3 us more. */
-  readonly #root: Branch = { branches: new Map(), series: null };
-  readonly all: Series[] = [];
+  /** A trie with one level per label. Concatenating the values into one key would cost 0.3 µs more. */
+  readonly #root: TrieNode = { children: new Map(), series: null };
+  readonly series: Series[] = [];
 
   constructor(labelNames: readonly string[]) {
     this.labelNames = labelNames;
   }
 
   clear(): void {
-    this.#root.branches.clear();
+    this.#root.children.clear();
     this.#root.series = null;
-    this.all.length = 0;
+    this.series.length = 0;
   }
 
-  /** `values` are those of the labels, in their order. */
-  add(tookMs: number, ...values: readonly string[]): void {
-    this.at(values).durations.add(tookMs);
+  /** `values` are the label values, in the order of `labelNames`. */
+  add(durationMs: number, ...values: readonly string[]): void {
+    this.at(values).durations.add(durationMs);
   }
 
-  /** Names the trace of a request that was counted with the same values. */
-  exemplify(exemplar: Exemplar, ...values: readonly string[]): void {
+  /** Attaches an exemplar to the bucket of a request that was recorded with the same label values. */
+  setExemplar(exemplar: Exemplar, ...values: readonly string[]): void {
     this.at(values).exemplars.set(findLatencyBucket(1_000 * exemplar.value), exemplar);
   }
 
-  /** The series of these values, also if nothing was added to it. */
+  /** Returns the series for the label values, and creates it if necessary. */
   at(values: readonly string[]): Series {
-    let branch = this.#root;
+    let node = this.#root;
     for (const value of values) {
-      let next = branch.branches.get(value);
-      if (next === undefined) branch.branches.set(value, (next = { branches: new Map(), series: null }));
-      branch = next;
+      let next = node.children.get(value);
+      if (next === undefined) node.children.set(value, (next = { children: new Map(), series: null }));
+      node = next;
     }
-    return (branch.series ??= this.#open(values));
+    return (node.series ??= this.#createSeries(values));
   }
 
-  #open(values: readonly string[]): Series {
+  #createSeries(values: readonly string[]): Series {
     const labels = Object.fromEntries(this.labelNames.map((name, index) => [name, values[index] ?? '']));
     const series = { labels, durations: new LatencyHistogram(), exemplars: new Map<number, Exemplar>() };
-    this.all.push(series);
+    this.series.push(series);
     return series;
   }
 }
 
-interface ReadMetric {
+interface MetricDescriptor {
   readonly name: string;
   readonly help: string;
   readonly type: 'gauge' | 'counter' | 'histogram';
   readonly labelNames?: readonly string[];
 }
 
-/** Registers a metric whose samples are made at each scrape: objects with `value`, and perhaps `labels`. */
+/** Registers a metric whose samples are collected at scrape time. Each sample has a `value` and optional `labels`. */
 export function registerMetric(
   registry: Pick<Registry, 'registerMetric'>,
-  metric: ReadMetric,
+  metric: MetricDescriptor,
   read: () => readonly object[],
 ): void {
   const get = async (): Promise<object> => ({ ...metric, values: read() });
-  // The registry uses nothing else of a metric.
+  // The registry uses no other members of a metric.
   registry.registerMetric({ ...metric, get } as unknown as Metric);
 }
 
@@ -92,12 +92,12 @@ export function registerHistogram(
   registry: Pick<Registry, 'registerMetric'>,
   { name, help, read }: { readonly name: string; readonly help: string; readonly read: () => readonly Series[] },
 ): void {
-  registerMetric(registry, { name, help, type: 'histogram' }, () => read().flatMap(samplesOf));
+  registerMetric(registry, { name, help, type: 'histogram' }, () => read().flatMap(toSamples));
 
-  function samplesOf({ labels, durations, exemplars }: Series): object[] {
+  function toSamples({ labels, durations, exemplars }: Series): object[] {
     let count = 0;
-    const buckets = Array.from(durations.counts, (more, bucket) => {
-      count += more;
+    const buckets = Array.from(durations.counts, (bucketCount, bucket) => {
+      count += bucketCount;
       return {
         metricName: `${name}_bucket`,
         labels: { ...labels, le: latencyBucketsSeconds[bucket] ?? '+Inf' },

@@ -1,56 +1,55 @@
 /**
- * Measures how late the event loop is. `/metrics` gets the delay since its last scrape, and status pages get that of
- * the last seconds. Each has a histogram of its own, because a scrape resets the one that it reads.
+ * Measures event loop delay. `/metrics` reports the delay since the last scrape, and the cluster status reports that of
+ * the last few seconds. Each has its own histogram, because a scrape resets the one that it reads.
  */
 import { createHistogram } from 'node:perf_hooks';
 import type { Clock } from '../../platform/clock.ts';
 
-/** Time between samples. Each sample wakes the process, even on an idle node. */
-const samplingMs = 50;
-const rollMs = 10_000;
+/** Each sample wakes the process, even on an idle node. */
+const sampleIntervalMs = 50;
+const windowMs = 10_000;
 
 export class LoopDelay {
   readonly #clock: Clock;
-  readonly #sinceTaken = createHistogram();
-  readonly #rolling = createHistogram();
-  /** 99th percentile of the time before `#rolling` was last reset, ms. */
-  #beforeMs = 0;
-  #sampledMs: number;
-  #rolledMs: number;
+  readonly #sinceScrape = createHistogram();
+  readonly #currentWindow = createHistogram();
+  #previousWindowP99Ms = 0;
+  #lastSampleMs: number;
+  #windowStartMs: number;
   #cancel: () => void = () => undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#sampledMs = this.#rolledMs = clock.monotonicMs();
-    this.#sampleLater();
+    this.#lastSampleMs = this.#windowStartMs = clock.monotonicMs();
+    this.#scheduleSample();
   }
 
-  #sampleLater(): void {
-    this.#cancel = this.#clock.after(samplingMs, () => this.#sample());
+  #scheduleSample(): void {
+    this.#cancel = this.#clock.after(sampleIntervalMs, () => this.#sample());
   }
 
   #sample(): void {
-    this.#sampleLater();
+    this.#scheduleSample();
     const nowMs = this.#clock.monotonicMs();
-    const lateMs = Math.max(0, nowMs - this.#sampledMs - samplingMs);
-    this.#sampledMs = nowMs;
-    // A histogram only takes whole numbers from 1 on, so it gets microseconds, plus 1.
-    const late = Math.round(lateMs * 1_000) + 1;
-    this.#sinceTaken.record(late);
-    this.#rolling.record(late);
-    if (nowMs - this.#rolledMs < rollMs) return;
-    this.#rolledMs = nowMs;
-    this.#beforeMs = takeP99Ms(this.#rolling);
+    const delayMs = Math.max(0, nowMs - this.#lastSampleMs - sampleIntervalMs);
+    this.#lastSampleMs = nowMs;
+    // The histogram accepts only integers of at least 1, so record microseconds plus 1.
+    const delayMicros = Math.round(delayMs * 1_000) + 1;
+    this.#sinceScrape.record(delayMicros);
+    this.#currentWindow.record(delayMicros);
+    if (nowMs - this.#windowStartMs < windowMs) return;
+    this.#windowStartMs = nowMs;
+    this.#previousWindowP99Ms = takeP99Ms(this.#currentWindow);
   }
 
-  /** The 99th percentile since the last call, ms. */
+  /** Returns the p99 since the previous call. */
   takeP99Ms(): number {
-    return takeP99Ms(this.#sinceTaken);
+    return takeP99Ms(this.#sinceScrape);
   }
 
-  /** The 99th percentile of the last ten to twenty seconds, ms. */
+  /** The p99 of the last 10 to 20 seconds. */
   get recentP99Ms(): number {
-    return Math.max(this.#beforeMs, p99Ms(this.#rolling));
+    return Math.max(this.#previousWindowP99Ms, getP99Ms(this.#currentWindow));
   }
 
   close(): void {
@@ -60,10 +59,10 @@ export class LoopDelay {
 
 type Histogram = ReturnType<typeof createHistogram>;
 
-const p99Ms = (histogram: Histogram): number => Math.max(0, histogram.percentile(99) - 1) / 1_000;
+const getP99Ms = (histogram: Histogram): number => Math.max(0, histogram.percentile(99) - 1) / 1_000;
 
 function takeP99Ms(histogram: Histogram): number {
-  const delayMs = p99Ms(histogram);
+  const delayMs = getP99Ms(histogram);
   histogram.reset();
   return delayMs;
 }

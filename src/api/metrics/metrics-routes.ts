@@ -1,19 +1,19 @@
-/** `/metrics` in Prometheus text. */
+/** Serves `/metrics` in the Prometheus text format. */
 import type { FastifyInstance } from 'fastify';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import type { ServerOptions, StatusOptions } from '../api-options.ts';
 import { registerNodeMetrics } from './node-metrics.ts';
-import { oncePerTurn } from './once-per-turn.ts';
+import { coalescePerTick } from './coalesce.ts';
 
 export async function metricsRoutes(server: FastifyInstance, options: StatusOptions): Promise<void> {
   serveMetrics(server, options, 'node', () => registerNodeMetrics(options));
 }
 
-/** `register` adds the metrics that only a node has, or only a gateway. */
+/** `register` adds the metrics that are specific to a node or a gateway. */
 export function serveMetrics(
   server: FastifyInstance,
   { intake, meters, selfTraces }: ServerOptions,
-  who: 'node' | 'gateway',
+  serverKind: 'node' | 'gateway',
   register: () => void,
 ): void {
   const { registry } = meters;
@@ -21,17 +21,17 @@ export function serveMetrics(
   register();
   meters.gauge(
     'quorate_admitted_bytes',
-    `Bytes of memory reserved for exports in progress; at --admission-bytes-max the ${who} refuses more with 503.`,
+    `Bytes of memory reserved for exports in progress; at --admission-bytes-max the ${serverKind} refuses more with 503.`,
     () => intake.admittedBytes,
   );
-  // Scrapes at the same time share the text, which takes some milliseconds to make.
-  const text = oncePerTurn(() => registry.metrics());
-  const openText = oncePerTurn(() => meters.openMetrics());
+  // Concurrent scrapes share one rendering, which takes several milliseconds.
+  const renderPrometheus = coalescePerTick(() => registry.metrics());
+  const renderOpenMetrics = coalescePerTick(() => meters.formatOpenMetrics());
   server.get('/metrics', { config: { role: 'metrics' } }, async ({ headers }, reply) => {
-    // Only a node with --self-traces has exemplars.
-    const isOpen = selfTraces !== null && headers.accept?.includes('application/openmetrics-text') === true;
-    return isOpen
-      ? reply.type(Registry.OPENMETRICS_CONTENT_TYPE).send(await openText())
-      : reply.type(registry.contentType).send(await text());
+    // Only a node with `--self-traces` has exemplars.
+    const useOpenMetrics = selfTraces !== null && headers.accept?.includes('application/openmetrics-text') === true;
+    return useOpenMetrics
+      ? reply.type(Registry.OPENMETRICS_CONTENT_TYPE).send(await renderOpenMetrics())
+      : reply.type(registry.contentType).send(await renderPrometheus());
   });
 }

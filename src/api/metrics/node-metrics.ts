@@ -1,4 +1,4 @@
-/** The metrics of a node, besides those that count requests (rules A5, E3, F4, G3). */
+/** The metrics of a node, other than request metrics (rules A5, E3, F4, G3). */
 import { spaceLevels } from '../../platform/disk-space.ts';
 import { handOverReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
@@ -33,7 +33,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
     'Seconds that each write of the log waited for the write before it.',
     () => cluster.durations?.queues ?? null,
   );
-  // The histograms above add up over nodes. Dashboards for Quorate 0.2 have these.
+  // Kept for dashboards built for Quorate 0.2. Unlike the histograms above, these cannot be aggregated across nodes.
   for (const percentile of ['50', '99'] as const) {
     meters.gauge(
       `quorate_log_sync_p${percentile}_seconds`,
@@ -113,25 +113,25 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
       () => (cluster.status.clockAlarm === null ? 0 : 1),
     ],
   });
-  const ofMembers = (read: (one: MemberStatus) => number | null) => () =>
-    Object.fromEntries(cluster.status.members.map((one) => [one.id, read(one)]));
+  const byMember = (read: (member: MemberStatus) => number | null) => () =>
+    Object.fromEntries(cluster.status.members.map((member) => [member.id, read(member)]));
   meters.gauges(
     'member',
     'quorate_member_match_index',
     'Index of the last log entry that each member has on disk. Only the leader reports it.',
-    ofMembers((one) => one.matchIndex),
+    byMember((member) => member.matchIndex),
   );
   meters.gauges(
     'member',
     'quorate_member_lag_seconds',
     'Seconds since each member last had every committed entry; 0: it has them now. Only the leader reports it.',
-    ofMembers((one) => (one.lagMs === null ? null : one.lagMs / 1_000)),
+    byMember((member) => (member.lagMs === null ? null : member.lagMs / 1_000)),
   );
   meters.gauges(
     'member',
     'quorate_member_learner',
     '1 for a learner: a new member that becomes a voter by itself once it has caught up.',
-    ofMembers((one) => (one.learner ? 1 : 0)),
+    byMember((member) => (member.learner ? 1 : 0)),
   );
   meters.gauges(
     'why',
@@ -140,7 +140,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
     () => {
       const last = cluster.status.lastHandOver;
       const atMs = last === null ? 0 : clock.nowMs() - (clock.monotonicMs() - last.atMs);
-      return Object.fromEntries(handOverReasons.map((why) => [why, last?.why === why ? atMs / 1_000 : 0]));
+      return Object.fromEntries(handOverReasons.map((reason) => [reason, last?.why === reason ? atMs / 1_000 : 0]));
     },
   );
   meters.registerAll({

@@ -1,12 +1,13 @@
 /**
- * `--service-graph`: who calls whom, and how often each operation fails and how long it takes, as Prometheus metrics with the
- * names and labels of Tempo's metrics generator. Grafana draws its service graph from them.
+ * `--service-graph`: calls between services, and the error rate and latency of each operation, as Prometheus metrics
+ * with the names and labels of Tempo's metrics generator. Grafana draws its service graph from them.
  *
- * Every node sees every committed block. Each entry of the log has a term, and each term one leader. A node counts the entries
- * of the terms that it has led, so no span counts on two nodes. If a leader dies, what it had not counted is lost.
+ * Every node sees every committed block, but counts only the entries of terms in which it was the leader. Each term has
+ * one leader, so no span is counted on two nodes. If a leader crashes, the blocks that it had not counted yet are lost
+ * from the metrics.
  *
- * As on the service map, each call to an address counts: under the name of the service that answers there, also if the span of
- * the other side is in another cell, or as an outside service.
+ * As on the service map, every call to an address is counted: either under the name of the service at that address,
+ * even if the callee's span is in another cell, or as an external service.
  */
 import { limits } from '../../common/limits.ts';
 import { nsPerMsNumber } from '../../common/units.ts';
@@ -24,43 +25,43 @@ import { readSystemName, systemKeys } from '../../query/analysis/call-graph.ts';
 import { decodeUtf8Range } from '../../query/filter/string-predicates.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { DurationsByLabels, registerHistogram, registerMetric } from './histogram.ts';
+import { LabeledHistogram, registerHistogram, registerMetric } from './histogram.ts';
 import type { Meters } from './meters.ts';
 import { Visibility } from '../../query/visibility.ts';
 
-/** A span that may have called, or may have been called by, a span that comes later. */
-interface Side {
+/** The caller's or the callee's span of a call. The other span may arrive later. */
+interface CallSide {
   readonly service: string;
-  readonly tookMs: number;
+  readonly durationMs: number;
   readonly hasFailed: boolean;
 }
 
-interface Caller extends Side {
-  /** What it called; empty: it does not say. */
+interface Caller extends CallSide {
+  /** The called address, or an empty string if the span does not record one. */
   readonly address: string;
-  /** Whether a span of the other side came, or the call has counted without one. */
-  state: 'open' | 'answered' | 'counted';
-  readonly sinceMs: number;
+  /** `paired` once the callee's span has arrived, or `counted` if the call was counted without it. */
+  state: 'open' | 'paired' | 'counted';
+  readonly seenAtMs: number;
 }
 
-const callOf = ({ service, address }: Caller): string => JSON.stringify([service, address]);
+const toAddressKey = ({ service, address }: Caller): string => JSON.stringify([service, address]);
 
-/** How a caller reaches the other side, as Tempo names it. */
-type Connection = '' | 'database' | 'messaging_system' | 'virtual_node';
+/** The values of Tempo's `connection_type` label. */
+type ConnectionType = '' | 'database' | 'messaging_system' | 'virtual_node';
 
-const error = 2;
+const errorStatus = 2;
 const kinds = { server: 2, client: 3, consumer: 5 } as const;
-/** Callers, and spans that wait for theirs, are forgotten after two to four times as many spans. */
-const keptSpans = 100_000;
-/** A call waits so long for a span of the other side. */
-const answeredMs = 30_000;
+/** The generation size of the maps of callers and unpaired callees, and the maximum number of pending calls. */
+const maxTrackedSpans = 100_000;
+/** How long a call waits for the callee's span. */
+const pairingTimeoutMs = 30_000;
 
 export interface ServiceGraphOptions {
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly codec: Codec;
   readonly executor: Executor;
   readonly meters: Pick<Meters, 'registry' | 'counter'>;
-  /** The term that this node leads now; null: it does not lead. */
+  /** Returns the current term if this node is the leader, and otherwise null. */
   readonly ledTerm: () => Term | null;
 }
 
@@ -68,26 +69,25 @@ export class ServiceGraph implements LogConsumer {
   readonly name = 'service graph';
   readonly applied = null;
   readonly #options: ServiceGraphOptions;
-  /** The last term that this node has led. */
-  #term: Term | null = null;
-  /** Blocks, and null where traces were deleted. */
-  readonly #waiting: (Uint8Array | null)[] = [];
-  #waitingBytes = 0;
+  #lastLedTerm: Term | null = null;
+  /** Block payloads to count. Null marks a tombstone entry. */
+  readonly #queue: (Uint8Array | null)[] = [];
+  #queuedBytes = 0;
   #work: Promise<void> | null = null;
   #isClosed = false;
   #skippedBlocks = 0;
-  readonly #calls = new DurationsByLabels(['service', 'span_name', 'span_kind', 'status_code']);
-  readonly #served = new DurationsByLabels(['client', 'server', 'connection_type']);
-  readonly #asked = new DurationsByLabels(['client', 'server', 'connection_type']);
-  /** Calls that failed on either side. Their durations do not count. */
-  readonly #failed = new DurationsByLabels(['client', 'server', 'connection_type']);
-  readonly #callers = new Recent<Caller>();
-  /** Calls to addresses, the oldest first. */
-  readonly #open: Caller[] = [];
-  /** Who answers a caller at an address; null: several services. */
-  readonly #answerers = new Map<string, string | null>();
-  /** By the key of their parent. */
-  readonly #called = new Recent<(Side & { readonly isConsumer: boolean })[]>();
+  readonly #spanDurations = new LabeledHistogram(['service', 'span_name', 'span_kind', 'status_code']);
+  readonly #serverDurations = new LabeledHistogram(['client', 'server', 'connection_type']);
+  readonly #clientDurations = new LabeledHistogram(['client', 'server', 'connection_type']);
+  /** Calls that failed on either side. Only their count is used. */
+  readonly #failedCalls = new LabeledHistogram(['client', 'server', 'connection_type']);
+  readonly #callers = new GenerationalMap<Caller>();
+  /** Calls to addresses, oldest first. */
+  readonly #pendingCalls: Caller[] = [];
+  /** The service that each caller reaches at an address. Null if there are several. */
+  readonly #serviceByAddress = new Map<string, string | null>();
+  /** Callee spans that arrived before their parent. */
+  readonly #calleesByParent = new GenerationalMap<(CallSide & { readonly isConsumer: boolean })[]>();
 
   constructor(options: ServiceGraphOptions) {
     this.#options = options;
@@ -95,71 +95,75 @@ export class ServiceGraph implements LogConsumer {
   }
 
   apply({ kind, term, payload }: Entry): void {
-    // A leader commits an entry of its own term before any other, so it learns of each term that it leads.
-    const led = this.#options.ledTerm();
-    if (led !== null) this.#term = led;
+    // Entries are applied only after the leader has committed one of its own term, so this check sees every term that
+    // the node leads.
+    const currentTerm = this.#options.ledTerm();
+    if (currentTerm !== null) this.#lastLedTerm = currentTerm;
     if (this.#isClosed) return;
-    if (kind === 'erase') this.#add(null);
-    if (kind !== 'block' || term !== this.#term) return;
-    if (this.#waitingBytes + payload.length > limits.serviceGraphWaitingBytesMax) {
+    if (kind === 'erase') this.#enqueue(null);
+    if (kind !== 'block' || term !== this.#lastLedTerm) return;
+    if (this.#queuedBytes + payload.length > limits.serviceGraphWaitingBytesMax) {
       this.#skippedBlocks += 1;
       return;
     }
-    this.#add(payload);
+    this.#enqueue(payload);
   }
 
-  #add(payload: Uint8Array | null): void {
-    this.#waiting.push(payload);
-    this.#waitingBytes += payload?.length ?? 0;
+  #enqueue(payload: Uint8Array | null): void {
+    this.#queue.push(payload);
+    this.#queuedBytes += payload?.length ?? 0;
     this.#start();
   }
 
   #start(): void {
-    this.#work ??= this.#count().finally(() => {
+    this.#work ??= this.#processQueue().finally(() => {
       this.#work = null;
-      // For a block that came while the last round was ending.
-      if (this.#waiting.length > 0) this.#start();
+      // A block may have arrived while the previous run was finishing.
+      if (this.#queue.length > 0) this.#start();
     });
   }
 
   trimTo(): void {
-    // It keeps no entries.
+    // This consumer retains no log entries.
   }
   installBase(): void {
-    // It keeps no entries.
+    // This consumer retains no log entries.
   }
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#waiting.length = 0;
+    this.#queue.length = 0;
     await this.#work;
   }
 
-  async #count(): Promise<void> {
+  async #processQueue(): Promise<void> {
     const { codec, executor } = this.#options;
-    for (let payload = this.#waiting.shift(); payload !== undefined; payload = this.#waiting.shift()) {
+    for (let payload = this.#queue.shift(); payload !== undefined; payload = this.#queue.shift()) {
       if (payload === null) {
-        this.#forget();
+        this.#reset();
         continue;
       }
-      this.#waitingBytes -= payload.length;
+      this.#queuedBytes -= payload.length;
       try {
-        await executor.run(this.#counting(new BlockReader(payload, codec)));
+        await executor.run(this.#countBlock(new BlockReader(payload, codec)));
       } catch {
-        // The scrub finds and repairs damaged blocks.
+        // The scrub finds and repairs corrupt blocks.
         this.#skippedBlocks += 1;
       }
-      this.#settle();
+      this.#flushUnpaired();
     }
   }
 
-  /** A label can be a name that only deleted traces had. So all counters begin again, as after a restart. */
-  #forget(): void {
-    for (const counted of [this.#calls, this.#served, this.#asked, this.#failed]) counted.clear();
-    for (const known of [this.#callers, this.#called, this.#answerers]) known.clear();
-    this.#open.length = 0;
+  /**
+   * Resets all counters, as after a restart, because a label may contain a name that occurred only in deleted traces.
+   */
+  #reset(): void {
+    for (const histogram of [this.#spanDurations, this.#serverDurations, this.#clientDurations, this.#failedCalls])
+      histogram.clear();
+    for (const map of [this.#callers, this.#calleesByParent, this.#serviceByAddress]) map.clear();
+    this.#pendingCalls.length = 0;
   }
 
-  *#counting(block: BlockReader): Generator<void, void, void> {
+  *#countBlock(block: BlockReader): Generator<void, void, void> {
     const services = new Map<Scope, string>();
     yield* visitBlockSpans(block, Visibility.all, (span) => {
       let service = services.get(span.scope);
@@ -173,99 +177,109 @@ export class ServiceGraph implements LogConsumer {
 
   #addSpan({ bytes, fields }: StoredSpan, service: string): void {
     const { kind, statusCode, attributes, traceIdOffset, spanIdOffset, parentSpanIdOffset } = fields;
-    const tookMs = fields.durationNs / nsPerMsNumber;
-    const side = { service, tookMs, hasFailed: statusCode === error };
-    const called = kind === kinds.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
+    const durationMs = fields.durationNs / nsPerMsNumber;
+    const side = { service, durationMs, hasFailed: statusCode === errorStatus };
+    const addressBytes = kind === kinds.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
     const operation = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
     const labels = [
       `SPAN_KIND_${(spanKinds[kind] ?? 'unspecified').toUpperCase()}`,
       `STATUS_CODE_${(statuses[statusCode] ?? 'unset').toUpperCase()}`,
     ];
-    // Names that are made of ids would fill the memory of Prometheus.
-    const isFull = this.#calls.all.length >= limits.serviceGraphSeriesMax;
-    this.#calls.add(tookMs, service, isFull ? 'other' : operation, ...labels);
+    // Cap the cardinality: span names that contain IDs would exhaust the memory of Prometheus.
+    const isFull = this.#spanDurations.series.length >= limits.serviceGraphSeriesMax;
+    this.#spanDurations.add(durationMs, service, isFull ? 'other' : operation, ...labels);
     const database = kind === kinds.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
-    if (database !== null) this.#connect(side, { ...side, service: database }, 'database');
+    if (database !== null) this.#recordEdge(side, { ...side, service: database }, 'database');
     const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
-    const sinceMs = this.#options.clock.nowMs();
-    const caller: Caller = { ...side, address: decodeUtf8Range(called, 0, called.length), state: 'open', sinceMs };
+    const seenAtMs = this.#options.clock.nowMs();
+    const caller: Caller = {
+      ...side,
+      address: decodeUtf8Range(addressBytes, 0, addressBytes.length),
+      state: 'open',
+      seenAtMs,
+    };
     this.#callers.set(key, caller);
-    if (database === null && caller.address !== '') this.#open.push(caller);
-    for (const { isConsumer, ...other } of this.#called.get(key) ?? []) this.#answer(caller, other, isConsumer);
+    if (database === null && caller.address !== '') this.#pendingCalls.push(caller);
+    for (const { isConsumer, ...callee } of this.#calleesByParent.get(key) ?? [])
+      this.#pair(caller, callee, isConsumer);
     if ((kind !== kinds.server && kind !== kinds.consumer) || fields.isRoot(bytes)) return;
-    const parent = computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset);
-    const parentSpan = this.#callers.get(parent);
+    const parentKey = computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset);
+    const parentSpan = this.#callers.get(parentKey);
     const isConsumer = kind === kinds.consumer;
-    if (parentSpan !== undefined) this.#answer(parentSpan, side, isConsumer);
-    else this.#called.set(parent, [...(this.#called.get(parent) ?? []), { ...side, isConsumer }]);
+    if (parentSpan !== undefined) this.#pair(parentSpan, side, isConsumer);
+    else
+      this.#calleesByParent.set(parentKey, [...(this.#calleesByParent.get(parentKey) ?? []), { ...side, isConsumer }]);
   }
 
-  #answer(caller: Caller, side: Side, isConsumer: boolean): void {
+  #pair(caller: Caller, callee: CallSide, isConsumer: boolean): void {
     if (caller.address !== '') {
-      const place = callOf(caller);
-      const known = this.#answerers.get(place);
-      if (known === undefined && this.#answerers.size < limits.serviceGraphSeriesMax)
-        this.#answerers.set(place, side.service);
-      else if (known !== undefined && known !== side.service) this.#answerers.set(place, null);
+      const addressKey = toAddressKey(caller);
+      const existing = this.#serviceByAddress.get(addressKey);
+      if (existing === undefined && this.#serviceByAddress.size < limits.serviceGraphSeriesMax)
+        this.#serviceByAddress.set(addressKey, callee.service);
+      else if (existing !== undefined && existing !== callee.service) this.#serviceByAddress.set(addressKey, null);
     }
-    // Its other side came too late.
+    // The callee's span arrived after the call had been counted.
     if (caller.state === 'counted') return;
-    caller.state = 'answered';
-    this.#connect(caller, side, isConsumer ? 'messaging_system' : '');
+    caller.state = 'paired';
+    this.#recordEdge(caller, callee, isConsumer ? 'messaging_system' : '');
   }
 
-  /** Counts the calls that have no span of the other side. */
-  #settle(): void {
-    const deadlineMs = this.#options.clock.nowMs() - answeredMs;
-    const waiting = this.#open.findIndex(({ sinceMs }) => sinceMs > deadlineMs);
-    const due = this.#open.splice(
+  /** Counts the calls whose callee span did not arrive in time. */
+  #flushUnpaired(): void {
+    const cutoffMs = this.#options.clock.nowMs() - pairingTimeoutMs;
+    const firstUnexpired = this.#pendingCalls.findIndex(({ seenAtMs }) => seenAtMs > cutoffMs);
+    const due = this.#pendingCalls.splice(
       0,
-      Math.max(waiting < 0 ? this.#open.length : waiting, this.#open.length - keptSpans),
+      Math.max(
+        firstUnexpired < 0 ? this.#pendingCalls.length : firstUnexpired,
+        this.#pendingCalls.length - maxTrackedSpans,
+      ),
     );
     for (const caller of due) {
       if (caller.state !== 'open') continue;
       caller.state = 'counted';
-      const service = this.#answerers.get(callOf(caller)) ?? null;
+      const service = this.#serviceByAddress.get(toAddressKey(caller)) ?? null;
       const name = service ?? formatAddressNodeName(caller.service, caller.address);
-      this.#connect(caller, { ...caller, service: name }, service === null ? 'virtual_node' : '');
+      this.#recordEdge(caller, { ...caller, service: name }, service === null ? 'virtual_node' : '');
     }
   }
 
-  #connect(client: Side, server: Side, connection: Connection): void {
-    const labels = [client.service, server.service, connection] as const;
-    if (this.#served.all.length >= limits.serviceGraphSeriesMax) return;
-    this.#served.add(server.tookMs, ...labels);
-    this.#asked.add(client.tookMs, ...labels);
-    const failed = this.#failed.at(labels);
+  #recordEdge(client: CallSide, server: CallSide, connectionType: ConnectionType): void {
+    const labels = [client.service, server.service, connectionType] as const;
+    if (this.#serverDurations.series.length >= limits.serviceGraphSeriesMax) return;
+    this.#serverDurations.add(server.durationMs, ...labels);
+    this.#clientDurations.add(client.durationMs, ...labels);
+    const failed = this.#failedCalls.at(labels);
     if (client.hasFailed || server.hasFailed) failed.durations.add(0);
   }
 
   #register(): void {
     const { meters } = this.#options;
     const { registry } = meters;
-    const histogram = (name: string, help: string, of: DurationsByLabels): void =>
-      registerHistogram(registry, { name, help, read: () => of.all });
-    const total = (name: string, help: string, { labelNames, all }: DurationsByLabels): void =>
+    const addHistogram = (name: string, help: string, source: LabeledHistogram): void =>
+      registerHistogram(registry, { name, help, read: () => source.series });
+    const addCounter = (name: string, help: string, { labelNames, series }: LabeledHistogram): void =>
       registerMetric(registry, { name, help, type: 'counter', labelNames }, () => {
-        this.#settle();
-        return all.map(({ labels, durations }) => ({
+        this.#flushUnpaired();
+        return series.map(({ labels, durations }) => ({
           labels,
           value: durations.counts.reduce((sum, count) => sum + count, 0),
         }));
       });
-    total('traces_spanmetrics_calls_total', 'Spans, by service, name, kind and status.', this.#calls);
-    histogram('traces_spanmetrics_latency', 'Seconds that spans took.', this.#calls);
-    total('traces_service_graph_request_total', 'Calls from one service to another.', this.#served);
-    total('traces_service_graph_request_failed_total', 'Those that failed on either side.', this.#failed);
-    histogram(
+    addCounter('traces_spanmetrics_calls_total', 'Spans, by service, name, kind and status.', this.#spanDurations);
+    addHistogram('traces_spanmetrics_latency', 'Seconds that spans took.', this.#spanDurations);
+    addCounter('traces_service_graph_request_total', 'Calls from one service to another.', this.#serverDurations);
+    addCounter('traces_service_graph_request_failed_total', 'Those that failed on either side.', this.#failedCalls);
+    addHistogram(
       'traces_service_graph_request_server_seconds',
       'Seconds that calls took where they were served.',
-      this.#served,
+      this.#serverDurations,
     );
-    histogram(
+    addHistogram(
       'traces_service_graph_request_client_seconds',
       'Seconds that calls took where they were made.',
-      this.#asked,
+      this.#clientDurations,
     );
     meters.counter(
       'quorate_service_graph_skipped_blocks_total',
@@ -275,8 +289,8 @@ export class ServiceGraph implements LogConsumer {
   }
 }
 
-/** Remembers the last `keptSpans` values or more, up to twice as many. */
-class Recent<Value> {
+/** A two-generation map that retains at least the last `maxTrackedSpans` entries, and at most twice as many. */
+class GenerationalMap<Value> {
   #newer = new Map<number, Value>();
   #older = new Map<number, Value>();
 
@@ -291,7 +305,7 @@ class Recent<Value> {
 
   set(key: number, value: Value): void {
     this.#newer.set(key, value);
-    if (this.#newer.size < keptSpans) return;
+    if (this.#newer.size < maxTrackedSpans) return;
     this.#older = this.#newer;
     this.#newer = new Map();
   }

@@ -1,4 +1,4 @@
-/** The connection to NATS. Whoever uses it works in rounds: a round that fails begins again, for as long as the node runs. */
+/** The connection to NATS, and a retry loop that restarts a task for as long as the node runs. */
 import { readFile } from 'node:fs/promises';
 import { JetStreamApiCodes, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import { type Authenticator, AuthorizationError, connect, type NatsConnection } from 'nats';
@@ -7,14 +7,14 @@ import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { Sleeper } from '../../platform/timers.ts';
-import { authenticatorOf } from './credentials.ts';
+import { parseNatsCredentials } from './credentials.ts';
 
-export interface BrokerOptions {
+export interface NatsBrokerOptions {
   readonly access: {
-    /** Each as `host:port`. */
+    /** Addresses in the form `host:port`. */
     readonly servers: readonly string[];
     readonly isTls: boolean;
-    /** Path of a credentials file; null: none is needed. */
+    /** Path of the credentials file, or null if the server needs none. */
     readonly credentials: string | null;
   };
   readonly clock: Clock;
@@ -22,50 +22,53 @@ export interface BrokerOptions {
 }
 
 const connectTimeoutMs = 5_000;
-const retryMs = 1_000;
+const retryDelayMs = 1_000;
 
-export class Broker {
-  readonly #options: BrokerOptions;
+export class NatsBroker {
+  readonly #options: NatsBrokerOptions;
   readonly #pause: Sleeper;
   #connection: NatsConnection | null = null;
-  #failure: string | null = null;
+  #lastError: string | null = null;
   #running: Promise<void> = Promise.resolve();
   isClosed = false;
 
-  constructor(options: BrokerOptions) {
+  constructor(options: NatsBrokerOptions) {
     this.#options = options;
     this.#pause = new Sleeper(options.clock);
   }
 
-  /** Calls `round` again whenever it ends or fails. `what` is what does not work then, for the log. */
-  begin(what: string, round: () => Promise<void>): void {
-    this.#running = this.#run(what, round);
+  /**
+   * Runs `task`, and restarts it whenever it returns or fails. `failureMessage` describes the impact of a failure in
+   * the log.
+   */
+  start(failureMessage: string, task: () => Promise<void>): void {
+    this.#running = this.#run(failureMessage, task);
   }
 
-  async #run(what: string, round: () => Promise<void>): Promise<void> {
+  async #run(failureMessage: string, task: () => Promise<void>): Promise<void> {
     while (!this.isClosed) {
       try {
-        await round();
+        await task();
       } catch (error) {
-        this.#failed(what, toError(error).message);
+        this.#logFailure(failureMessage, toError(error).message);
       }
-      if (!this.isClosed) await this.#pause.sleep(retryMs);
+      if (!this.isClosed) await this.#pause.sleep(retryDelayMs);
     }
   }
 
-  #failed(what: string, why: string): void {
-    if (this.isClosed || this.#failure === why) return;
-    this.#failure = why;
-    this.#options.logger.warn({ why }, `${what}. This node tries again by itself`);
+  #logFailure(failureMessage: string, why: string): void {
+    if (this.isClosed || this.#lastError === why) return;
+    this.#lastError = why;
+    this.#options.logger.warn({ why }, `${failureMessage}. This node tries again by itself`);
   }
 
-  /** Ends the trouble that was logged before, if there was any. */
-  works(message: string): void {
-    if (this.#failure !== null) this.#options.logger.info({}, message);
-    this.#failure = null;
+  /** Logs `message` if a failure was logged before, and clears that failure. */
+  logRecovery(message: string): void {
+    if (this.#lastError !== null) this.#options.logger.info({}, message);
+    this.#lastError = null;
   }
 
-  /** A new connection only if the last one was given up: the client connects again by itself. */
+  /** Returns the current connection unless it is closed. The client library reconnects automatically. */
   async connect(): Promise<NatsConnection> {
     if (this.#connection !== null && !this.#connection.isClosed()) return this.#connection;
     const { servers, isTls, credentials } = this.#options.access;
@@ -79,24 +82,25 @@ export class Broker {
       ...(isTls ? { tls: {} } : {}),
     }).catch((error: unknown) => {
       if (!(error instanceof AuthorizationError)) throw error;
-      const cure =
+      const advice =
         credentials === null
           ? 'write USER:PASSWORD into a file, and give it with --nats-credentials FILE'
           : `correct ${credentials}, the file of --nats-credentials`;
-      throw new Error(`NATS does not let this node in (${error.message}): ${cure}`, { cause: error });
+      throw new Error(`NATS does not let this node in (${error.message}): ${advice}`, { cause: error });
     });
     return this.#connection;
   }
 
   /** Resolves after `ms`, or when the broker is closed. */
-  rest(ms: number): Promise<void> {
+  sleep(ms: number): Promise<void> {
     return this.#pause.sleep(ms);
   }
 
   async close(): Promise<void> {
     this.isClosed = true;
     this.#pause.wake();
-    // It ends what waits for an answer. A connection that was only being made then is closed afterwards.
+    // Closing the connection aborts pending requests. Close again afterward, in case a connection was still being
+    // established.
     await this.#connection?.close();
     await this.#running;
     await this.#connection?.close();
@@ -105,7 +109,7 @@ export class Broker {
 
 async function readCredentials(file: string): Promise<Authenticator> {
   try {
-    return authenticatorOf(decodeTextFile(await readFile(file)));
+    return parseNatsCredentials(decodeTextFile(await readFile(file)));
   } catch (error) {
     throw new Error(`the file of --nats-credentials cannot be used (${file}): ${toError(error).message}`, {
       cause: error,
@@ -113,8 +117,8 @@ async function readCredentials(file: string): Promise<Authenticator> {
   }
 }
 
-/** The name of the stream that takes a subject. */
-export async function streamOf(manager: JetStreamManager, subject: string): Promise<string> {
+/** Returns the name of the stream that captures `subject`. */
+export async function findStream(manager: JetStreamManager, subject: string): Promise<string> {
   try {
     return await manager.streams.find(subject);
   } catch (error) {

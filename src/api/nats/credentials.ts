@@ -1,4 +1,4 @@
-/** The file of `--nats-credentials`: what a NATS server wants to know of its clients, in the forms that people have it in. */
+/** Parses the `--nats-credentials` file, in any of the common formats for NATS credentials. */
 import {
   type Authenticator,
   credsAuthenticator,
@@ -7,7 +7,7 @@ import {
   usernamePasswordAuthenticator,
 } from 'nats';
 
-/** Names of fields in the settings of NATS' server and clients, in JSON and in environment files. */
+/** Matches a field in a NATS server or client configuration, in JSON, or in an environment file. */
 const fieldPattern = /^(?:export\s+)?["']?(?:nats_)?(user|username|pass|password|token)["']?\s*[:=]\s*(.+?),?$/i;
 const fieldNames: Readonly<Record<string, 'user' | 'password' | 'token'>> = {
   user: 'user',
@@ -17,16 +17,16 @@ const fieldNames: Readonly<Record<string, 'user' | 'password' | 'token'>> = {
   token: 'token',
 };
 
-/** Throws an error that never quotes the file. */
-export function authenticatorOf(text: string): Authenticator {
-  // Editors add a mark, and other line ends.
+/** Error messages never quote the content of the file. */
+export function parseNatsCredentials(text: string): Authenticator {
+  // Editors may add a byte order mark and CRLF line endings.
   const content = text.replace(/^\uFEFF/, '').replaceAll('\r\n', '\n');
   if (/^-{3,}BEGIN /m.test(content)) return credsAuthenticator(Buffer.from(`${content.trimEnd()}\n`));
   const lines = content
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '');
-  const { user, password, token } = fieldsIn(lines);
+  const { user, password, token } = parseFields(lines);
   if (user !== undefined && password !== undefined) return usernamePasswordAuthenticator(user, password);
   if (token !== undefined) return tokenAuthenticator(token);
   const [first = '', second] = lines;
@@ -44,7 +44,7 @@ export function authenticatorOf(text: string): Authenticator {
 
 type Fields = Partial<Record<'user' | 'password' | 'token', string>>;
 
-function fieldsIn(lines: readonly string[]): Fields {
+function parseFields(lines: readonly string[]): Fields {
   const fields: Fields = {};
   const text = lines.join('\n');
   if (text.startsWith('{')) {
@@ -55,10 +55,10 @@ function fieldsIn(lines: readonly string[]): Fields {
       }
       return fields;
     } catch {
-      // The settings of NATS' server have braces, too.
+      // Not JSON. The NATS server configuration format uses braces too.
     }
   }
-  // One line such as `user:secret` is a user and a password.
+  // A single line such as `user:secret` is a user name and a password, not a field.
   if (lines.length < 2) return fields;
   for (const line of lines) {
     const [, name = '', value = ''] = fieldPattern.exec(line) ?? [];

@@ -1,8 +1,9 @@
 /**
- * Publishes an event for each committed block to a JetStream stream (docs/events.md). The leader does it. The stream itself says
- * how far it is, and each message names the one before. So two nodes that both think they lead cannot repeat or swap events:
+ * The leader publishes an event for each committed block to a JetStream stream (docs/events.md). The position is
+ * recovered from the stream itself, and each publish is conditional on the sequence number of the previous message. Two
+ * nodes that both believe they are the leader therefore cannot duplicate or reorder events:
  *
- *   the stream has each event once, in the order of the log
+ *   the stream contains each event exactly once, in log order
  */
 import {
   JetStreamApiCodes,
@@ -16,86 +17,96 @@ import { QuorateError } from '../../common/errors.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockEvent } from '../../service/block-event.ts';
 import type { Events } from '../../service/events.ts';
-import { Broker, type BrokerOptions } from './broker.ts';
+import { NatsBroker, type NatsBrokerOptions } from './broker.ts';
 import { othersHeader, SubjectReader } from './stream-end.ts';
-import { gapMs, Turns, turnMs } from './turns.ts';
+import { gapMs, TurnScheduler, turnMs } from './turn-scheduler.ts';
 
-export interface PublisherOptions extends BrokerOptions {
+export interface PublisherOptions extends NatsBrokerOptions {
   readonly events: Events;
   readonly subject: string;
   readonly isLeader: () => boolean;
 }
 
-const everything = { services: null, onlyErrors: false } as const;
+const allEventsFilter = { services: null, onlyErrors: false } as const;
 const pollIntervalMs = 20;
 const ackTimeoutMs = 5_000;
-/** How long this node tries to be faster than others who publish to the subject. Each of them leaves a gap within a turn. */
-const timeoutMs = 2 * turnMs;
-/** Of a change that is too long. */
-const textLengthMax = 200;
-/** Room for the headers of a message, without `othersHeader`. */
+/**
+ * How long this node retries conflicts with other publishers on the subject. Each of them pauses at least once per
+ * turn.
+ */
+const contentionTimeoutMs = 2 * turnMs;
+/** The text of an oversized change event is truncated to this length. */
+const maxChangeTextLength = 200;
+/** Bytes reserved for the message headers other than `othersHeader`. */
 const headerBytes = 256;
 
 export class EventPublisher {
   readonly #options: PublisherOptions;
-  readonly #broker: Broker;
+  readonly #broker: NatsBroker;
   readonly #reader: SubjectReader;
-  /** What is published, while this node leads. */
-  #place: LogIndex | null = null;
-  readonly #turns: Turns;
-  /** What was read last. Reading takes time, so another message can be faster. The next try has it at once. */
-  #found: (Awaited<ReturnType<Events['read']>> & { readonly place: LogIndex }) | null = null;
+  /** The log index up to which events are published. Null unless this node is the leader. */
+  #publishedIndex: LogIndex | null = null;
+  readonly #scheduler: TurnScheduler;
+  /**
+   * The last page read. Reading takes long enough for another publisher to win the race, so a retry reuses the page.
+   */
+  #cachedPage: (Awaited<ReturnType<Events['read']>> & { readonly after: LogIndex }) | null = null;
 
   constructor(options: PublisherOptions) {
     this.#options = options;
-    this.#turns = new Turns(options);
-    this.#reader = new SubjectReader({ ...options, turns: this.#turns });
-    this.#broker = new Broker(options);
-    this.#broker.begin('events are not published to NATS', () => this.#lead());
+    this.#scheduler = new TurnScheduler(options);
+    this.#reader = new SubjectReader({ ...options, scheduler: this.#scheduler });
+    this.#broker = new NatsBroker(options);
+    this.#broker.start('events are not published to NATS', () => this.#runAsLeader());
   }
 
-  /** Log entries that are not published yet; 0 on a node that does not lead. */
+  /** Number of log entries that are not published yet. 0 unless this node is the leader. */
   get lag(): number {
-    return this.#place === null ? 0 : Math.max(0, this.#options.events.now - this.#place);
+    return this.#publishedIndex === null ? 0 : Math.max(0, this.#options.events.now - this.#publishedIndex);
   }
 
-  async #lead(): Promise<void> {
+  async #runAsLeader(): Promise<void> {
     const { events, isLeader, clock } = this.#options;
     if (!isLeader()) {
-      this.#place = null;
-      this.#found = null;
+      this.#publishedIndex = null;
+      this.#cachedPage = null;
       return;
     }
-    this.#place ??= events.now;
-    for (const beganMs = clock.monotonicMs(); ; await this.#broker.rest(pollIntervalMs))
+    this.#publishedIndex ??= events.now;
+    for (const startMs = clock.monotonicMs(); ; await this.#broker.sleep(pollIntervalMs))
       try {
         return await this.#publish();
       } catch (error) {
-        // Another message was faster, or events were deleted: look at the stream again.
-        const isChanged =
+        // Another publisher won the race, or events were deleted. Read the end of the stream again.
+        const isConflict =
           error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamWrongLastSequence;
-        if (!isChanged || clock.monotonicMs() - Math.max(beganMs, this.#turns.tookMs) >= timeoutMs) throw error;
+        if (
+          !isConflict ||
+          clock.monotonicMs() - Math.max(startMs, this.#scheduler.lastPublishMs) >= contentionTimeoutMs
+        )
+          throw error;
       }
   }
 
-  /** Publishes for as long as this node leads. */
+  /** Publishes events for as long as this node is the leader. */
   async #publish(): Promise<void> {
     const { isLeader, subject } = this.#options;
     const connection = await this.#broker.connect();
     const manager = await jetstreamManager(connection);
     const stream = jetstream(connection);
-    const end = await this.#reader.end(manager);
+    const end = await this.#reader.findEnd(manager);
     if (end === null) return;
-    const { others, bytesMax } = end;
-    let { place, sequence } = end;
+    const { others, maxMessageBytes: maxBytes } = end;
+    let { position: after, sequence } = end;
     while (isLeader() && !this.#broker.isClosed) {
-      this.#place = place;
-      const { events: found, upTo } = await this.#read(place);
-      for (const event of found) {
-        const room = Math.min(bytesMax, connection.info?.max_payload ?? Infinity) - headerBytes - others.length;
+      this.#publishedIndex = after;
+      const { events: batch, upTo } = await this.#read(after);
+      for (const event of batch) {
+        const maxPayloadBytes =
+          Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - headerBytes - others.length;
         const header = headers();
         header.set(othersHeader, others);
-        const ack = await stream.publish(subject, fitting(event, room), {
+        const ack = await stream.publish(subject, fitEventToSize(event, maxPayloadBytes), {
           headers: header,
           msgID: event.id,
           expect: { lastSubjectSequence: sequence },
@@ -103,36 +114,40 @@ export class EventPublisher {
         });
         if (ack.duplicate) await this.#assertStored(manager, event);
         sequence = ack.seq;
-        this.#turns.took();
-        if (this.#turns.needsGap) await this.#broker.rest(gapMs);
+        this.#scheduler.recordPublish();
+        if (this.#scheduler.needsGap) await this.#broker.sleep(gapMs);
       }
-      // Not before: a message that the stream refuses would be reported again in each round.
-      this.#broker.works('events are published to NATS again');
-      if (upTo === place) await this.#broker.rest(pollIntervalMs);
-      place = upTo;
+      // Report recovery only after publishing. Otherwise a message that the stream rejects would be logged again on
+      // every retry.
+      this.#broker.logRecovery('events are published to NATS again');
+      if (upTo === after) await this.#broker.sleep(pollIntervalMs);
+      after = upTo;
     }
   }
 
-  /** The stream knows the id already. Either another leader has published the event, or it was deleted since. */
+  /**
+   * Handles a publish that was deduplicated: either another leader published the event, or it has since been deleted
+   * from the stream.
+   */
   async #assertStored(manager: JetStreamManager, { id }: BlockEvent): Promise<void> {
-    const end = await this.#reader.end(manager);
-    if (end === null || end.place >= (this.#options.events.placeIn(id) ?? 0)) return;
+    const end = await this.#reader.findEnd(manager);
+    if (end === null || end.position >= (this.#options.events.placeIn(id) ?? 0)) return;
     throw new Error(
       'events were deleted from the stream, which refuses them until its duplicate window has passed (2 minutes by default). No action is needed',
     );
   }
 
-  async #read(place: LogIndex): ReturnType<Events['read']> {
+  async #read(after: LogIndex): ReturnType<Events['read']> {
     const { events, logger } = this.#options;
-    if (this.#found?.place === place) return this.#found;
+    if (this.#cachedPage?.after === after) return this.#cachedPage;
     try {
-      const found = await events.read(place, everything);
-      this.#found = found.upTo === place ? null : { ...found, place };
-      return found;
+      const page = await events.read(after, allEventsFilter);
+      this.#cachedPage = page.upTo === after ? null : { ...page, after };
+      return page;
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'expired') throw error;
       logger.error(
-        { after: events.idOf(place), upTo: events.idOf(events.oldest) },
+        { after: events.idOf(after), upTo: events.idOf(events.oldest) },
         'spans expired before their events were published to NATS, so the stream lacks these events',
       );
       return { events: [], upTo: events.oldest };
@@ -145,21 +160,21 @@ export class EventPublisher {
 }
 
 /**
- * A block with very many traces can have an event that is too long for a message. It then goes without their ids, and if need be
- * without its services. A change with very long names goes with the beginning of its text alone. Throws if the stream takes no event
- * at all.
+ * Shrinks an event to at most `maxBytes`. A block event first loses its trace IDs, and then its services. A change
+ * event keeps only the beginning of its text. Throws if even the smallest form is too large.
  */
-export function fitting({ json }: Pick<BlockEvent, 'json'>, bytesMax: number): string {
-  const fits = (text: string): boolean => Buffer.byteLength(text) <= bytesMax;
+export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: number): string {
+  const fits = (text: string): boolean => Buffer.byteLength(text) <= maxBytes;
   if (fits(json)) return json;
   const event = JSON.parse(json) as { readonly text?: string; readonly data: object };
-  const without = (left: object): string => JSON.stringify({ ...event, data: { ...event.data, ...left } });
-  const shorter =
+  const serializeWith = (overrides: object): string =>
+    JSON.stringify({ ...event, data: { ...event.data, ...overrides } });
+  const candidates =
     event.text === undefined
-      ? [without({ traceIds: null }), without({ traceIds: null, services: null })]
-      : [JSON.stringify({ ...event, text: event.text.slice(0, textLengthMax), data: null })];
-  const found = shorter.find(fits);
-  if (found !== undefined) return found;
+      ? [serializeWith({ traceIds: null }), serializeWith({ traceIds: null, services: null })]
+      : [JSON.stringify({ ...event, text: event.text.slice(0, maxChangeTextLength), data: null })];
+  const fitted = candidates.find(fits);
+  if (fitted !== undefined) return fitted;
   throw new Error(
     'the stream takes only messages that are shorter than an event: raise its limit, for example with `nats stream edit --max-msg-size 1MB`',
   );

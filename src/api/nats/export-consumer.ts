@@ -1,62 +1,64 @@
 /**
- * Takes exports from a JetStream stream, as the Collector's NATS exporter sends them. A message is acknowledged once its spans are
- * stored, so the stream keeps what comes while the cluster takes no spans. All nodes share one consumer.
+ * Ingests exports from a JetStream stream, as the Collector's NATS exporter publishes them. A message is acknowledged
+ * only after its spans are stored, so the stream buffers exports while the cluster is unavailable. All nodes share one
+ * consumer.
  */
 import { AckPolicy, jetstream, jetstreamManager, type JsMsg } from '@nats-io/jetstream';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Events } from '../../service/events.ts';
 import type { Intake } from '../otlp/intake.ts';
-import { Broker, type BrokerOptions, streamOf } from './broker.ts';
-import { addConsumer, consumerOf } from './own-consumer.ts';
+import { NatsBroker, type NatsBrokerOptions, findStream } from './broker.ts';
+import { ensureConsumer, getConsumerName } from './cluster-consumer.ts';
 
-export interface ConsumerOptions extends BrokerOptions {
+export interface ConsumerOptions extends NatsBrokerOptions {
   readonly events: Pick<Events, 'ancestors' | 'epoch'>;
   readonly intake: Pick<Intake, 'ingest'>;
   readonly subject: string;
 }
 
-/** Messages that this node works on at a time. Together they can share a block. */
-const atOnce = 16;
-/** Messages that all nodes together have and did not acknowledge yet. */
-const pendingMax = 256;
-/** A message that is not acknowledged after this time goes to another node. */
+/** Number of messages that this node processes concurrently, which lets them share a block. */
+const batchSize = 16;
+/** Maximum number of unacknowledged messages across all nodes. */
+const maxAckPending = 256;
+/** A message that is not acknowledged within this time is redelivered. */
 const ackWaitMs = 30_000;
-const retryMs = 1_000;
+const retryDelayMs = 1_000;
 
 export class ExportConsumer {
   readonly #options: ConsumerOptions;
-  readonly #broker: Broker;
-  readonly #alive = new Set<string>();
+  readonly #broker: NatsBroker;
+  readonly #activeConsumers = new Set<string>();
 
   constructor(options: ConsumerOptions) {
     this.#options = options;
-    this.#broker = new Broker(options);
-    this.#broker.begin('no exports are taken from NATS', () => this.#consume());
+    this.#broker = new NatsBroker(options);
+    this.#broker.start('no exports are taken from NATS', () => this.#consume());
   }
 
   async #consume(): Promise<void> {
     const { events, subject } = this.#options;
     const connection = await this.#broker.connect();
     const manager = await jetstreamManager(connection);
-    const stream = await streamOf(manager, subject);
-    // A cluster that was restored lacks what it had taken since the backup, so it begins again. No span is shown twice.
-    const name = consumerOf(events.epoch);
-    await addConsumer(
+    const stream = await findStream(manager, subject);
+    // A restored cluster lacks the exports since its backup, so it starts over with a new consumer. Reads deduplicate
+    // the spans.
+    const name = getConsumerName(events.epoch);
+    await ensureConsumer(
       manager,
       stream,
-      { ...this.#options, alive: this.#alive },
+      { ...this.#options, activeConsumers: this.#activeConsumers },
       {
         durable_name: name,
         ack_policy: AckPolicy.Explicit,
         ack_wait: ackWaitMs * 1e6,
-        max_ack_pending: pendingMax,
+        max_ack_pending: maxAckPending,
         filter_subject: subject,
       },
     );
     const consumer = await jetstream(connection).consumers.get(stream, name);
-    this.#broker.works('exports are taken from NATS again');
+    this.#broker.logRecovery('exports are taken from NATS again');
     while (!this.#broker.isClosed) {
-      const messages = await consumer.fetch({ max_messages: atOnce, expires: retryMs });
+      const messages = await consumer.fetch({ max_messages: batchSize, expires: retryDelayMs });
       const stored: Promise<void>[] = [];
       for await (const message of messages) stored.push(this.#store(message));
       await Promise.all(stored);
@@ -70,7 +72,7 @@ export class ExportConsumer {
       await this.#options.intake.ingest({
         protocol: 'nats',
         encoding: isJson ? 'json' : 'protobuf',
-        body: { source: oneChunk(data), coding: null, declaredBytes: data.length },
+        body: { source: toSingleChunk(data), coding: null, declaredBytes: data.length },
         client: { address: 'NATS', userAgent: undefined },
         principal: { quota: null },
       });
@@ -82,7 +84,7 @@ export class ExportConsumer {
           'a message from NATS is no export, and was left out: correct the sender',
         );
         message.term(error.message);
-      } else message.nak(retryMs);
+      } else message.nak(retryDelayMs);
     }
   }
 
@@ -91,6 +93,6 @@ export class ExportConsumer {
   }
 }
 
-async function* oneChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
+async function* toSingleChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
   yield bytes;
 }

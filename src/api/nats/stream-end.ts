@@ -1,125 +1,151 @@
 /**
- * Where a stream ends for this cluster. Each message names the last event of every other cluster that has published to the
- * subject, so any of them can go on where it was:
+ * Finds the position from which this cluster resumes publishing. Each message lists the last event of every other
+ * cluster that has published to the subject, so any of them can resume from the newest message:
  *
- *   a stream has each event once, also if clusters share the subject by mistake, or one continues another after a restore
+ *   the stream contains each event exactly once, even if clusters share the subject by mistake, or one is restored from
+ *   another
  */
 import type { JetStreamManager, StoredMsg, StreamInfo } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Events } from '../../service/events.ts';
-import { streamOf } from './broker.ts';
-import type { Turns } from './turns.ts';
+import { findStream } from './broker.ts';
+import type { TurnScheduler } from './turn-scheduler.ts';
 
 interface StreamEnd {
-  /** The events of this cluster up to here are in the stream. */
-  readonly place: LogIndex;
-  /** The sequence number of the last message on the subject; 0: there is none. */
+  /** The stream contains this cluster's events up to this log index. */
+  readonly position: LogIndex;
+  /** The sequence number of the last message on the subject, or 0 if there is none. */
   readonly sequence: number;
-  /** The value of `othersHeader`: the id of the last event of each other cluster, or `noOthers`. */
+  /** The value of `othersHeader`: the last event ID of each other cluster, or `noOthers`. */
   readonly others: string;
-  /** The longest message that the stream takes, with its headers. */
-  readonly bytesMax: number;
+  /** The stream's maximum message size, including headers. */
+  readonly maxMessageBytes: number;
 }
 
-interface SubjectOptions {
+interface SubjectReaderOptions {
   readonly events: Pick<Events, 'ancestors' | 'placeBefore' | 'placeIn'>;
   readonly subject: string;
   readonly clock: Pick<Clock, 'nowMs'>;
-  readonly turns: Pick<Turns, 'isOurs'>;
+  readonly scheduler: Pick<TurnScheduler, 'isOurTurn'>;
 }
 
 export const othersHeader = 'Quorate-Other-Clusters';
-const othersMax = 16;
-/** Version 0.3.0 sends no such header. */
+const maxOtherClusters = 16;
+/** An explicit value, because a missing header identifies version 0.3.0. */
 const noOthers = 'none';
-/** Messages that are looked at for an event of this cluster. */
-const searchedMax = 100_000;
-const searchedAtOnce = 64;
+/** Maximum number of messages to scan for an event of this cluster. */
+const maxScannedMessages = 100_000;
+const scanBatchSize = 64;
 
-const idOf = (message: StoredMsg): string => message.header.get('Nats-Msg-Id');
-const epochIn = (id: string): string | undefined => /^([\da-f]{8})-\d+$/.exec(id)?.[1];
+const getMessageId = (message: StoredMsg): string => message.header.get('Nats-Msg-Id');
+const parseEpoch = (id: string): string | undefined => /^([\da-f]{8})-\d+$/.exec(id)?.[1];
 
 export class SubjectReader {
-  readonly #options: SubjectOptions;
-  /** Up to this message, the stream has no event of this cluster. A search takes time, in which others publish. */
-  #withoutOwn = 0;
+  readonly #options: SubjectReaderOptions;
+  /**
+   * The stream has no event of this cluster up to this sequence number. Cached because others keep publishing during a
+   * scan.
+   */
+  #scannedUpTo = 0;
 
-  constructor(options: SubjectOptions) {
+  constructor(options: SubjectReaderOptions) {
     this.#options = options;
   }
 
-  /** null: another cluster has its turn. Rejects with a sentence if the stream does not fit. */
-  async end(manager: JetStreamManager): Promise<StreamEnd | null> {
-    const { events, subject, turns } = this.#options;
-    const name = await streamOf(manager, subject);
+  /**
+   * Returns null during another cluster's turn. Rejects with an actionable error if the stream's configuration is
+   * unsuitable.
+   */
+  async findEnd(manager: JetStreamManager): Promise<StreamEnd | null> {
+    const { events, subject, scheduler } = this.#options;
+    const name = await findStream(manager, subject);
     const info = await manager.streams.info(name);
-    const { retention, max_msg_size: sizeMax } = info.config;
-    // Such a stream looks empty once all was read, and would get the whole log again from each new leader.
+    const { retention, max_msg_size: maxMessageSize } = info.config;
+    // Such a stream is empty once it has been consumed, so every new leader would publish the whole log again.
     if (retention !== 'limits')
       throw new Error(
         `the stream ${name} deletes events once they are read (retention ${retention}), so nobody could tell which it had: make it with \`--retention limits\``,
       );
     const last = await manager.streams.getMessage(name, { last_by_subj: subject });
-    const found = { sequence: last?.seq ?? 0, bytesMax: sizeMax > 0 ? sizeMax : Infinity };
-    const newest = await this.#newest(manager, info, last, (id) => epochIn(id) !== undefined);
+    const base = { sequence: last?.seq ?? 0, maxMessageBytes: maxMessageSize > 0 ? maxMessageSize : Infinity };
+    const newest = await this.#findNewest(manager, info, last, (id) => parseEpoch(id) !== undefined);
     if (newest === null) {
-      // A stream that was deleted and made again counts its messages from 1.
-      this.#withoutOwn = 0;
-      return { ...found, others: noOthers, place: await this.#beginning(manager, info) };
+      // A stream that was deleted and recreated restarts its sequence numbers at 1.
+      this.#scannedUpTo = 0;
+      return { ...base, others: noOthers, position: await this.#findStartPosition(manager, info) };
     }
-    const id = idOf(newest);
+    const id = getMessageId(newest);
     const others = newest.header.get(othersHeader);
-    const place = events.placeIn(id);
-    if (place !== null) return { ...found, others: others || noOthers, place };
+    const position = events.placeIn(id);
+    if (position !== null) return { ...base, others: others || noOthers, position };
     const ancestors = await events.ancestors();
     const cluster = /"source":"\/clusters\/([^"]+)"/.exec(newest.string())?.[1] ?? id;
-    const isAncestor = ancestors.has(epochIn(id) ?? '');
-    if (!turns.isOurs({ sequence: newest.seq, cluster, isOld: others === '', isAncestor })) return null;
-    const placeOf = (known: string): LogIndex | null => {
-      const [epoch = '', index] = known.split('-');
+    const isAncestor = ancestors.has(parseEpoch(id) ?? '');
+    if (!scheduler.isOurTurn({ sequence: newest.seq, cluster, isLegacy: others === '', isAncestor })) return null;
+    const resolvePosition = (eventId: string): LogIndex | null => {
+      const [epoch = '', index] = eventId.split('-');
       const shared = ancestors.get(epoch);
-      return events.placeIn(known) ?? (shared === undefined ? null : asIndex(Math.min(shared, Number(index))));
+      return events.placeIn(eventId) ?? (shared === undefined ? null : asIndex(Math.min(shared, Number(index))));
     };
-    const ids = [id, ...others.split(',')].filter((known) => epochIn(known) !== undefined);
-    const places = ids.map(placeOf).filter((known) => known !== null);
-    if (places.length === 0) {
-      // Version 0.3.0 names no others, but the stream may still have an event of this cluster.
-      const own = await this.#newest(manager, info, newest, (known) => placeOf(known) !== null, this.#withoutOwn);
-      if (own === null) this.#withoutOwn = newest.seq;
-      places.push((own && placeOf(idOf(own))) ?? (await this.#beginning(manager, info)));
+    const ids = [id, ...others.split(',')].filter((eventId) => parseEpoch(eventId) !== undefined);
+    const positions = ids.map(resolvePosition).filter((eventId) => eventId !== null);
+    if (positions.length === 0) {
+      // Version 0.3.0 does not list other clusters, but the stream may still contain an event of this one.
+      const ownMessage = await this.#findNewest(
+        manager,
+        info,
+        newest,
+        (eventId) => resolvePosition(eventId) !== null,
+        this.#scannedUpTo,
+      );
+      if (ownMessage === null) this.#scannedUpTo = newest.seq;
+      positions.push(
+        (ownMessage && resolvePosition(getMessageId(ownMessage))) ?? (await this.#findStartPosition(manager, info)),
+      );
     }
-    const ofOthers = ids.filter((known) => events.placeIn(known) === null).slice(0, othersMax);
-    return { ...found, others: ofOthers.join(), place: asIndex(Math.max(...places)) };
+    const otherIds = ids.filter((eventId) => events.placeIn(eventId) === null).slice(0, maxOtherClusters);
+    return { ...base, others: otherIds.join(), position: asIndex(Math.max(...positions)) };
   }
 
-  /** The newest message after `after` and up to `last` whose id passes `isWanted`. Others may have published to the subject, too. */
-  async #newest(
+  /**
+   * Scans backward from `last` to `after`, and returns the newest message on the subject whose ID satisfies
+   * `predicate`.
+   */
+  async #findNewest(
     manager: JetStreamManager,
     { config, state }: StreamInfo,
     last: StoredMsg | null,
-    isWanted: (id: string) => boolean,
+    predicate: (id: string) => boolean,
     after = 0,
   ): Promise<StoredMsg | null> {
-    if (last === null || isWanted(idOf(last))) return last;
-    const downTo = Math.max(state.first_seq, after, last.seq - searchedMax);
-    for (let end = last.seq; end > downTo; end -= searchedAtOnce) {
-      const sequences = Array.from({ length: Math.min(searchedAtOnce, end - downTo) }, (_, back) => end - 1 - back);
+    if (last === null || predicate(getMessageId(last))) return last;
+    const downTo = Math.max(state.first_seq, after, last.seq - maxScannedMessages);
+    for (let findEnd = last.seq; findEnd > downTo; findEnd -= scanBatchSize) {
+      const sequences = Array.from(
+        { length: Math.min(scanBatchSize, findEnd - downTo) },
+        (_, offset) => findEnd - 1 - offset,
+      );
       const messages = await Promise.all(
         sequences.map(async (seq) => manager.streams.getMessage(config.name, { seq })),
       );
-      const found = messages.find((one) => one?.subject === this.#options.subject && isWanted(idOf(one)));
-      if (found != null) return found;
+      const match = messages.find(
+        (message) => message?.subject === this.#options.subject && predicate(getMessageId(message)),
+      );
+      if (match != null) return match;
     }
     return null;
   }
 
-  /** Where to begin without any event. The stream would drop older ones at once, or drop those of others for them. */
-  async #beginning(manager: JetStreamManager, { config, state }: StreamInfo): Promise<LogIndex> {
+  /**
+   * The position to start from if the stream has no event of this cluster. Older events would expire immediately, or
+   * evict those of other clusters.
+   */
+  async #findStartPosition(manager: JetStreamManager, { config, state }: StreamInfo): Promise<LogIndex> {
     const { events, clock } = this.#options;
-    const { max_age: maxAgeNs, max_msgs: messagesMax, max_bytes: bytesMax } = config;
+    const { max_age: maxAgeNs, max_msgs: maxMessages, max_bytes: maxBytes } = config;
     const isFull =
-      (messagesMax > 0 && state.messages >= messagesMax) || (bytesMax > 0 && state.bytes >= bytesMax * 0.9);
+      (maxMessages > 0 && state.messages >= maxMessages) || (maxBytes > 0 && state.bytes >= maxBytes * 0.9);
     const oldest = isFull ? await manager.streams.getMessage(config.name, { seq: state.first_seq }) : null;
     return events.placeBefore(
       Math.max(maxAgeNs === 0 ? 0 : clock.nowMs() - maxAgeNs / 1e6, oldest?.time.getTime() ?? 0),

@@ -358,15 +358,15 @@ class Call {
   }
 
   /** Records the metrics and the self-trace span of a finished export. */
-  #recordExport(code: Parameters<Meters['answered']>[2], status: number): void {
+  #recordExport(code: Parameters<Meters['countExport']>[2], status: number): void {
     const { clock, meters, selfTraces } = this.#options;
-    const tookMs = clock.monotonicMs() - this.#startMs;
+    const durationMs = clock.monotonicMs() - this.#startMs;
     const name = `${traceService}/Export`;
     const statusName = statusNames[status] ?? '';
-    meters.answered('grpc', 'protobuf', code);
-    meters.grpcCall(tookMs, name, statusName);
+    meters.countExport('grpc', 'protobuf', code);
+    meters.recordGrpcCall(durationMs, name, statusName);
     const attributes = { 'rpc.response.status_code': statusName };
-    selfTraces?.exported(this.#headers, { name, tookMs, attributes, failed: status !== 0 });
+    selfTraces?.traceExport(this.#headers, { name, durationMs, attributes, failed: status !== 0 });
   }
 
   /** Reads the message prefix, and returns the payload as an unread body. */
@@ -408,7 +408,7 @@ class Call {
     const { status, headers } = isExport ? toExportRejection(error) : { status: toRpcStatus(error), headers: {} };
     if (!this.#stream.headersSent) {
       if (this.#path === paths.export) this.#recordExport(error.code, status.code);
-      meters.refused(error);
+      meters.countRejection(error);
     }
     failCall(this.#stream, status, { ...headers, 'grpc-accept-encoding': acceptedEncodings });
   }

@@ -119,7 +119,7 @@ export class Intake {
         throw error;
       });
       quota?.reconcile({ declaredBytes, inflatedBytes: bytes.length });
-      meters.received(protocol, { received: receivedBytes, inflated: bytes.length });
+      meters.countReceivedBytes(protocol, { received: receivedBytes, inflated: bytes.length });
       const decoded =
         translate !== undefined
           ? await this.#translate(bytes, reservation, translate)
@@ -133,7 +133,7 @@ export class Intake {
         rejected: rejectedInTranslation = nothingRejected,
       }: DecodedExport & Partial<TranslatedExport> = decoded;
       const result = await store.write(request, principal);
-      meters.spans(0, rejectedInTranslation.countsByReason);
+      meters.countSpans(0, rejectedInTranslation.countsByReason);
       // This is a gateway. It may still be sending the export to a slower node, so the buffer must not be reused.
       if ('rejectedSpans' in result) {
         // The node received protobuf, so it cannot report misspelled fields in the client's JSON.
@@ -153,10 +153,10 @@ export class Intake {
       const { accepted, countsByReason, mode, warning = null } = result;
       const rejected = result.rejected + rejectedInTranslation.count;
       const firstReason = rejectedInTranslation.firstMessage ?? result.firstMessage;
-      meters.spans(accepted, countsByReason);
+      meters.countSpans(accepted, countsByReason);
       if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
         const message = formatNoSpansMessage(decoded);
-        meters.withoutSpans(protocol);
+        meters.countEmptyExport(protocol);
         this.#warn(
           client,
           'an export of a client held no spans, so nothing was stored: correct the client, "why" names the likely mistake',

@@ -102,11 +102,11 @@ async function serveFastPathExport(
   // are empty.
   if (body.length === 0) response.end();
   else response.end(body);
-  const tookMs = clock.monotonicMs() - startMs;
-  meters.httpRequest(tookMs, { method: 'POST', route: '/v1/traces', status });
-  selfTraces?.exported(request.headers, {
+  const durationMs = clock.monotonicMs() - startMs;
+  meters.recordHttpRequest(durationMs, { method: 'POST', route: '/v1/traces', status });
+  selfTraces?.traceExport(request.headers, {
     name: 'POST /v1/traces',
-    tookMs,
+    durationMs,
     attributes: { 'http.response.status_code': status },
     failed: status >= 500,
   });
@@ -138,7 +138,7 @@ async function ingestExport(
       principal:
         request.headers[gatewayHeader] === undefined ? principal : { ...principal, origin: getExportOrigin(request) },
     });
-    meters.answered('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
+    meters.countExport('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
     return await finalizeResponse(request.headers, encoding, {
       status: 200,
       headers: { 'quorate-mode': acknowledgement.mode },
@@ -185,8 +185,8 @@ async function buildErrorResponse(
   const { http, status, headers: errorHeaders } = toExportRejection(error);
   const requestEncoding = parseEncoding(headers);
   const encoding = requestEncoding ?? 'json';
-  meters.answered('http', requestEncoding ?? 'unknown', error.code);
-  meters.refused(error);
+  meters.countExport('http', requestEncoding ?? 'unknown', error.code);
+  meters.countRejection(error);
   return finalizeResponse(headers, encoding, {
     status: http,
     headers: errorHeaders,

@@ -9,13 +9,15 @@ export interface ModelRates {
   readonly thresholds: readonly number[];
 }
 
-const names = {
+const rateFields = {
   input: 'input_cost_per_token',
   output: 'output_cost_per_token',
   cacheRead: 'cache_read_input_token_cost',
   cacheWrite: 'cache_creation_input_token_cost',
 } as const;
-const fieldPattern = new RegExp(`^(?:${Object.values(names).join('|')})(?:_above_([\\d.]+)k_tokens)?(?:_[a-z]+)?$`);
+const fieldPattern = new RegExp(
+  `^(?:${Object.values(rateFields).join('|')})(?:_above_([\\d.]+)k_tokens)?(?:_[a-z]+)?$`,
+);
 const standardTiers = new Set(['auto', 'default', 'standard', 'standard_only', 'on_demand']);
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -25,15 +27,15 @@ const isObject = (value: unknown): value is Fields => typeof value === 'object' 
 /** Returns null if the entry has no price for input tokens. */
 export function parseRates(entry: unknown): ModelRates | null {
   if (!isObject(entry)) return null;
-  const given = [...flattenTiers(entry['tiered_pricing']), ...Object.entries(entry)];
+  const entries = [...flattenTiers(entry['tiered_pricing']), ...Object.entries(entry)];
   const fields = Object.fromEntries(
-    given.flatMap(([name, rate]) =>
+    entries.flatMap(([name, rate]) =>
       fieldPattern.test(name) && typeof rate === 'number' && Number.isFinite(rate) && rate >= 0
         ? [[name, rate] as const]
         : [],
     ),
   );
-  if (fields[names.input] === undefined) return null;
+  if (fields[rateFields.input] === undefined) return null;
   const thresholds = new Set(Object.keys(fields).flatMap((name) => fieldPattern.exec(name)?.[1] ?? []));
   return { fields, thresholds: Array.from(thresholds, Number).toSorted((a, b) => b - a) };
 }
@@ -49,8 +51,8 @@ function flattenTiers(tiers: unknown): readonly (readonly [string, unknown])[] {
 }
 
 export function getStandardPrice({ fields }: ModelRates): Price {
-  const read = fields[names.input] ?? 0;
-  return { read, cached: fields[names.cacheRead] ?? read, written: fields[names.output] ?? 0 };
+  const read = fields[rateFields.input] ?? 0;
+  return { read, cached: fields[rateFields.cacheRead] ?? read, written: fields[rateFields.output] ?? 0 };
 }
 
 /** Returns US dollars, or null if the file lacks a rate that the call needs. */
@@ -61,21 +63,23 @@ export function computeCost(
   const { read, cached, cacheWritten, written } = tokens;
   // A long-context rate applies to the whole request, not only to the tokens above the threshold.
   const exceeded = thresholds.filter((thousands) => read > thousands * 1_000);
-  // It is unknown how a total divides into requests.
+  // The sizes of the individual requests behind a total are unknown.
   if (isTotal && exceeded.length > 0) return null;
   const tier = serviceTier?.toLowerCase() ?? 'standard';
   const suffix = standardTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
-  const rateOf = (name: string): number | undefined => {
-    const long = exceeded.map((thousands) => `${name}_above_${thousands}k_tokens`).find((field) => field in fields);
-    return fields[(long ?? name) + suffix];
+  const getRate = (name: string): number | undefined => {
+    const longContextField = exceeded
+      .map((thousands) => `${name}_above_${thousands}k_tokens`)
+      .find((field) => field in fields);
+    return fields[(longContextField ?? name) + suffix];
   };
   // A model without a cache rate bills these tokens as ordinary input.
-  const cacheRateOf = (name: string): number | undefined => rateOf(name in fields ? name : names.input);
+  const getCacheRate = (name: string): number | undefined => getRate(name in fields ? name : rateFields.input);
   const parts = [
-    [read - cached - cacheWritten, rateOf(names.input)],
-    [cached, cacheRateOf(names.cacheRead)],
-    [cacheWritten, cacheRateOf(names.cacheWrite)],
-    [written, rateOf(names.output)],
+    [read - cached - cacheWritten, getRate(rateFields.input)],
+    [cached, getCacheRate(rateFields.cacheRead)],
+    [cacheWritten, getCacheRate(rateFields.cacheWrite)],
+    [written, getRate(rateFields.output)],
   ] as const;
   if (parts.some(([count, rate]) => count > 0 && rate === undefined)) return null;
   return parts.reduce((sum, [count, rate = 0]) => sum + Math.max(0, count) * rate, 0);

@@ -1,6 +1,6 @@
 /**
- * Finds a model's entry in a price file, from the provider and model names that SDKs write. If several entries could be meant and their
- * prices differ, there is no result: a wrong price is worse than none.
+ * Finds a model's entry in a price file, given the provider and model names that SDKs report. If several entries match
+ * and their prices differ, there is no result: a wrong price is worse than none.
  */
 
 export interface PriceEntry<Price> {
@@ -11,11 +11,11 @@ export interface PriceEntry<Price> {
 }
 
 interface Candidate<Price> extends PriceEntry<Price> {
-  /** How much of the key the name omits: 0 nothing, 1 the provider, 2 more than that. */
+  /** How much of the key the name omits: 0 for nothing, 1 for the provider, 2 for more than that. */
   readonly rank: number;
 }
 
-/** The names that OpenTelemetry, the SDKs and LiteLLM have for the same provider. The first match applies. */
+/** The aliases that OpenTelemetry, the SDKs and LiteLLM use for each provider. The first match applies. */
 const providerAliases: readonly (readonly [RegExp, string])[] = [
   [/bedrock|^aws$/, 'bedrock'],
   [/vertex/, 'vertex'],
@@ -58,35 +58,37 @@ export class PriceIndex<Price> {
 
   constructor(entries: readonly PriceEntry<Price>[], isSame: (a: Price, b: Price) => boolean) {
     this.#isSame = isSame;
-    for (const { key, price, provider: given } of entries) {
+    for (const { key, price, provider: listedProvider } of entries) {
       const segments = key.toLowerCase().split('/');
-      const named = given ?? (segments.length > 1 ? (segments[0] as string) : null);
-      const provider = named === null ? null : normalizeProvider(named);
+      const providerName = listedProvider ?? (segments.length > 1 ? (segments[0] as string) : null);
+      const provider = providerName === null ? null : normalizeProvider(providerName);
       if (provider !== null) this.#providers.add(provider);
-      for (const at of segments.keys()) {
-        const name = segments.slice(at).join('/');
-        this.#byName.set(name, [...(this.#byName.get(name) ?? []), { key, provider, price, rank: Math.min(at, 2) }]);
+      for (const index of segments.keys()) {
+        const name = segments.slice(index).join('/');
+        this.#byName.set(name, [...(this.#byName.get(name) ?? []), { key, provider, price, rank: Math.min(index, 2) }]);
       }
     }
   }
 
   find(model: string, reportedProvider: string | null): Price | null {
-    // `groq/llama` and `groq:llama` name the provider in the model.
+    // `groq/llama` and `groq:llama` include the provider in the model name.
     const [, prefix = '', rest = ''] = /^([\w-]+)([/:].+)/.exec(model.toLowerCase()) ?? [];
     const [reported, prefixed] = [reportedProvider ?? '', prefix]
       .map(normalizeProvider)
       .map((name) => (this.#providers.has(name) ? name : null));
     const provider = (reported === genericProvider ? (prefixed ?? reported) : (reported ?? prefixed)) ?? null;
-    const given = prefixed !== null && rest.startsWith(':') ? rest.slice(1) : model.trim().toLowerCase();
+    const modelName = prefixed !== null && rest.startsWith(':') ? rest.slice(1) : model.trim().toLowerCase();
     const names = simplifications.reduce(
-      (all, [pattern, replacement]) => [...all, (all.at(-1) as string).replace(pattern, replacement)],
-      [given],
+      (variants, [pattern, replacement]) => [...variants, (variants.at(-1) as string).replace(pattern, replacement)],
+      [modelName],
     );
     const byName = names.map((name) => this.#byName.get(name) ?? []);
     const mayBeAnyProvider = provider === null || provider === genericProvider;
     const choices = [
       ...byName.map((candidates) =>
-        candidates.filter((one) => one.provider === null || (provider !== null && one.provider === provider)),
+        candidates.filter(
+          (candidate) => candidate.provider === null || (provider !== null && candidate.provider === provider),
+        ),
       ),
       ...byName.map((candidates) => candidates.filter(({ rank }) => rank === 0 || mayBeAnyProvider)),
     ];
@@ -94,8 +96,8 @@ export class PriceIndex<Price> {
   }
 
   #choose(candidates: readonly Candidate<Price>[]): Price | null {
-    const rank = Math.min(...candidates.map((one) => one.rank));
-    const [first, ...others] = candidates.filter((one) => one.rank === rank);
+    const rank = Math.min(...candidates.map((candidate) => candidate.rank));
+    const [first, ...others] = candidates.filter((candidate) => candidate.rank === rank);
     return first !== undefined && others.every(({ price }) => this.#isSame(price, first.price)) ? first.price : null;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * `--prices`: what tokens cost, in the form of LiteLLM's model_prices_and_context_window.json. A model without a price has none,
- * and never costs 0.
+ * `--prices`: token prices, in the format of LiteLLM's model_prices_and_context_window.json. The cost of a model
+ * without a price is unknown, never 0.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { parseJsonFile } from '../../config/json-file.ts';
@@ -10,25 +10,24 @@ import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
 import { PriceIndex } from './price-lookup.ts';
 
-/** Where routes get prices from. */
 export interface PriceList {
   /** Returns US dollars, or null if the price is unknown. */
-  readonly costOf: (call: BilledCall) => number | null;
-  /** Of those of these models that have one. */
-  readonly pricesOf: (models: readonly string[]) => Promise<PricesResponse>;
+  readonly computeCost: (call: BilledCall) => number | null;
+  /** Returns the prices of the given models, omitting those that have none. */
+  readonly getPrices: (models: readonly string[]) => Promise<PricesResponse>;
 }
 
-export const noPrices: PriceList = { costOf: () => null, pricesOf: async () => ({ prices: [] }) };
+export const noPrices: PriceList = { computeCost: () => null, getPrices: async () => ({ prices: [] }) };
 
-const resolvedMax = 1_000;
-const modelCharactersMax = 512;
+const maxCachedModels = 1_000;
+const maxModelKeyLength = 512;
 
 export class Prices implements PriceList {
   #index = new PriceIndex<ModelRates>([], isDeepStrictEqual);
   /** A usage query resolves the same few names for every call. */
-  readonly #resolved = new Map<string, ModelRates | null>();
+  readonly #cache = new Map<string, ModelRates | null>();
 
-  /** Rejects with one sentence if the file is wrong. */
+  /** Rejects with a one-line error if the file is invalid. */
   static async open(
     path: string,
     options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'meters'>,
@@ -36,13 +35,13 @@ export class Prices implements PriceList {
     const prices = new Prices();
     return {
       prices,
-      file: await WatchedFile.open(path, { ...options, flag: 'prices', load: (text) => prices.use(text) }),
+      file: await WatchedFile.open(path, { ...options, flag: 'prices', load: (content) => prices.load(content) }),
     };
   }
 
-  /** Throws an error with the end of a sentence, and then has changed nothing. */
-  use(text: string): void {
-    const entries = Object.entries(parseJsonFile(text, requireObject)).flatMap(
+  /** Applies a new version of the file. Throws and changes nothing if it is invalid. */
+  load(content: string): void {
+    const entries = Object.entries(parseJsonFile(content, requireObject)).flatMap(
       ([key, entry]: [string, { readonly litellm_provider?: unknown }]) => {
         const price = parseRates(entry);
         if (price === null) return [];
@@ -52,15 +51,15 @@ export class Prices implements PriceList {
     if (entries.length === 0)
       throw new Error('it has no price: each model needs input_cost_per_token and output_cost_per_token');
     this.#index = new PriceIndex(entries, isDeepStrictEqual);
-    this.#resolved.clear();
+    this.#cache.clear();
   }
 
-  costOf(call: BilledCall): number | null {
+  computeCost(call: BilledCall): number | null {
     const rates = call.model === null ? null : this.#resolve(call.model, call.provider);
     return rates && computeCost(rates, call);
   }
 
-  async pricesOf(models: readonly string[]): Promise<PricesResponse> {
+  async getPrices(models: readonly string[]): Promise<PricesResponse> {
     const prices = [...new Set(models)].flatMap((model) => {
       const rates = this.#resolve(model, null);
       return rates === null ? [] : [{ model, ...getStandardPrice(rates) }];
@@ -70,10 +69,10 @@ export class Prices implements PriceList {
 
   #resolve(model: string, provider: string | null): ModelRates | null {
     const key = `${provider ?? ''}\n${model}`;
-    if (key.length > modelCharactersMax) return null;
-    if (this.#resolved.size >= resolvedMax) this.#resolved.clear();
-    if (!this.#resolved.has(key)) this.#resolved.set(key, this.#index.find(model, provider));
-    return this.#resolved.get(key) ?? null;
+    if (key.length > maxModelKeyLength) return null;
+    if (this.#cache.size >= maxCachedModels) this.#cache.clear();
+    if (!this.#cache.has(key)) this.#cache.set(key, this.#index.find(model, provider));
+    return this.#cache.get(key) ?? null;
   }
 }
 

@@ -30,7 +30,7 @@ export function detailsIn(
   { order, traces, prices }: Listed,
 ): TraceDetails {
   const { columns: names, matching: maxSpansPerTrace } = query;
-  const turns = query.turns ? new TurnCollector(prices.costOf.bind(prices)) : null;
+  const turns = query.turns ? new TurnCollector(prices.computeCost.bind(prices)) : null;
   const columns = names.length === 0 ? null : new TraceColumns(names);
   const spans =
     maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });

@@ -29,7 +29,7 @@ export async function usageRoutes(
       calls,
       steps,
       by,
-      estimateCost: prices.costOf.bind(prices),
+      estimateCost: prices.computeCost.bind(prices),
       defersTotals: query.deferTotals,
     };
     const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.usage(
@@ -49,5 +49,5 @@ export async function usageRoutes(
     return answer;
   });
 
-  serve(routes.getPrices, async ({ query }) => prices.pricesOf(query.model));
+  serve(routes.getPrices, async ({ query }) => prices.getPrices(query.model));
 }

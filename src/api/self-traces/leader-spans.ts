@@ -1,4 +1,4 @@
-/** A span for each change of the leader, with `--self-traces`. The node that leads from then on makes it. */
+/** With `--self-traces`, records a span for each leader change. The new leader records it. */
 import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -11,29 +11,32 @@ interface Options {
   readonly traces: Pick<SelfTraces, 'add'>;
 }
 
-/** The leader before needs a moment to report that it handed over. */
+/**
+ * Also the minimum age of a recorded change, because the previous leader needs a moment to report a leadership
+ * transfer.
+ */
 const pollIntervalMs = 1_000;
 
-/** Returns a function that ends this. */
+/** Starts polling for leader changes, and returns a function that stops it. */
 export function traceLeaders({ id, clock, cluster, traces }: Options): () => void {
   let seenTerm = 0;
   let cancel = (): void => undefined;
-  const look = (): void => {
-    cancel = clock.after(pollIntervalMs, look);
+  const poll = (): void => {
+    cancel = clock.after(pollIntervalMs, poll);
     if ((cluster.replicaStatus?.term ?? 0) <= seenTerm) return;
     for (const { atMs, term, leader, before, gapMs, why } of cluster.past?.leaders ?? []) {
       if (term <= seenTerm || atMs > clock.nowMs() - pollIntervalMs) continue;
       seenTerm = term;
-      // Without a gap, the cluster has just been founded, or this node has just started.
+      // There is no gap if the cluster was just bootstrapped, or this node has just started.
       if (leader !== id || gapMs === null) continue;
-      const from = {
+      const previous = {
         ...(before !== null && { 'quorate.leader.before': before }),
         ...(why !== null && { 'quorate.why': why }),
       };
-      const attributes = { 'quorate.leader': leader, 'quorate.term': term, ...from };
-      traces.add({ name: why === null ? 'election' : 'hand-over', endMs: atMs, tookMs: gapMs, attributes });
+      const attributes = { 'quorate.leader': leader, 'quorate.term': term, ...previous };
+      traces.add({ name: why === null ? 'election' : 'hand-over', endMs: atMs, durationMs: gapMs, attributes });
     }
   };
-  look();
+  poll();
   return () => cancel();
 }

@@ -1,30 +1,29 @@
-/** The span that a request becomes with `--self-traces`, and how the log names it. */
+/** The span context of a request with `--self-traces`, and its correlation with log lines. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-/** The ids of a span. */
 export interface SpanIds {
   readonly traceId: string;
   readonly spanId: string;
-  /** Empty if the trace begins here. */
+  /** Empty for a root span. */
   readonly parentSpanId: string;
 }
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /** The span that this request becomes; null: none. */
+    /** The span of this request, or null if it is not traced. */
     span: SpanIds | null;
   }
 }
 
-const current = new AsyncLocalStorage<SpanIds>();
+const currentSpan = new AsyncLocalStorage<SpanIds>();
 
-/** Calls `work`. All that it does, also later, belongs to the span. */
-export function within(span: SpanIds | null, work: () => void): void {
+/** Runs `work`, and everything that it starts asynchronously, in the context of `span`. */
+export function runInSpan(span: SpanIds | null, work: () => void): void {
   if (span === null) work();
-  else current.run(span, work);
+  else currentSpan.run(span, work);
 }
 
-/** The ids in a line of the log, by the names of OpenTelemetry. By default those of the request that causes the line. */
-export function logFieldsOf(span: SpanIds | null = current.getStore() ?? null): object {
+/** Returns OpenTelemetry's trace correlation fields for a log line. Defaults to the span of the current request. */
+export function getTraceLogFields(span: SpanIds | null = currentSpan.getStore() ?? null): object {
   return span === null ? {} : { trace_id: span.traceId, span_id: span.spanId, trace_flags: '01' };
 }

@@ -1,7 +1,8 @@
 /**
- * The node's own requests as spans of the service `quorate` (`--self-traces`): lookups, searches, changes of the cluster, and
- * slow exports. These spans cause no further spans: they go straight into the store and never come through the API, or to
- * another receiver (span-sender.ts), which is told not to record the request. However much the node has to do, it makes at most `selfSpansPerSecondMax` of them.
+ * Self-tracing (`--self-traces`): records the node's own lookups, searches, cluster changes and slow exports as spans
+ * of the service `quorate`. These spans cannot cause further spans: they either go directly to the store, bypassing the
+ * API, or to another receiver as unsampled requests (span-sender.ts). At most `selfSpansPerSecondMax` spans are
+ * recorded per second, regardless of load.
  */
 import { randomBytes } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -15,120 +16,129 @@ import { version } from '../../common/version.ts';
 import type { Meters } from '../metrics/meters.ts';
 import type { SpanIds } from './request-span.ts';
 
-interface Ended {
-  /** Of a request: method and route. Nothing that one client alone sends may be in it. */
+interface FinishedSpan {
+  /** For a request, the method and route. It must not contain client-specific values. */
   readonly name: string;
-  readonly tookMs: number;
+  readonly durationMs: number;
   readonly attributes: Readonly<Record<string, string | number>>;
   readonly failed?: boolean;
-  /** When it ended, by the wall clock; absent: now. */
+  /** Wall-clock end time. Defaults to now. */
   readonly endMs?: number;
 }
 
 interface Options {
   readonly clock: Clock;
-  readonly meters: Pick<Meters, 'exemplar'>;
+  readonly meters: Pick<Meters, 'recordExemplar'>;
   readonly id: NodeId;
-  /** Takes the spans, as an export in protobuf. */
+  /** Receives the spans as an OTLP protobuf export. */
   readonly write: (request: Uint8Array) => Promise<unknown>;
 }
 
-const gatherMs = 1_000;
+const flushIntervalMs = 1_000;
 const internalKind = 1;
 const serverKind = 2;
 
 export class SelfTraces {
   readonly #options: Options;
   #spans: object[] = [];
-  #cancel = (): void => undefined;
+  #cancelFlush = (): void => undefined;
 
   constructor(options: Options) {
     this.#options = options;
   }
 
-  /** Makes a span of this request when its answer has ended. */
-  follow(request: FastifyRequest, { raw }: FastifyReply): void {
+  /** Records a span for the request when its response closes. */
+  traceRequest(request: FastifyRequest, { raw }: FastifyReply): void {
     const { clock, meters } = this.#options;
-    const ids = idsFor(request.headers);
+    const ids = createSpanIds(request.headers);
     if (ids === null) return;
     request.span = ids;
-    const sinceMs = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
     raw.once('close', () => {
       const { method, routeOptions } = request;
       const { statusCode: status } = raw;
       const route = routeOptions.url ?? '';
       const attributes = { 'http.request.method': method, 'http.route': route, 'http.response.status_code': status };
-      const tookMs = clock.monotonicMs() - sinceMs;
-      if (this.#add({ name: `${method} ${route}`, tookMs, attributes, failed: status >= 500 }, ids))
-        meters.exemplar({ method, route, status }, { tookMs, endMs: clock.nowMs(), ids });
+      const durationMs = clock.monotonicMs() - startMs;
+      if (this.#add({ name: `${method} ${route}`, durationMs, attributes, failed: status >= 500 }, ids))
+        meters.recordExemplar({ method, route, status }, { durationMs, endMs: clock.nowMs(), ids });
     });
   }
 
-  /** Makes a span of an export that was just answered, if it was slow. */
-  exported(headers: IncomingHttpHeaders, request: Ended): void {
-    if (request.tookMs < limits.slowExportMs) return;
-    const ids = idsFor(headers);
+  /** Records a span for an export that has just finished, if it was slow. */
+  traceExport(headers: IncomingHttpHeaders, request: FinishedSpan): void {
+    if (request.durationMs < limits.slowExportMs) return;
+    const ids = createSpanIds(headers);
     if (ids !== null) this.#add(request, ids);
   }
 
   close(): void {
-    this.#cancel();
+    this.#cancelFlush();
   }
 
-  /** Makes a span of something that no client asked for, in a trace of its own. */
-  add(ended: Ended): void {
-    this.#add(ended, newTrace(), internalKind);
+  /** Records an internal span in a new trace. */
+  add(span: FinishedSpan): void {
+    this.#add(span, createRootIds(), internalKind);
   }
 
-  /** False if there are too many spans already. */
-  #add({ name, tookMs, attributes, failed = false, endMs: at }: Ended, ids: SpanIds, kind = serverKind): boolean {
+  /** Returns false if the span was dropped because of the rate limit. */
+  #add(
+    { name, durationMs, attributes, failed = false, endMs: explicitEndMs }: FinishedSpan,
+    ids: SpanIds,
+    kind = serverKind,
+  ): boolean {
     if (this.#spans.length === limits.selfSpansPerSecondMax) return false;
     const { clock } = this.#options;
-    if (this.#spans.length === 0) this.#cancel = clock.after(gatherMs, () => this.#store());
-    const endMs = at ?? clock.nowMs();
+    if (this.#spans.length === 0) this.#cancelFlush = clock.after(flushIntervalMs, () => this.#flush());
+    const endMs = explicitEndMs ?? clock.nowMs();
     this.#spans.push({
       ...ids,
       name,
       kind,
-      startTimeUnixNano: nanosOf(endMs - tookMs),
-      endTimeUnixNano: nanosOf(endMs),
-      attributes: attributesOf(attributes),
+      startTimeUnixNano: formatUnixNanos(endMs - durationMs),
+      endTimeUnixNano: formatUnixNanos(endMs),
+      attributes: toOtlpAttributes(attributes),
       status: failed ? { code: statusCode.error } : {},
     });
     return true;
   }
 
-  #store(): void {
+  #flush(): void {
     const { id, write } = this.#options;
     const resource = { 'service.name': 'quorate', 'service.version': version, 'service.instance.id': id };
     const scopeSpans = [{ spans: this.#spans }];
     this.#spans = [];
-    const text = JSON.stringify({ resourceSpans: [{ resource: { attributes: attributesOf(resource) }, scopeSpans }] });
-    // If nobody takes spans now, these are lost. They are not worth a second try.
-    write(decodeJsonExport(Buffer.from(text)).request).catch(() => undefined);
+    const json = JSON.stringify({
+      resourceSpans: [{ resource: { attributes: toOtlpAttributes(resource) }, scopeSpans }],
+    });
+    // If the write fails, drop the spans. They are not worth a retry.
+    write(decodeJsonExport(Buffer.from(json)).request).catch(() => undefined);
   }
 }
 
-const nanosOf = (ms: number): string => String(BigInt(Math.round(1_000 * ms)) * 1_000n);
+const formatUnixNanos = (ms: number): string => String(BigInt(Math.round(1_000 * ms)) * 1_000n);
 
-function attributesOf(values: Readonly<Record<string, string | number>>): object[] {
+function toOtlpAttributes(values: Readonly<Record<string, string | number>>): object[] {
   return Object.entries(values).map(([key, value]) => ({
     key,
     value: typeof value === 'number' ? { intValue: value } : { stringValue: value },
   }));
 }
 
-const newTrace = (): SpanIds => ({
+const createRootIds = (): SpanIds => ({
   traceId: randomBytes(16).toString('hex'),
   spanId: randomBytes(8).toString('hex'),
   parentSpanId: '',
 });
 
-/** A new span in the trace of the caller, or in a new one. Null if the caller does not record its trace. */
-function idsFor({ traceparent }: IncomingHttpHeaders): SpanIds | null {
+/**
+ * Continues the caller's trace from `traceparent`, or starts a new one. Returns null if the caller's trace is not
+ * sampled.
+ */
+function createSpanIds({ traceparent }: IncomingHttpHeaders): SpanIds | null {
   const [, traceId, parentSpanId, flags] =
     /^[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})/.exec(String(traceparent)) ?? [];
-  if (traceId === undefined || parentSpanId === undefined) return newTrace();
-  const isRecorded = Number.parseInt(flags ?? '', 16) % 2 === 1;
-  return isRecorded ? { ...newTrace(), traceId, parentSpanId } : null;
+  if (traceId === undefined || parentSpanId === undefined) return createRootIds();
+  const isSampled = Number.parseInt(flags ?? '', 16) % 2 === 1;
+  return isSampled ? { ...createRootIds(), traceId, parentSpanId } : null;
 }

@@ -1,38 +1,41 @@
-/** Sends the spans of `--self-traces URL` to a receiver of OTLP/HTTP. What it does not take is lost, and the log says so once. */
+/**
+ * Sends the spans of `--self-traces URL` to an OTLP/HTTP receiver. Failed exports are dropped, and a repeated error is
+ * logged only once.
+ */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 
 const timeoutMs = 5_000;
 /**
- * The last two digits say that nobody records this request. Otherwise a receiver that is a node, too, could make spans about
- * spans without end.
+ * The trace flags `00` mark the request as not sampled. Otherwise a receiver that also traces itself could produce
+ * spans about spans indefinitely.
  */
-const unrecorded = `00-${'1'.repeat(32)}-${'1'.repeat(16)}-00`;
+const unsampledTraceparent = `00-${'1'.repeat(32)}-${'1'.repeat(16)}-00`;
 
-export function spanSender(url: string, logger: Logger): (request: Uint8Array) => Promise<void> {
-  let fault = '';
+export function createSpanSender(url: string, logger: Logger): (request: Uint8Array) => Promise<void> {
+  let lastError = '';
   return async (request) => {
-    const found = await send(`${url}/v1/traces`, request);
-    if (found !== fault && found !== '')
+    const error = await send(`${url}/v1/traces`, request);
+    if (error !== lastError && error !== '')
       logger.warn(
         {},
-        `${url} does not take the spans of --self-traces (${found}), so they are lost: correct the address, or start the receiver`,
+        `${url} does not take the spans of --self-traces (${error}), so they are lost: correct the address, or start the receiver`,
       );
-    fault = found;
+    lastError = error;
   };
 }
 
-/** Resolves with what went wrong; '': nothing. */
+/** Resolves with a description of the failure, or an empty string on success. */
 async function send(url: string, request: Uint8Array): Promise<string> {
   try {
-    const answer = await fetch(url, {
+    const response = await fetch(url, {
       method: 'POST',
-      headers: { 'content-type': 'application/x-protobuf', traceparent: unrecorded },
+      headers: { 'content-type': 'application/x-protobuf', traceparent: unsampledTraceparent },
       body: Buffer.from(request),
       signal: AbortSignal.timeout(timeoutMs),
     });
-    await answer.body?.cancel();
-    return answer.ok ? '' : `status ${answer.status}`;
+    await response.body?.cancel();
+    return response.ok ? '' : `status ${response.status}`;
   } catch (error) {
     const { cause, message } = toError(error);
     return cause instanceof Error && cause.message !== '' ? cause.message : message;

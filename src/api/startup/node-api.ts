@@ -8,7 +8,7 @@ import type { Webhook } from '../changes/webhook.ts';
 import { traceLeaders } from '../self-traces/leader-spans.ts';
 import { SelfTraces } from '../self-traces/self-traces.ts';
 import { createServer } from '../node-routes.ts';
-import { spanSender } from '../self-traces/span-sender.ts';
+import { createSpanSender } from '../self-traces/span-sender.ts';
 import type { NatsConfig } from '../../config/nats-flags.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -83,7 +83,7 @@ function createApiOptions(
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
       ? (request: Uint8Array) => store.write(request)
-      : spanSender(config.selfTraces, logger);
+      : createSpanSender(config.selfTraces, logger);
   const selfTraces =
     config.selfTraces === null ? null : new SelfTraces({ clock, meters, id: asNodeId(config.id), write });
   return {
@@ -125,10 +125,10 @@ async function startNats(
 
 function watchChanges(
   { clock, logger, meters }: ApiOptions,
-  { changes, told }: TraceStore,
+  { changes, told: notifier }: TraceStore,
   webhook: Webhook | null,
 ): { readonly close: () => Promise<void> } {
-  const alerts = new ChangeAlerts({ changes, told, clock, logger, meters, webhook });
+  const alerts = new ChangeAlerts({ changes, notifier, clock, logger, meters, webhook });
   return {
     close: async () => {
       alerts.close();

@@ -1,6 +1,6 @@
 /**
- * What browsers let the web UI do. Spans come from programs that may be under attack. If their text ever got into a page as
- * HTML, these rules would still keep the browser from running it, and from sending anything elsewhere.
+ * The Content Security Policy of the web UI. Spans are untrusted input. Should their content ever be injected as HTML,
+ * this policy still keeps the browser from running it, and from sending data elsewhere.
  */
 const pagePolicy = [
   "default-src 'none'",
@@ -17,15 +17,15 @@ const pagePolicy = [
 ].join('; ');
 
 /**
- * Readers can name a server that has the logs of their spans. The page may not ask it, for nobody. A worker has the policy that its
- * own file comes with, and this one can do nothing but ask that server.
+ * Users can configure a log server for their spans, but the page itself is never allowed to connect to it. A worker is
+ * governed by the policy of its own script, so this worker may connect to that server and do nothing else.
  */
-const logWorker = /^assets\/log-worker-/;
-const origin = /^https?:\/\/[\w.-]+(?::\d{1,5})?$/;
+const logWorkerPattern = /^assets\/log-worker-/;
+const originPattern = /^https?:\/\/[\w.-]+(?::\d{1,5})?$/;
 
-/** `connect` in the query: the origin that the worker is for. */
-export function policyFor(file: string, query: { readonly connect?: unknown }): string {
-  if (!logWorker.test(file)) return pagePolicy;
+/** Returns the policy for a file. For the log worker, the `connect` query parameter is the origin of the log server. */
+export function getContentSecurityPolicy(file: string, query: { readonly connect?: unknown }): string {
+  if (!logWorkerPattern.test(file)) return pagePolicy;
   const { connect } = query;
-  return `default-src 'none'; connect-src ${typeof connect === 'string' && origin.test(connect) ? connect : "'none'"}`;
+  return `default-src 'none'; connect-src ${typeof connect === 'string' && originPattern.test(connect) ? connect : "'none'"}`;
 }

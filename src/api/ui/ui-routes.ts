@@ -1,7 +1,7 @@
 /**
- * `/ui/`: the web UI. Its files are in memory from the start of the node, so a page costs the node no disk access and no
- * compression. The UI reads from the public API like any other client. A proxy may serve the node below any path, which the node
- * does not know. So all addresses in what it sends to browsers are relative.
+ * `/ui/`: serves the web UI. Its files are loaded and compressed at startup, so a request needs neither disk access nor
+ * compression. The UI uses the public API like any other client. A proxy may mount the node under a path prefix that
+ * the node does not know, so all URLs sent to browsers are relative.
  */
 import { fileURLToPath } from 'node:url';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -10,7 +10,7 @@ import { builtUi } from '../../common/program-files.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { negotiateCoding } from '../http/compression.ts';
 import { noSuchPathError } from '../http/wrong-endpoint.ts';
-import { policyFor } from './security-policy.ts';
+import { getContentSecurityPolicy } from './security-policy.ts';
 import { readdir, readFile } from 'node:fs/promises';
 import { extname, join, relative, sep } from 'node:path';
 import { promisify } from 'node:util';
@@ -23,16 +23,16 @@ const commonHeaders = {
   'referrer-policy': 'same-origin',
   vary: 'accept-encoding',
 };
-/** The names of these files change with their content. */
-const keptForEver = 'public, max-age=31536000, immutable';
+/** Asset names contain a content hash. */
+const immutableCacheControl = 'public, max-age=31536000, immutable';
 
-const open = { config: { role: 'open' } } as const;
+const publicRoute = { config: { role: 'open' } } as const;
 
 /**
- * The folder of the files, as seen from a page at `/ui`, `/ui/map` and `/ui/trace/ID`. Further down, the way ends too early: at
- * `/ui/compare/assets/`, for example. So these files are found below every path.
+ * The relative path to the assets from a page at `/ui`, `/ui/map` and `/ui/trace/ID`. From deeper pages, it resolves to
+ * a path such as `/ui/compare/assets/`, so assets are served under every path.
  */
-const waysToFiles = { beside: './ui/', inside: './', below: '../' } as const;
+const assetPrefixes = { beside: './ui/', inside: './', below: '../' } as const;
 
 export async function uiRoutes(
   server: FastifyInstance,
@@ -43,75 +43,78 @@ export async function uiRoutes(
   const send = (
     { headers, query }: FastifyRequest,
     reply: FastifyReply,
-    { name, file, keep }: { readonly name: string; readonly file: BuiltFile; readonly keep: string },
+    { name, file, cacheControl }: { readonly name: string; readonly file: BuiltFile; readonly cacheControl: string },
   ): FastifyReply => {
-    const policy = policyFor(name, query as object);
-    void reply.headers({ ...commonHeaders, 'content-security-policy': policy, 'cache-control': keep }).type(file.type);
+    const policy = getContentSecurityPolicy(name, query as object);
+    void reply
+      .headers({ ...commonHeaders, 'content-security-policy': policy, 'cache-control': cacheControl })
+      .type(file.type);
     if (negotiateCoding(headers['accept-encoding'], ['gzip']) === null) return reply.send(file.plain);
     return reply.header('content-encoding', 'gzip').send(file.gzipped);
   };
 
   const pages = new Map(
-    Object.entries(waysToFiles).map(([place, way]) => [
-      place,
-      pageWith(files, way, options.signInRoutes !== undefined),
+    Object.entries(assetPrefixes).map(([depth, assetPrefix]) => [
+      depth,
+      buildIndexPage(files, assetPrefix, options.signInRoutes !== undefined),
     ]),
   );
 
-  /** Every path that is no file is a place within the UI, and shows the same page. */
-  const answer = async (
+  /** Every path that is not an asset is a client-side route, and gets the same page. */
+  const servePath = async (
     request: FastifyRequest,
     reply: FastifyReply,
-    { path, place }: { readonly path: string; readonly place: keyof typeof waysToFiles },
+    { path, depth }: { readonly path: string; readonly depth: keyof typeof assetPrefixes },
   ): Promise<FastifyReply> => {
-    const page = await pages.get(place);
+    const page = await pages.get(depth);
     if (page === undefined)
       throw new QuorateError(
         'no-such-path',
         'the web UI is not built on this node: run `make install` in the folder of Quorate, and restart the node',
       );
     const name = /(?:^|\/)assets\/.*$/.exec(path)?.[0].replace(/^\//, '');
-    if (name === undefined) return send(request, reply, { name: 'index.html', file: page, keep: 'no-cache' });
+    if (name === undefined) return send(request, reply, { name: 'index.html', file: page, cacheControl: 'no-cache' });
     const file = files.get(name);
-    // A page of an older version asks for files that are gone.
+    // A page from an older version requests assets that no longer exist.
     if (file === undefined)
       throw new QuorateError('no-such-path', 'this file belongs to another version: reload the page');
-    return send(request, reply, { name, file, keep: keptForEver });
+    return send(request, reply, { name, file, cacheControl: immutableCacheControl });
   };
-  server.get('/ui', open, async (request, reply) =>
-    answer(request, reply, { path: '', place: endsWithSlash(request) ? 'inside' : 'beside' }),
+  server.get('/ui', publicRoute, async (request, reply) =>
+    servePath(request, reply, { path: '', depth: endsWithSlash(request) ? 'inside' : 'beside' }),
   );
-  server.get<{ Params: { '*': string } }>('/ui/*', open, async (request, reply) => {
+  server.get<{ Params: { '*': string } }>('/ui/*', publicRoute, async (request, reply) => {
     const path = request.params['*'];
-    return answer(request, reply, { path, place: path.includes('/') ? 'below' : 'inside' });
+    return servePath(request, reply, { path, depth: path.includes('/') ? 'below' : 'inside' });
   });
 
-  server.get('/', open, async (request, reply) => {
+  server.get('/', publicRoute, async (request, reply) => {
     if (request.headers.accept?.includes('text/html') !== true) throw noSuchPathError(request, options);
-    // `/quorate` without a slash becomes `/` here, too, and only this header of Traefik and others tells.
+    // A proxy also maps `/quorate`, without a trailing slash, to `/`. Only this header, which Traefik and others set,
+    // reveals the prefix.
     const [, path = ''] = /^((?:\/[\w.~%:@-]+)+)\/?$/.exec(String(request.headers['x-forwarded-prefix'])) ?? [];
     return reply.redirect(path === '' ? 'ui/' : `${path}/ui/`);
   });
 
-  /** Links that were made for Jaeger. */
-  server.get<{ Params: { traceId: string } }>('/trace/:traceId', open, async (request, reply) =>
+  /** Redirects Jaeger-style trace links. */
+  server.get<{ Params: { traceId: string } }>('/trace/:traceId', publicRoute, async (request, reply) =>
     reply.redirect(`${endsWithSlash(request) ? '../' : ''}../ui/trace/${encodeURIComponent(request.params.traceId)}`),
   );
 }
 
 const endsWithSlash = ({ url }: FastifyRequest): boolean => url.replace(/\?.*/s, '').endsWith('/');
 
-async function pageWith(
+async function buildIndexPage(
   files: ReadonlyMap<string, BuiltFile>,
-  way: string,
+  assetPrefix: string,
   canSignIn: boolean,
 ): Promise<BuiltFile | undefined> {
   const page = files.get('index.html');
   if (page === undefined) return undefined;
-  const text = page.plain.toString().replaceAll('"./assets/', `"${way}assets/`);
-  // The page then asks who its reader is (ui/session.ts).
-  const told = canSignIn ? text.replace('<script', '<meta name="quorate-sign-in" />\n    <script') : text;
-  return builtFile(page.type, Buffer.from(told));
+  const html = page.plain.toString().replaceAll('"./assets/', `"${assetPrefix}assets/`);
+  // This tag makes the page request the current user's session (ui/session.ts).
+  const withSignIn = canSignIn ? html.replace('<script', '<meta name="quorate-sign-in" />\n    <script') : html;
+  return createBuiltFile(page.type, Buffer.from(withSignIn));
 }
 
 interface BuiltFile {
@@ -120,7 +123,7 @@ interface BuiltFile {
   readonly gzipped: Buffer;
 }
 
-const types: Readonly<Record<string, string>> = {
+const contentTypes: Readonly<Record<string, string>> = {
   '.css': 'text/css; charset=utf-8',
   '.html': 'text/html; charset=utf-8',
   '.js': 'text/javascript; charset=utf-8',
@@ -129,21 +132,21 @@ const types: Readonly<Record<string, string>> = {
 
 const compress = promisify(gzip);
 
-const builtFile = async (type: string, plain: Buffer): Promise<BuiltFile> => ({
+const createBuiltFile = async (type: string, plain: Buffer): Promise<BuiltFile> => ({
   type,
   plain,
   gzipped: await compress(plain, { level: constants.Z_BEST_COMPRESSION }),
 });
 
-/** The files by their path in `folder`. Empty if the UI has not been built. */
+/** Returns the files by their path relative to `folder`. Empty if the UI has not been built. */
 async function readBuiltFiles(folder: string): Promise<ReadonlyMap<string, BuiltFile>> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
-  const files = entries.filter((entry) => entry.isFile() && Object.hasOwn(types, extname(entry.name)));
+  const files = entries.filter((entry) => entry.isFile() && Object.hasOwn(contentTypes, extname(entry.name)));
   return new Map(
     await Promise.all(
       files.map(async ({ parentPath, name }): Promise<[string, BuiltFile]> => {
         const path = join(parentPath, name);
-        const file = await builtFile(types[extname(name)] ?? '', await readFile(path));
+        const file = await createBuiltFile(contentTypes[extname(name)] ?? '', await readFile(path));
         return [relative(folder, path).split(sep).join('/'), file];
       }),
     ),

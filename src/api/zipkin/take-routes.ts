@@ -13,7 +13,7 @@ export async function zipkinTakeRoutes(
 ): Promise<void> {
   server.setErrorHandler((thrown, _request, reply) => {
     const error = asQuorateError(thrown, logger);
-    meters.refused(error);
+    meters.countRejection(error);
     const { http, headers } = toExportRejection(error);
     return reply.code(http).headers(headers).type('text/plain').send(error.message);
   });

@@ -80,8 +80,8 @@ function clientOf(
 /** Combines the `--prices` of all cells. */
 const joinedPrices = (options: AskOptions): PriceList => ({
   // Each cell says what its calls cost.
-  costOf: () => null,
-  pricesOf: (models) =>
+  computeCost: () => null,
+  getPrices: (models) =>
     AskedCells.during(options, null, async (cells) => {
       const answers = await cells.json<PricesResponse>('/api/v1/prices', { model: models });
       const byModel = new Map(answers.flatMap(({ prices }) => prices).map((price) => [price.model, price]));

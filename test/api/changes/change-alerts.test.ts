@@ -56,7 +56,7 @@ test('the webhook gets the events that this node tells', async () => {
   const meters = new Meters();
   const alerts = new ChangeAlerts({
     changes: { read: async () => ({ changes: [failing], looked: null, isReading: false, share: 1 }) },
-    told: {
+    notifier: {
       async *tell(found) {
         for (const { service } of isLeader ? found : []) yield { id: '1', json: service };
         // The events before it count.
@@ -64,7 +64,7 @@ test('the webhook gets the events that this node tells', async () => {
       },
     },
     ...{ clock, logger: silentLogger, meters },
-    webhook: { call: (body) => void called.push(body) },
+    webhook: { send: (body) => void called.push(body) },
   });
   const look = async (): Promise<void> => {
     const before = timers.length;
@@ -129,7 +129,7 @@ test('a webhook that refuses, fails or redirects is called again, and its secret
     response.writeHead(statuses.shift() ?? 200, { location: '/elsewhere' }).end();
   });
   const { webhook, log } = await openHook(file);
-  for (const body of ['1', '2', '3']) webhook.call(body);
+  for (const body of ['1', '2', '3']) webhook.send(body);
   await eventually('nine calls', async () => requests.length === 9);
   expect(requests).toEqual([...'111222223'].map((body) => ({ path: '/hooks/s3cret', key: 'Bearer t0ken', body })));
   expect(log).toEqual([expect.stringContaining('it answered 307: write the address to which it redirects')]);
@@ -140,7 +140,7 @@ test('a webhook that is gone or never answers holds up nobody, and the file can 
   const bodies: string[] = [];
   const silent = await receiver(() => undefined);
   const { webhook, file, log } = await openHook(silent.file);
-  webhook.call('1');
+  webhook.send('1');
   // The node can stop while it waits.
   await webhook.close();
 
@@ -150,12 +150,12 @@ test('a webhook that is gone or never answers holds up nobody, and the file can 
   });
   const broken = await receiver((_, response) => void response.destroy());
   const gone = await openHook(broken.file);
-  gone.webhook.call('2');
+  gone.webhook.send('2');
   await eventually('the end of all attempts', async () => gone.log.length === 1);
   expect(gone.log[0]).toContain('it cannot be reached (');
   writeFileSync(broken.file, other.url);
   await gone.file.look();
-  gone.webhook.call('3');
+  gone.webhook.send('3');
   await eventually('the call', async () => bodies.length === 1);
   expect([bodies, log]).toEqual([['3'], []]);
   file.close();

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { authenticatorOf } from '../../../src/api/nats/credentials.ts';
+import { parseNatsCredentials } from '../../../src/api/nats/credentials.ts';
 
 const login = { user: 'shipper', pass: 'green-harbour' };
 
@@ -23,20 +23,20 @@ test.each([
   ['s3cr3t-t0k3n\n', { auth_token: 's3cr3t-t0k3n' }],
   ['{"token":"s3cr3t-t0k3n"}', { auth_token: 's3cr3t-t0k3n' }],
 ])('%j', (text, expected) => {
-  expect(authenticatorOf(text)('')).toEqual(expected);
+  expect(parseNatsCredentials(text)('')).toEqual(expected);
 });
 
 test('keys: a seed alone, and a .creds file with any line ends', () => {
   const seed = 'SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY';
   const nkey = 'UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4';
-  expect(authenticatorOf(`${seed}\n`)('nonce')).toMatchObject({ nkey });
+  expect(parseNatsCredentials(`${seed}\n`)('nonce')).toMatchObject({ nkey });
   const creds = `-----BEGIN NATS USER JWT-----\na.b.c\n------END NATS USER JWT------\n\n-----BEGIN USER NKEY SEED-----\n${seed}\n------END USER NKEY SEED------`;
-  expect(authenticatorOf(creds)('nonce')).toMatchObject({ nkey, jwt: 'a.b.c' });
-  expect(authenticatorOf(creds.replaceAll('\n', '\r\n'))('nonce')).toMatchObject({ nkey, jwt: 'a.b.c' });
+  expect(parseNatsCredentials(creds)('nonce')).toMatchObject({ nkey, jwt: 'a.b.c' });
+  expect(parseNatsCredentials(creds.replaceAll('\n', '\r\n'))('nonce')).toMatchObject({ nkey, jwt: 'a.b.c' });
 });
 
 test.each(['', '\n', 'a\nb\nc\n', '{"user":"shipper"}', '{"user'])('%j is refused without a word of it', (text) => {
-  expect(() => authenticatorOf(text)).toThrow(
+  expect(() => parseNatsCredentials(text)).toThrow(
     /^it must have one line with USER:PASSWORD or a token, or be a \.creds file/,
   );
 });

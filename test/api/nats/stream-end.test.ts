@@ -2,7 +2,7 @@
 import type { JetStreamManager } from '@nats-io/jetstream';
 import { expect, test } from 'vitest';
 import { othersHeader, SubjectReader } from '../../../src/api/nats/stream-end.ts';
-import { Turns, turnMs } from '../../../src/api/nats/turns.ts';
+import { TurnScheduler, turnMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -60,10 +60,10 @@ function reading(messages: readonly Message[], config: object = {}) {
   };
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-  const turns = new Turns({ clock, logger, subject });
-  const reader = new SubjectReader({ events, subject, clock, turns });
+  const scheduler = new TurnScheduler({ clock, logger, subject });
+  const reader = new SubjectReader({ events, subject, clock, scheduler });
   const makeAgain = (all: readonly Message[]): void => void (stored = storing(all));
-  return { clock, asked, warnings, turns, makeAgain, end: async () => reader.end(manager) };
+  return { clock, asked, warnings, turns: scheduler, makeAgain, end: async () => reader.findEnd(manager) };
 }
 
 test.each<[string, readonly Message[], { readonly place: number; readonly sequence: number; readonly others: string }]>(
@@ -123,20 +123,20 @@ test('a full stream gets no events that are older than those in it, or the log o
 });
 
 test('the stream says how long a message may be', async () => {
-  expect(await reading([], { max_msg_size: 4_096 }).end()).toMatchObject({ bytesMax: 4_096 });
-  expect(await reading([]).end()).toMatchObject({ bytesMax: Infinity });
+  expect(await reading([], { max_msg_size: 4_096 }).end()).toMatchObject({ maxMessageBytes: 4_096 });
+  expect(await reading([]).end()).toMatchObject({ maxMessageBytes: Infinity });
 });
 
 test('in a stream that was made again, its own events are found beside those of version 0.3.0', async () => {
   const { clock, turns, makeAgain, end } = reading(Array.from({ length: 9 }, (_, at) => ({ id: `${other}-${at}` })));
   await end();
   clock.pass(turnMs * 4);
-  expect(await end()).toMatchObject({ place: beginning });
-  turns.took();
+  expect(await end()).toMatchObject({ position: beginning });
+  turns.recordPublish();
   makeAgain([]);
-  expect(await end()).toMatchObject({ place: beginning, sequence: 0 });
+  expect(await end()).toMatchObject({ position: beginning, sequence: 0 });
   makeAgain([{ id: `${own}-20` }, { id: `${other}-10` }]);
   await end();
   clock.pass(turnMs * 4);
-  expect(await end()).toMatchObject({ place: 20 });
+  expect(await end()).toMatchObject({ position: 20 });
 });

@@ -46,10 +46,10 @@ const file = {
   },
 };
 const prices = new Prices();
-prices.use(JSON.stringify(file));
+prices.load(JSON.stringify(file));
 
 const costOf = (model: string, tokens: Partial<BilledTokens>, more: Partial<BilledCall> = {}): number | null =>
-  prices.costOf({
+  prices.computeCost({
     model,
     provider: null,
     serviceTier: null,
@@ -115,7 +115,7 @@ test.each<[string, Partial<BilledTokens>, Partial<BilledCall>, number | null]>([
 });
 
 test('the price list omits unknown and ambiguous models', async () => {
-  expect(await prices.pricesOf(['full', 'ruby-1', 'large', 'full'])).toEqual({
+  expect(await prices.getPrices(['full', 'ruby-1', 'large', 'full'])).toEqual({
     prices: [{ model: 'full', read: 10, cached: 1, written: 50 }],
   });
 });
@@ -125,6 +125,6 @@ test.each([
   ['[]', 'it must be a JSON object'],
   ['{"opal-4":{"input_cost_per_token":-1}}', 'it has no price'],
 ])('%s is rejected, and the previous prices stay', (text, reason) => {
-  expect(() => prices.use(text)).toThrow(reason);
+  expect(() => prices.load(text)).toThrow(reason);
   expect(costOf('mini', { read: 1 })).toBe(11);
 });

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { traceLeaders } from '../../../src/api/self-traces/leader-spans.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
-import { logFieldsOf } from '../../../src/api/self-traces/request-span.ts';
+import { getTraceLogFields } from '../../../src/api/self-traces/request-span.ts';
 import { SelfTraces } from '../../../src/api/self-traces/self-traces.ts';
-import { spanSender } from '../../../src/api/self-traces/span-sender.ts';
+import { createSpanSender } from '../../../src/api/self-traces/span-sender.ts';
 import type { ClusterAdmin } from '../../../src/replication/cluster-admin.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -78,8 +78,8 @@ test('only slow exports become spans, at most ten a second, in one write', () =>
     throw new Error('there is no majority');
   };
   const traces = new SelfTraces({ clock, meters: new Meters(), id: asNodeId('n1'), write });
-  const exported = (tookMs: number): void =>
-    traces.exported({}, { name: 'POST /v1/traces', tookMs, attributes: {}, failed: false });
+  const exported = (durationMs: number): void =>
+    traces.traceExport({}, { name: 'POST /v1/traces', durationMs, attributes: {}, failed: false });
   exported(limits.slowExportMs - 1);
   expect(due).toEqual([]);
   for (let count = 0; count < 30; count += 1) exported(limits.slowExportMs);
@@ -92,7 +92,7 @@ test('only slow exports become spans, at most ten a second, in one write', () =>
 test('what a request writes to the log has its ids, and so have no other lines', async () => {
   const lines: string[] = [];
   const note = (fields: object, message: string): void =>
-    void lines.push(JSON.stringify({ sentence: message, ...logFieldsOf(), ...fields }));
+    void lines.push(JSON.stringify({ sentence: message, ...getTraceLogFields(), ...fields }));
   const logger = { debug: note, info: note, warn: note, error: note };
   const node = await OneNode.start({ selfTraces: 'self' }, undefined, logger);
   onTestFinished(async () => node.stop());
@@ -145,16 +145,16 @@ test('spans go to another receiver, which makes no spans of that', async () => {
   await once(receiver.listen(0, '127.0.0.1'), 'listening');
   const { port } = receiver.address() as AddressInfo;
   const { body } = smallExport(new SeededRandom(3), { spans: 1 });
-  await spanSender(`http://127.0.0.1:${port}`, silentLogger)(body);
+  await createSpanSender(`http://127.0.0.1:${port}`, silentLogger)(body);
   const [{ method, url, headers } = {}] = asked;
   expect([method, url, headers?.['content-length']]).toEqual(['POST', '/v1/traces', String(body.length)]);
   const due: (() => void)[] = [];
   const clock: Clock = { nowMs: () => 0, monotonicMs: () => 0, after: (_, fire) => (due.push(fire), () => undefined) };
   const traces = new SelfTraces({ clock, meters: new Meters(), id: asNodeId('n1'), write: async () => undefined });
-  const slow = { name: 'POST /v1/traces', tookMs: limits.slowExportMs, attributes: {} };
-  traces.exported(headers ?? {}, slow);
+  const slow = { name: 'POST /v1/traces', durationMs: limits.slowExportMs, attributes: {} };
+  traces.traceExport(headers ?? {}, slow);
   expect(due).toHaveLength(0);
-  traces.exported({}, slow);
+  traces.traceExport({}, slow);
   expect(due).toHaveLength(1);
 });
 
@@ -163,7 +163,7 @@ test('a receiver that fails is named once', async () => {
   onTestFinished(async () => node.stop());
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-  const send = spanSender(`${node.url}/elsewhere`, logger);
+  const send = createSpanSender(`${node.url}/elsewhere`, logger);
   for (let time = 0; time < 3; time += 1) await send(new Uint8Array(0));
   expect(warnings).toEqual([
     expect.stringContaining('/elsewhere does not take the spans of --self-traces (status 404)'),

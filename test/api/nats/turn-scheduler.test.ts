@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { gapMs, type OtherEvent, Turns, turnMs } from '../../../src/api/nats/turns.ts';
+import { gapMs, type ForeignEvent, TurnScheduler, turnMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -7,13 +7,13 @@ function begin() {
   const clock = new ManualClock();
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-  const turns = new Turns({ clock, logger, subject: 'events' });
+  const turns = new TurnScheduler({ clock, logger, subject: 'events' });
   let sequence = 0;
   /** The other cluster publishes an event each second, until it is this one's turn; null: it never is. */
-  const secondsUntilTurn = (other: Partial<OtherEvent> = {}): number | null => {
+  const secondsUntilTurn = (other: Partial<ForeignEvent> = {}): number | null => {
     for (let seconds = 0; seconds < 60; seconds += 1) {
       sequence += 1;
-      if (turns.isOurs({ sequence, cluster: 'c1', isOld: false, isAncestor: false, ...other })) return seconds;
+      if (turns.isOurTurn({ sequence, cluster: 'c1', isLegacy: false, isAncestor: false, ...other })) return seconds;
       clock.pass(1_000);
     }
     return null;
@@ -25,7 +25,7 @@ test('a busy cluster holds up another one for one turn, each time, and the log s
   const { turns, warnings, secondsUntilTurn } = begin();
   for (let turn = 0; turn < 3; turn += 1) {
     expect(secondsUntilTurn()).toBe(turnMs / 1_000);
-    turns.took();
+    turns.recordPublish();
   }
   expect(warnings).toEqual([
     expect.stringMatching(/^another cluster \(c1\) has published to events\. .*--nats-subject/),
@@ -34,15 +34,15 @@ test('a busy cluster holds up another one for one turn, each time, and the log s
 
 test('version 0.3.0 would answer each event with its whole log, so it has to be silent, each time for longer', () => {
   const { clock, turns, secondsUntilTurn } = begin();
-  expect(secondsUntilTurn({ isOld: true })).toBeNull();
+  expect(secondsUntilTurn({ isLegacy: true })).toBeNull();
   for (const silenceMs of [turnMs, 2 * turnMs, 4 * turnMs]) {
-    const event = { sequence: silenceMs, cluster: 'c1', isOld: true, isAncestor: false };
-    expect(turns.isOurs(event)).toBe(false);
+    const event = { sequence: silenceMs, cluster: 'c1', isLegacy: true, isAncestor: false };
+    expect(turns.isOurTurn(event)).toBe(false);
     clock.pass(silenceMs - 1);
-    expect(turns.isOurs(event)).toBe(false);
+    expect(turns.isOurTurn(event)).toBe(false);
     clock.pass(1);
-    expect(turns.isOurs(event)).toBe(true);
-    turns.took();
+    expect(turns.isOurTurn(event)).toBe(true);
+    turns.recordPublish();
   }
 });
 
@@ -58,7 +58,7 @@ test('a cluster that publishes without end leaves a gap after a turn, and one wi
   const { clock, turns } = begin();
   const millisecondsUntilGap = (everyMs: number): number | null => {
     for (let ms = 0; ms < 4 * turnMs; ms += everyMs) {
-      turns.took();
+      turns.recordPublish();
       if (turns.needsGap) return ms;
       clock.pass(everyMs);
     }

@@ -1,7 +1,7 @@
 /** Which consumers of a stream a cluster replaces. `test/system/nats.test.ts` does the same with a real broker. */
 import { JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import { expect, test } from 'vitest';
-import { addConsumer } from '../../../src/api/nats/own-consumer.ts';
+import { ensureConsumer } from '../../../src/api/nats/cluster-consumer.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -40,10 +40,10 @@ async function join(retention: 'workqueue' | 'interest' | 'limits', others: read
   } as unknown as JetStreamManager;
   const events = { ancestors: async () => new Map([['before', asIndex(5)]]) };
   let isOver = false;
-  const joining = addConsumer(
+  const joining = ensureConsumer(
     manager,
     'SPANS',
-    { events, clock, alive: new Set() },
+    { events, clock, activeConsumers: new Set() },
     { durable_name: 'quorate-own' },
   ).finally(() => (isOver = true));
   joining.catch(() => undefined);

@@ -1,0 +1,97 @@
+/**
+ * The durable consumer that all nodes of a cluster share. Its name contains the cluster's epoch, which
+ * `quorate restore` and `recover` change. A work queue allows only one consumer per subject, and a stream with
+ * `interest` retention keeps every message that any consumer has not read. The consumer of an earlier epoch is
+ * therefore deleted once it is idle:
+ *
+ *   a cluster never deletes the consumer of another running cluster
+ */
+import { type ConsumerConfig, type ConsumerInfo, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
+import type { Clock } from '../../platform/clock.ts';
+import { Sleeper } from '../../platform/timers.ts';
+import type { Events } from '../../service/events.ts';
+
+export const getConsumerName = (epoch: string): string => `quorate-${epoch}`;
+
+/** "multiple non-filtered consumers not allowed on workqueue stream", and "filtered consumer not unique on workqueue stream". */
+const conflictCodes = [10_099, 10_100];
+/** Running nodes pull continuously. A pull request stays pending for a second, even if its node was killed. */
+const pullRequestLifetimeMs = 1_250;
+const idleThresholdMs = 3_000;
+const pollIntervalMs = 250;
+
+interface EnsureConsumerOptions {
+  readonly events: Pick<Events, 'ancestors'>;
+  readonly clock: Clock;
+  /**
+   * Consumers that this node has seen in use. It never deletes them later, for example while their cluster is
+   * restarting.
+   */
+  readonly activeConsumers: Set<string>;
+}
+
+/** Creates the consumer unless it exists. Rejects with an actionable error if another consumer conflicts with it. */
+export async function ensureConsumer(
+  manager: JetStreamManager,
+  stream: string,
+  { events, clock, activeConsumers }: EnsureConsumerOptions,
+  config: Partial<ConsumerConfig> & { readonly durable_name: string },
+): Promise<void> {
+  const conflict = await manager.consumers.add(stream, config).then(
+    () => null,
+    (error: unknown) => {
+      if (error instanceof JetStreamApiError && conflictCodes.includes(error.code)) return error;
+      throw error;
+    },
+  );
+  const others: ConsumerInfo[] = [];
+  for await (const info of manager.consumers.list(stream)) if (info.name !== config.durable_name) others.push(info);
+  if (others.length === 0 && conflict === null) return;
+  const { retention } = (await manager.streams.info(stream)).config;
+  if (retention === 'limits') return;
+  const ancestorConsumers = new Set([...(await events.ancestors()).keys()].map(getConsumerName));
+  for (const { name } of others.filter((consumer) => ancestorConsumers.has(consumer.name))) {
+    if (!activeConsumers.has(name) && (await isIdle(manager, stream, name, clock))) {
+      await manager.consumers.delete(stream, name).catch(ignoreApiError);
+      continue;
+    }
+    activeConsumers.add(name);
+    if (conflict !== null)
+      throw new Error(
+        `the cluster from which this one was restored takes exports from the stream ${stream}, too: give this one another stream with --nats-ingest, or end the other cluster and restart this node`,
+        { cause: conflict },
+      );
+  }
+  if (conflict === null) return;
+  await manager.consumers.add(stream, config).catch((error: unknown) => {
+    const names = others
+      .filter(
+        (consumer) =>
+          !ancestorConsumers.has(consumer.name) &&
+          [undefined, config.filter_subject].includes(consumer.config.filter_subject),
+      )
+      .map(({ name }) => name);
+    throw new Error(
+      `the stream ${stream} is a work queue, and another consumer takes its messages (${names.join(', ')}). If another cluster runs, give this one another stream with --nats-ingest. ` +
+        `If nothing uses that consumer, delete it: nats consumer rm ${stream} ${names[0] ?? 'NAME'}`,
+      { cause: error },
+    );
+  });
+}
+
+/** Another node of this cluster may have deleted the consumer already. */
+function ignoreApiError(error: unknown): void {
+  if (!(error instanceof JetStreamApiError)) throw error;
+}
+
+async function isIdle(manager: JetStreamManager, stream: string, name: string, clock: Clock): Promise<boolean> {
+  const startMs = clock.monotonicMs();
+  const { delivered } = await manager.consumers.info(stream, name);
+  for (let elapsedMs = 0; elapsedMs < idleThresholdMs; elapsedMs = clock.monotonicMs() - startMs) {
+    await new Sleeper(clock).sleep(pollIntervalMs);
+    const current = await manager.consumers.info(stream, name);
+    const hasPullRequests = current.num_waiting > 0 && clock.monotonicMs() - startMs > pullRequestLifetimeMs;
+    if (hasPullRequests || current.delivered.consumer_seq !== delivered.consumer_seq) return false;
+  }
+  return true;
+}

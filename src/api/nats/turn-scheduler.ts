@@ -1,0 +1,76 @@
+/**
+ * Clusters that share a subject by mistake take turns publishing, and log a warning that explains the fix. The
+ * invariant:
+ *
+ *   no cluster blocks another from publishing for longer than one turn
+ *
+ * Version 0.3.0 does not take turns: it republishes its whole log after each event of another cluster. It is therefore
+ * never interrupted, and the period for which it must be silent doubles each time.
+ */
+import type { Logger } from '../../common/logger.ts';
+import type { Clock } from '../../platform/clock.ts';
+
+/** The newest event on the subject, if it comes from another cluster. */
+export interface ForeignEvent {
+  readonly sequence: number;
+  readonly cluster: string;
+  /** Whether its cluster runs version 0.3.0. */
+  readonly isLegacy: boolean;
+  /** Whether this cluster was restored or recovered from the other one, which has probably stopped. */
+  readonly isAncestor: boolean;
+}
+
+export const turnMs = 5_000;
+/**
+ * A cluster that publishes continuously pauses this long after each turn. Otherwise other clusters would always lose
+ * the race.
+ */
+export const gapMs = 200;
+
+export class TurnScheduler {
+  readonly #options: { readonly clock: Clock; readonly logger: Logger; readonly subject: string };
+  #waiting: { readonly first: number; last: number; sinceMs: number } | null = null;
+  #legacySilenceMs = turnMs / 2;
+  /** When the current period of uninterrupted publishing started. */
+  #busySinceMs = -Infinity;
+  lastPublishMs = -Infinity;
+  readonly #warnedClusters = new Set<string>();
+
+  constructor(options: { readonly clock: Clock; readonly logger: Logger; readonly subject: string }) {
+    this.#options = options;
+  }
+
+  isOurTurn({ sequence, cluster, isLegacy, isAncestor }: ForeignEvent): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (this.#waiting === null) {
+      this.#waiting = { first: sequence, last: sequence, sinceMs: nowMs };
+      if (isLegacy) this.#legacySilenceMs *= 2;
+    }
+    if (isLegacy && this.#waiting.last !== sequence) this.#waiting.sinceMs = nowMs;
+    this.#waiting.last = sequence;
+    if (!isAncestor || this.#waiting.first !== sequence) this.#warnOnce(cluster, isLegacy);
+    return nowMs - this.#waiting.sinceMs >= (isLegacy ? this.#legacySilenceMs : turnMs);
+  }
+
+  recordPublish(): void {
+    this.#waiting = null;
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - this.lastPublishMs >= gapMs) this.#busySinceMs = nowMs;
+    this.lastPublishMs = nowMs;
+  }
+
+  get needsGap(): boolean {
+    return this.lastPublishMs - this.#busySinceMs >= turnMs;
+  }
+
+  #warnOnce(cluster: string, isLegacy: boolean): void {
+    const { logger, subject } = this.#options;
+    if (this.#warnedClusters.has(cluster)) return;
+    this.#warnedClusters.add(cluster);
+    const effect = isLegacy ? 'this one publishes only while that one is silent' : 'events come some seconds late';
+    logger.warn(
+      { cluster },
+      `another cluster (${cluster}) has published to ${subject}. If it is still in use, ${effect}: give each cluster a subject of its own, for example --nats-subject quorate.events.NAME`,
+    );
+  }
+}
