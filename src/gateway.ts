@@ -118,8 +118,8 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     };
     if (hasSeveral) {
       await server.register(joinedRoutes, joined);
-      const deleting = joinedDeleting({ cells, clock, executor, token });
-      await server.register(deletionRoutes, { ...options, deleting });
+      const deletionBackend = joinedDeleting({ cells, clock, executor, token });
+      await server.register(deletionRoutes, { ...options, deletionBackend });
     } else await server.register(joinedLookups, joined);
     await server.register(passOnRoutes, {
       ...options,

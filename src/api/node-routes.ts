@@ -11,7 +11,7 @@ import { metricsRoutes } from './metrics/metrics-routes.ts';
 import type { ApiOptions, QueryDeps, StatusOptions } from './api-options.ts';
 import { compressResponse } from './http/compression.ts';
 import { deletionRoutes } from './deletion/deletion-routes.ts';
-import { nodeDeleting } from './deletion/node-deleting.ts';
+import { createNodeDeletionBackend } from './deletion/node-deletion-backend.ts';
 import { jaegerV1Routes } from './jaeger/v1-routes.ts';
 import { jaegerV3Routes } from './jaeger/v3-routes.ts';
 import { mcpRoutes } from './mcp/mcp-routes.ts';
@@ -20,13 +20,13 @@ import { differenceRoutes } from './query/difference-routes.ts';
 import { eventRoutes } from './query/event-routes.ts';
 import { openApiRoute } from './v1/openapi-route.ts';
 import { checkQueryParameters } from './v1/unknown-parameters.ts';
-import { SpanReaders } from './query/read-spans.ts';
+import { SpanReaderFactory } from './query/span-reader.ts';
 import { searchRoutes } from './query/search-routes.ts';
 import { statisticsRoutes } from './query/statistics-routes.ts';
 import { traceRoutes } from './query/trace-routes.ts';
 import { turnRoutes } from './query/turn-routes.ts';
 import { usageRoutes } from './query/usage-routes.ts';
-import { usualRoutes } from './query/usual-routes.ts';
+import { baselineRoutes } from './query/baseline-routes.ts';
 import { createHttpServer, type HttpServer } from './server.ts';
 import { tempoRoutes } from './tempo/tempo-routes.ts';
 import { uiRoutes } from './ui/ui-routes.ts';
@@ -60,7 +60,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(holdRoutes, options);
   await server.register(proofRoutes, options);
   await server.register(logRoute, options);
-  await server.register(deletionRoutes, { ...options, deleting: nodeDeleting(options) });
+  await server.register(deletionRoutes, { ...options, deletionBackend: createNodeDeletionBackend(options) });
 }
 
 /** Registers the routes that only read traces. A gateway also serves these across several cells. */
@@ -69,12 +69,12 @@ export async function registerReadRoutes(
   options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'meters' | 'prices'> & QueryDeps,
 ): Promise<void> {
   checkQueryParameters(server);
-  const readers = new SpanReaders(options);
+  const readers = new SpanReaderFactory(options);
   await server.register(traceRoutes, options);
   await server.register(searchRoutes, options);
   await server.register(statisticsRoutes, options);
   await server.register(differenceRoutes, options);
-  await server.register(usualRoutes, options);
+  await server.register(baselineRoutes, options);
   await server.register(turnRoutes, { ...options, readers });
   await server.register(usageRoutes, options);
   await server.register(changeRoutes, options);

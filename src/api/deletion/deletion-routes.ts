@@ -1,6 +1,6 @@
 /**
- * `/api/v1/deletions`: what a deletion would delete, deletions, and how far they are. What to delete is in the body, because addresses end
- * up in the logs of proxies, and the condition can name a person.
+ * `/api/v1/deletions`: previews, performs and reports the progress of deletions. The condition is sent in the body,
+ * because it can identify a person, and URLs end up in proxy logs.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
@@ -9,52 +9,60 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../../common/api-types.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { ndjson, sendStream, onCancel } from '../http/streaming.ts';
-import type { Deleting } from './deleting.ts';
-import { deletableParts, lastOf, resolveDeletion, sumsOf } from './deletion-request.ts';
+import type { DeletionBackend } from './deletion-backend.ts';
+import { accumulateMatches, collectTotals, resolveDeletion, pickTotals } from './deletion-request.ts';
 import { createRouter, checkServiceScope } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 
 export async function deletionRoutes(
   server: FastifyInstance,
-  { clock, deleting, authorizer }: Pick<ApiOptions, 'clock' | 'authorizer'> & { readonly deleting: Deleting },
+  {
+    clock,
+    deletionBackend,
+    authorizer,
+  }: Pick<ApiOptions, 'clock' | 'authorizer'> & { readonly deletionBackend: DeletionBackend },
 ): Promise<void> {
-  // A command sends the ids of all traces that it has shown. In JSON they would take twice the space.
+  // The CLI sends the IDs of all traces that it has previewed in binary, because JSON would take twice the space.
   server.addContentTypeParser('application/octet-stream', { parseAs: 'buffer' }, (_request, ids, done) =>
     done(null, ids),
   );
   const serve = createRouter(server, clock);
 
-  serve(routes.previewDeletion, async ({ body: wanted, request }, reply) => {
-    const parts = deletableParts(deleting.find(wanted, request.principal, cancelledWith(reply)));
-    const end = (found: DeletionPreview): DeletionPreview => {
-      const sums = sumsOf(found);
-      request.outcome = { traces: sums.traces, spans: sums.spans };
-      return sums;
+  serve(routes.previewDeletion, async ({ body: selection, request }, reply) => {
+    const parts = accumulateMatches(deletionBackend.find(selection, request.principal, createCancelSignal(reply)));
+    const finish = (preview: DeletionPreview): DeletionPreview => {
+      const totals = pickTotals(preview);
+      request.outcome = { traces: totals.traces, spans: totals.spans };
+      return totals;
     };
-    if (request.headers.accept?.includes(ndjson) !== true) return end(await lastOf(parts));
-    // A mistake in the condition is answered as such, not by a broken connection.
+    if (request.headers.accept?.includes(ndjson) !== true) return finish(await collectTotals(parts));
+    // Read the first batch before responding, so that an invalid condition gets an error response instead of an aborted
+    // connection.
     const first = await parts.next();
-    return sendStream(reply.type(ndjson), linesOf(first, parts, end));
+    return sendStream(reply.type(ndjson), formatLines(first, parts, finish));
   });
 
   serve(routes.deleteTraces, async ({ body, query, principal, request }, reply): Promise<DeletionResult> => {
     const by = principal.name === anonymousName ? null : principal.name;
-    const { gaps, ...order } =
+    const { gaps, ...resolved } =
       body instanceof Uint8Array
         ? { traceIds: body, spans: query.spans, ticket: query.ticket, gaps: [] }
-        : await resolveDeletion(body, (wanted) => deleting.find(wanted, principal, cancelledWith(reply)));
-    const traces = order.traceIds.length / traceIdBytes;
-    // A node rejects an empty list. A gateway takes it as a request to complete an unfinished deletion.
+        : await resolveDeletion(body, (selection) =>
+            deletionBackend.find(selection, principal, createCancelSignal(reply)),
+          );
+    const traces = resolved.traceIds.length / traceIdBytes;
+    // A node rejects an empty list. A gateway treats it as a request to complete an unfinished deletion.
     if (!Number.isInteger(traces)) throw badRequest('the body must be trace ids of 16 bytes each');
-    if (order.spans < 0) throw badRequest('spans must be the number of spans in these traces, so at least 0');
-    request.outcome = { traces, spans: order.spans };
-    const deletion = await deleting.erase({ ...order, by }, principal);
-    request.outcome = { deletion: deletion.deletion, traces, spans: order.spans };
+    if (resolved.spans < 0) throw badRequest('spans must be the number of spans in these traces, so at least 0');
+    request.outcome = { traces, spans: resolved.spans };
+    const deletion = await deletionBackend.deleteTraces({ ...resolved, by }, principal);
+    request.outcome = { deletion: deletion.deletion, traces, spans: resolved.spans };
     return { ...deletion, ...summarizeGaps([...gaps, ...readGaps(deletion)]) };
   });
 
-  // The web UI has a button for those who may. To find that out by a refusal would fill the audit.
+  // The web UI shows its delete button only to permitted users. Probing with a rejected request would fill the audit
+  // log.
   serve(routes.getDeletionPermission, async ({ request: { raw } }) => {
     try {
       const { role, requiresAllServices } = routes.deleteTraces;
@@ -66,16 +74,18 @@ export async function deletionRoutes(
     }
   });
 
-  serve(routes.listDeletions, async ({ principal }) => ({ deletions: await deleting.all(principal) }));
+  serve(routes.listDeletions, async ({ principal }) => ({ deletions: await deletionBackend.list(principal) }));
 
   serve(routes.getDeletion, async ({ params: { number }, principal }) => {
-    const [found, other] = (await deleting.all(principal)).filter(({ deletion }) => String(deletion) === number);
-    if (found === undefined)
+    const [match, duplicate] = (await deletionBackend.list(principal)).filter(
+      ({ deletion }) => String(deletion) === number,
+    );
+    if (match === undefined)
       throw new QuorateError(
         'not-found',
         `there is no deletion ${number.slice(0, 64)}: GET /api/v1/deletions lists them`,
       );
-    if (other === undefined) return found;
+    if (duplicate === undefined) return match;
     throw new QuorateError(
       'conflict',
       `several clusters have a deletion ${number}: GET /api/v1/deletions lists them, and a node knows its own`,
@@ -83,23 +93,23 @@ export async function deletionRoutes(
   });
 }
 
-function cancelledWith(reply: FastifyReply): AbortSignal {
-  const ending = new AbortController();
-  onCancel(reply, () => ending.abort(new QuorateError('unavailable', 'the client has left')));
-  // Nothing is sent while the archive is read.
+function createCancelSignal(reply: FastifyReply): AbortSignal {
+  const controller = new AbortController();
+  onCancel(reply, () => controller.abort(new QuorateError('unavailable', 'the client has left')));
+  // The connection is idle while the archive is searched.
   reply.raw.setTimeout(0);
-  return ending.signal;
+  return controller.signal;
 }
 
-async function* linesOf(
+async function* formatLines(
   first: IteratorResult<DeletionPreviewChunk, void>,
   parts: AsyncGenerator<DeletionPreviewChunk, void, void>,
-  end: (last: DeletionPreviewChunk) => DeletionPreview,
+  finish: (last: DeletionPreviewChunk) => DeletionPreview,
 ): AsyncGenerator<string, void, void> {
   let last: DeletionPreviewChunk | null = null;
   for (let step = first; step.done !== true; step = await parts.next()) {
     last = step.value;
     yield `${JSON.stringify(last)}\n`;
   }
-  if (last !== null) yield `${JSON.stringify(end(last))}\n`;
+  if (last !== null) yield `${JSON.stringify(finish(last))}\n`;
 }

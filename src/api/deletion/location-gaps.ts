@@ -7,7 +7,7 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import { latestNs } from '../query/time-range.ts';
 import { createGap } from './gaps.ts';
 
-/** A cluster does not know its backups, so every result has this gap. */
+/** A cluster has no record of its backups, so every result has this gap. */
 export const backupsGap = createGap(
   'backups',
   [],
@@ -48,7 +48,7 @@ type ArchiveState = Pick<
   'place' | 'holdsBack' | 'files' | 'awaitsTakeOver' | 'unadoptedFiles'
 >;
 
-/** Archive files that the cluster cannot search or rewrite as a whole. */
+/** Reports the archive states in which the cluster cannot search or rewrite all files. */
 export function findArchiveGaps(status: ArchiveState | null): DeletionGap[] {
   if (status === null) return [];
   const gaps: DeletionGap[] = [];

@@ -1,9 +1,9 @@
 /**
- * Adapts the condition of a deletion to what is stored. The operator writes it about spans as they were sent, but redaction changes
- * values before they are stored, and a complex pattern reads only the beginning of a long value.
+ * Adapts the condition of a deletion to what is stored. The operator writes it in terms of spans as they were sent, but
+ * redaction changes values before they are stored, and a complex pattern reads only the beginning of a long value.
  *
- * A deletion is irreversible, so the planned query selects only traces that are known to match. A test that cannot be decided from a
- * stored span counts as false, or as true where it is negated, and is reported as a gap.
+ * A deletion is irreversible, so the planned query selects only traces that are known to match. A test that cannot be
+ * decided from a stored span counts as false, or as true where it is negated, and is reported as a gap.
  */
 import type { DeletionGap } from '../../common/api-types.ts';
 import { addressKeys } from '../../otlp/address-keys.ts';
@@ -37,17 +37,20 @@ const hashPattern = '^[0-9a-f]{16}$';
 const looksHashed: PatternTest = { kind: 'pattern', pattern: hashPattern };
 /** A masked card number consists of groups of at least three asterisks. */
 const mask = '***';
-/** Stands for every attribute in the names of a gap, as in the query `*=4711`. */
+/** Represents all attributes in the names of a gap, as in the query `*=4711`. */
 const anyAttribute = '*';
-/** A pattern cannot be paused inside a value. At this multiple of a search's budget, the slowest ones take about half a second. */
+/**
+ * Pattern matching cannot yield within a value. At this multiple of a search's budget, the slowest patterns take about
+ * half a second.
+ */
 const patternWorkFactor = 16;
 
 export class SearchPlan {
   readonly query: Query;
   readonly #rules: RedactionRules | null;
   readonly #hashedNames: AttributeNames;
-  /** The attributes concerned, by the reason of the gap. */
-  readonly #names = new Map<PlanReason, Set<string>>();
+  /** The affected attributes, by gap reason. */
+  readonly #namesByReason = new Map<PlanReason, Set<string>>();
   /** Attributes that are compared with a plain value, and that this node does not hash. */
   readonly #plainKeys = new Set<string>();
 
@@ -60,7 +63,7 @@ export class SearchPlan {
 
   /** Grows while the query runs, because a pattern limit is reported only once a value has exceeded it. */
   get gaps(): DeletionGap[] {
-    return [...this.#names].map(([reason, set]) => {
+    return [...this.#namesByReason].map(([reason, set]) => {
       const names = [...set];
       const list = names.map((name) => (name === anyAttribute ? 'any attribute' : name)).join(', ');
       return createGap(reason, names, messages[reason](list));
@@ -123,9 +126,9 @@ export class SearchPlan {
   }
 
   #planValue(condition: ValueCondition, isNegated: boolean): SpanCondition {
-    const name = nameOf(condition);
+    const name = getConditionName(condition);
     const hashing = this.#classifyHashing(condition);
-    const value = exactValueOf(condition);
+    const value = getExactValue(condition);
     const rules = this.#rules;
     const stored = this.#extendPattern(condition, isNegated);
     if (condition.kind === 'attribute' && condition.key !== null && hashing === 'none')
@@ -171,24 +174,26 @@ export class SearchPlan {
   /** `whole`: the value that the condition tests is stored as a hash. `part`: some of the values that it tests may be. */
   #classifyHashing(condition: ValueCondition): 'none' | 'part' | 'whole' {
     const rules = this.#rules?.hash ?? [];
-    const keys = keysOf(condition);
+    const keys = getAttributeKeys(condition);
     if (keys === null) return rules.length > 0 ? 'part' : 'none';
     if (keys.some((key) => this.#hashedNames.has(Buffer.from(key)))) return 'whole';
     return keys.some((key) => hasRuleInside(rules, key)) ? 'part' : 'none';
   }
 
-  /** Lets a pattern read more of each value than it does in a search, and reports the values that are longer still. */
+  /**
+   * Lets a pattern read more of each value than it does in a search, and reports a gap if a value is longer than that.
+   */
   #extendPattern(condition: ValueCondition, isNegated: boolean): ValueCondition {
     if (condition.kind === 'text' || condition.test.kind !== 'pattern') return condition;
     const onUndecided = (): boolean => {
-      this.#report('pattern-limit', nameOf(condition));
+      this.#report('pattern-limit', getConditionName(condition));
       return isNegated;
     };
     return { ...condition, test: { ...condition.test, scan: { workFactor: patternWorkFactor, onUndecided } } };
   }
 
   #report(reason: PlanReason, name: string): void {
-    this.#names.set(reason, (this.#names.get(reason) ?? new Set<string>()).add(name));
+    this.#namesByReason.set(reason, (this.#namesByReason.get(reason) ?? new Set<string>()).add(name));
   }
 }
 
@@ -208,7 +213,7 @@ const messages = {
 } as const;
 
 /** The attributes that the condition reads. Null means all of them. */
-function keysOf(condition: ValueCondition): readonly string[] | null {
+function getAttributeKeys(condition: ValueCondition): readonly string[] | null {
   switch (condition.kind) {
     case 'attribute':
       return condition.key === null ? null : [condition.key];
@@ -225,17 +230,17 @@ function keysOf(condition: ValueCondition): readonly string[] | null {
   }
 }
 
-const nameOf = (condition: ValueCondition): string =>
+const getConditionName = (condition: ValueCondition): string =>
   condition.kind === 'attribute' ? (condition.key ?? anyAttribute) : `${condition.kind}:`;
 
 /** Whether a rule such as `login.password` names an entry of the map `key`. */
 const hasRuleInside = (rules: readonly string[], key: string): boolean =>
   rules.some((rule) => rule.startsWith(`${key}.`));
 
-const exactValueOf = (condition: ValueCondition): string | null =>
+const getExactValue = (condition: ValueCondition): string | null =>
   condition.kind !== 'text' && condition.test.kind === 'equals' ? condition.test.text : null;
 
-/** The same subject with another test. */
+/** Returns a condition on the same field with a different test. */
 function withTest(condition: ValueCondition, test: StringTest): SpanCondition {
   const valueTest: ValueTest = test.kind === 'equals' ? { ...test, isString: true } : test;
   if (condition.kind === 'text') return { kind: 'attribute', key: null, test: valueTest };
@@ -254,9 +259,9 @@ function isDecidedByHash(condition: ValueCondition): boolean {
 }
 
 function mayBeRemoved(condition: ValueCondition, rules: RedactionRules): boolean {
-  const value = exactValueOf(condition) ?? undefined;
+  const value = getExactValue(condition) ?? undefined;
   if (condition.kind === 'operation') return mayReplaceSpanName(rules, value);
-  const keys = keysOf(condition);
+  const keys = getAttributeKeys(condition);
   if (keys === null) return mayRemoveAttribute(rules, null);
   return keys.some((key) => mayRemoveAttribute(rules, key, value) || hasRuleInside(rules.remove, key));
 }
@@ -266,7 +271,7 @@ function passesWhenAbsent(condition: ValueCondition): boolean {
   return compileStringTest(condition.test)(new Uint8Array(0), 0, 0);
 }
 
-/** Whether a text that passes the test can owe that to the digits of a card number. */
+/** Whether the test could match the digits of a card number, which redaction masks. */
 function mayOverlapCard(condition: ValueCondition): boolean {
   const hasCard = (text: string): boolean => maskCardNumbers(Buffer.from(text)) !== null;
   if (condition.kind === 'text') return hasCard(condition.text) || /^[ -]?\d|\d[ -]?$/.test(condition.text);

@@ -15,7 +15,7 @@ import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { Listings } from '../query/listings.ts';
-import { type NamedTrace, openingFound, openingTraces, WholeTrace } from '../query/whole-trace.ts';
+import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { answers, requests } from './grpc-messages.ts';
 import { findTraces, type JaegerSearch } from './search.ts';
 import { shownService, storedService } from './service-names.ts';
@@ -64,7 +64,7 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
     [`${query}/GetTrace`]: async function* (request, reads, means) {
       const asked = read(requests.queryTrace, request);
       const traceId = parseTraceId(getStringField(asked, 'traceId'));
-      const trace = await WholeTrace.openComplete(reads, traceId, null);
+      const trace = await FullTraceReader.openComplete(reads, traceId, null);
       if (trace === null) throw new QuorateError('not-found', 'trace not found');
       yield* sendTraces([{ traceId, trace }], asked['rawTraces'] === true, means);
     },
@@ -73,7 +73,7 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
         getStringField(one, 'traceId'),
       );
       const ids = asked.filter((id) => id.length === 32);
-      yield* sendTraces(openingTraces(reads, ids, null), true, means);
+      yield* sendTraces(openTraces(reads, ids, null), true, means);
     },
     [`${storage}.Capabilities/GetCapabilities`]: async function* () {
       yield writeObject(answers.capabilities, { search: { withoutServiceName: true, sameSpanConjunction: true } });
@@ -133,13 +133,13 @@ function findWhole(schema: MessageSchema): JaegerMethod {
     const isRaw =
       schema === requests.storageSearch || getObjectField(read(schema, request), 'query')['rawTraces'] === true;
     const found = await findTraces(reads.searches, searchIn(request, schema, means.clock.nowMs()));
-    yield* sendTraces(openingFound(reads, found), isRaw, means);
+    yield* sendTraces(openFoundTraces(reads, found), isRaw, means);
   };
 }
 
 /** A large trace takes several messages. */
 async function* sendTraces(
-  traces: Iterable<NamedTrace> | AsyncIterable<NamedTrace>,
+  traces: Iterable<OpenedTrace> | AsyncIterable<OpenedTrace>,
   isRaw: boolean,
   { executor }: JaegerMeans,
 ): AsyncGenerator<Uint8Array, void, void> {

@@ -12,8 +12,14 @@ import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
-import { allIn, booleanIn, integerIn, type Parameters, requiredIn } from '../query/parameters.ts';
+import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
+import {
+  getRepeatedParameter,
+  getBooleanParameter,
+  getIntegerParameter,
+  type RawParameters,
+  getRequiredParameter,
+} from '../query/parameters.ts';
 import { findPartialReasons, markPartial } from '../query/partial-list.ts';
 import { parseStep } from '../query/time-range.ts';
 import { storedService } from './service-names.ts';
@@ -36,23 +42,26 @@ export async function monitorRoutes(
   server: FastifyInstance,
   { store, clock }: Pick<ApiOptions, 'clock'> & QueryDeps,
 ): Promise<void> {
-  const serve = (path: string, name: string, measureFor: (query: Parameters) => Measure): void => {
-    server.get<{ Querystring: Parameters }>(`/api/metrics/${path}`, read, async ({ query, principal }, reply) => {
-      const service = requiredIn(query, 'service', 'the name of a service');
+  const serve = (path: string, name: string, measureFor: (query: RawParameters) => Measure): void => {
+    server.get<{ Querystring: RawParameters }>(`/api/metrics/${path}`, read, async ({ query, principal }, reply) => {
+      const service = getRequiredParameter(query, 'service', 'the name of a service');
       const measure = measureFor(query);
-      const isByOperation = booleanIn(query, 'groupByOperation');
-      const toMs = integerIn(query, 'endTs') ?? Math.floor(clock.nowMs());
-      const fromMs = toMs - (integerIn(query, 'lookback') ?? hourMs);
+      const isByOperation = getBooleanParameter(query, 'groupByOperation');
+      const toMs = getIntegerParameter(query, 'endTs') ?? Math.floor(clock.nowMs());
+      const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? hourMs);
       if (fromMs >= toMs) throw badRequest('lookback must be a time in milliseconds above 0');
       const stepMs = parseStep(query['step'], { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(toMs) * nsPerMs });
       // Each value is about some time before it, so the first one needs earlier calls.
-      const ratePerMs = Math.min(integerIn(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
+      const ratePerMs = Math.min(getIntegerParameter(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
       const joined = Math.max(1, Math.round(ratePerMs / stepMs));
       const steps = createStepsBetween(fromMs - (joined - 1) * stepMs, toMs, stepMs);
       const { answer, ...freshness } = await store
         .readsFor(principal.services)
         .statistics.callRates(null, steps, groupingFor(storedService(service), kindsIn(query), isByOperation));
-      void reply.headers({ ...freshnessHeaders(store.id, freshness), ...repeatedHeaders(getMaxDuplicates(answer)) });
+      void reply.headers({
+        ...buildFreshnessHeaders(store.id, freshness),
+        ...buildResentSpansHeader(getMaxDuplicates(answer)),
+      });
       markPartial(reply, ...findPartialReasons(answer));
       const ofService = { name: 'service_name', value: service };
       return {
@@ -74,7 +83,7 @@ export async function monitorRoutes(
   serve('calls', 'service_call_rate', () => callRate);
   serve('errors', 'service_error_rate', () => errorRate);
   serve('latencies', 'service_latencies', (query) => {
-    const quantile = Number(requiredIn(query, 'quantile', 'a number from 0 to 1'));
+    const quantile = Number(getRequiredParameter(query, 'quantile', 'a number from 0 to 1'));
     if (!(quantile >= 0 && quantile <= 1)) throw badRequest('quantile must be a number from 0 to 1');
     return ({ durations }) => {
       const ns = computeQuantileNs(durations, quantile);
@@ -88,8 +97,8 @@ const callRate: Measure = ({ calls, seconds }) => calls / seconds;
 const errorRate: Measure = ({ calls, errors }) => (calls === 0 ? null : errors / calls);
 
 /** Numbers of span kinds. */
-function kindsIn(query: Parameters): ReadonlySet<number> {
-  const kinds = allIn(query, 'spanKind').map((word) => spanKinds.findIndex((one) => one === word));
+function kindsIn(query: RawParameters): ReadonlySet<number> {
+  const kinds = getRepeatedParameter(query, 'spanKind').map((word) => spanKinds.findIndex((one) => one === word));
   if (kinds.includes(-1)) throw badRequest(`spanKind must be one of ${spanKinds.join(', ')}`);
   return new Set(kinds.length === 0 ? [spanKinds.indexOf('server')] : kinds);
 }

@@ -13,7 +13,7 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { SpanSlice } from '../../query/scan/trace-spans.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import { findAtOnce, type FoundAtOnce } from '../query/find-at-once.ts';
+import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import { ofService } from './service-names.ts';
 
 /** All of it must hold on one span. */
@@ -38,7 +38,7 @@ export interface JaegerSummary extends TraceSummary {
   readonly orphans: number;
 }
 
-export interface JaegerFound extends FoundAtOnce {
+export interface JaegerFound extends UnpagedSearchResult {
   readonly traces: readonly (RankedSummary & JaegerSummary)[];
 }
 
@@ -47,7 +47,7 @@ export async function findTraces(
   { time, limit, ...wanted }: JaegerSearch,
 ): Promise<JaegerFound> {
   const orphans = new Map<string, number>();
-  const found = await findAtOnce(
+  const found = await searchUnpaged(
     searches,
     { traces: { kind: 'some', spans: conditionOf(wanted) }, time, limit },
     function* (traceId, spans) {

@@ -1,6 +1,6 @@
 /** The bodies of Jaeger's first HTTP API. Traces are written as they are read: an answer can have a thousand. */
 import type { JsonCodec } from '../json/json-codec.ts';
-import { describeArchiveGap, type NamedTrace } from '../query/whole-trace.ts';
+import { describeArchiveGap, type OpenedTrace } from '../query/full-trace-reader.ts';
 import { shortTraceId, V1Trace } from './v1-trace.ts';
 
 export interface V1Error {
@@ -27,7 +27,7 @@ export interface V1Form {
 
 /** The text of an answer with traces. */
 export async function* writingTraces(
-  traces: Iterable<NamedTrace> | AsyncIterable<NamedTrace>,
+  traces: Iterable<OpenedTrace> | AsyncIterable<OpenedTrace>,
   { isRaw, isPretty, warning }: V1Form,
   json: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {

@@ -9,21 +9,21 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { describeFound } from '../query/find-at-once.ts';
-import { freshnessHeaders } from '../query/freshness.ts';
-import { openingFound, openingTraces, WholeTrace } from '../query/whole-trace.ts';
+import { setSearchHeaders } from '../query/unpaged-search.ts';
+import { buildFreshnessHeaders } from '../query/freshness.ts';
+import { openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { Listings } from '../query/listings.ts';
 import {
-  allIn,
-  type Asked,
-  booleanIn,
-  durationIn,
-  integerIn,
-  type Parameters,
-  positiveIn,
-  requiredIn,
-  textIn,
-  textsIn,
+  getRepeatedParameter,
+  type CompatibilityRequest,
+  getBooleanParameter,
+  getDurationParameter,
+  getIntegerParameter,
+  type RawParameters,
+  getPositiveParameter,
+  getRequiredParameter,
+  getStringParameter,
+  getStringMapParameter,
 } from '../query/parameters.ts';
 import { monitorRoutes } from './monitor-routes.ts';
 import { findTraces, type JaegerSearch } from './search.ts';
@@ -56,13 +56,13 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
   const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
     new Listings(store.readsFor(services), clock, reply);
 
-  server.get<Asked>('/api/services', read, async ({ principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/services', read, async ({ principal }, reply) => {
     const services = await listingsFor(principal, reply).services();
     return v1Body(services.map(shownService));
   });
 
   // Grafana does not escape the slashes in a name.
-  server.get<Asked>('/api/services/*', read, async ({ params, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/services/*', read, async ({ params, principal }, reply) => {
     const [, service] = /^(.+)\/operations$/s.exec(params['*']) ?? [];
     if (service === undefined)
       throw new QuorateError('no-such-path', 'there is nothing here: ask for /api/services/SERVICE/operations');
@@ -70,17 +70,17 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     return v1Body([...new Set(operations.map(({ name }) => name))]);
   });
 
-  server.get<Asked>('/api/operations', read, async ({ query, principal }, reply) => {
-    const kind = textIn(query, 'spanKind');
+  server.get<CompatibilityRequest>('/api/operations', read, async ({ query, principal }, reply) => {
+    const kind = getStringParameter(query, 'spanKind');
     const operations = await listingsFor(principal, reply).operations(storedService(requiredService(query)));
     const wanted = operations.filter((one) => kind === null || one.kind === kind);
     return v1Body(wanted.map((one) => ({ name: one.name, spanKind: one.kind })));
   });
 
-  server.get<Asked>('/api/dependencies', read, async ({ query, principal }, reply) => {
-    const toMs = integerIn(query, 'endTs') ?? clock.nowMs();
-    const fromMs = toMs - (integerIn(query, 'lookback') ?? dependenciesMs);
-    const service = textIn(query, 'service');
+  server.get<CompatibilityRequest>('/api/dependencies', read, async ({ query, principal }, reply) => {
+    const toMs = getIntegerParameter(query, 'endTs') ?? clock.nowMs();
+    const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? dependenciesMs);
+    const service = getStringParameter(query, 'service');
     const found = await listingsFor(principal, reply).dependencies(fromMs, toMs);
     const shown = found.map(({ parent, child, calls }) => ({
       parent: shownService(parent),
@@ -90,23 +90,23 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     return v1Body(shown.filter(({ parent, child }) => service === null || [parent, child].includes(service)));
   });
 
-  server.get<Asked>('/api/traces/:traceId', read, async ({ params, query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/traces/:traceId', read, async ({ params, query, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
     const form = parseForm(query);
-    const trace = await WholeTrace.open(store.readsFor(principal.services), traceId, null);
+    const trace = await FullTraceReader.open(store.readsFor(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', 'trace not found');
-    void reply.headers(freshnessHeaders(store.id, trace.freshness));
+    void reply.headers(buildFreshnessHeaders(store.id, trace.freshness));
     return sendJsonStream(reply, writingTraces([{ traceId, trace }], form, json), () => trace.release());
   });
 
-  server.get<Asked>('/api/traces', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/traces', read, async ({ query, principal }, reply) => {
     const form = parseForm(query);
     const reads = store.readsFor(principal.services);
-    const asked = allIn(query, 'traceID').map(parseTraceId);
+    const asked = getRepeatedParameter(query, 'traceID').map(parseTraceId);
     const found = asked.length > 0 ? null : await findTraces(reads.searches, parseSearch(query, clock.nowMs()));
-    if (found !== null) describeFound(reply, store.id, found);
-    const traces = found === null ? openingTraces(reads, asked, null) : openingFound(reads, found);
-    const warning = found?.isCut === true ? cutWarning : null;
+    if (found !== null) setSearchHeaders(reply, store.id, found);
+    const traces = found === null ? openTraces(reads, asked, null) : openFoundTraces(reads, found);
+    const warning = found?.isTruncated === true ? cutWarning : null;
     return sendJsonStream(reply, writingTraces(traces, { ...form, warning }, json), () => void traces.return());
   });
 }
@@ -118,30 +118,31 @@ const notServed = {
     'this node shows no traces from files: send the file to /v1/traces, and open the trace by its id',
 } as const;
 
-const parseForm = (query: Parameters): V1Form => ({
-  isRaw: booleanIn(query, 'raw'),
-  isPretty: booleanIn(query, 'prettyPrint'),
+const parseForm = (query: RawParameters): V1Form => ({
+  isRaw: getBooleanParameter(query, 'raw'),
+  isPretty: getBooleanParameter(query, 'prettyPrint'),
   warning: null,
 });
 
-const requiredService = (query: Parameters): string => requiredIn(query, 'service', 'the name of a service');
+const requiredService = (query: RawParameters): string =>
+  getRequiredParameter(query, 'service', 'the name of a service');
 
-function parseSearch(query: Parameters, nowMs: number): JaegerSearch {
+function parseSearch(query: RawParameters, nowMs: number): JaegerSearch {
   const service = requiredService(query);
-  const endUs = integerIn(query, 'end') ?? Math.floor(nowMs) * 1_000;
-  const startUs = integerIn(query, 'start') ?? endUs - lookbackMs * 1_000;
-  const minNs = durationIn(query, 'minDuration');
-  const maxNs = durationIn(query, 'maxDuration');
+  const endUs = getIntegerParameter(query, 'end') ?? Math.floor(nowMs) * 1_000;
+  const startUs = getIntegerParameter(query, 'start') ?? endUs - lookbackMs * 1_000;
+  const minNs = getDurationParameter(query, 'minDuration');
+  const maxNs = getDurationParameter(query, 'maxDuration');
   if (minNs !== null && maxNs !== null && maxNs < minNs)
     throw badRequest('maxDuration must not be shorter than minDuration: correct one of them');
-  const limit = positiveIn(query, 'limit') ?? limitDefault;
+  const limit = getPositiveParameter(query, 'limit') ?? limitDefault;
   return {
     isOfV1: true,
     service,
-    operation: textIn(query, 'operation'),
+    operation: getStringParameter(query, 'operation'),
     minNs,
     maxNs,
-    tags: [...textsIn(query, 'tags'), ...allIn(query, 'tag').map(parseTag)],
+    tags: [...getStringMapParameter(query, 'tags'), ...getRepeatedParameter(query, 'tag').map(parseTag)],
     time: { fromNs: BigInt(startUs) * nsPerUs, toNs: BigInt(endUs) * nsPerUs },
     limit,
   };

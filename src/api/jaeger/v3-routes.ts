@@ -9,11 +9,19 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { describeFound } from '../query/find-at-once.ts';
+import { setSearchHeaders } from '../query/unpaged-search.ts';
 import { parseTime } from '../query/time-range.ts';
-import { type NamedTrace, openingFound, openingTraces } from '../query/whole-trace.ts';
+import { type OpenedTrace, openFoundTraces, openTraces } from '../query/full-trace-reader.ts';
 import { Listings } from '../query/listings.ts';
-import { type Asked, booleanIn, durationIn, integerIn, type Parameters, textIn, textsIn } from '../query/parameters.ts';
+import {
+  type CompatibilityRequest,
+  getBooleanParameter,
+  getDurationParameter,
+  getIntegerParameter,
+  type RawParameters,
+  getStringParameter,
+  getStringMapParameter,
+} from '../query/parameters.ts';
 import { findTraces, type JaegerSearch } from './search.ts';
 import { shownService, storedService } from './service-names.ts';
 import { partingSharedIds } from './shared-span-ids.ts';
@@ -28,15 +36,15 @@ const depthDefault = 100;
 export async function jaegerV3Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message, http) => ({ error: { httpCode: http, message } })));
 
-  server.get<Asked>('/services', read, async ({ principal }, reply) => {
+  server.get<CompatibilityRequest>('/services', read, async ({ principal }, reply) => {
     const services = await new Listings(store.readsFor(principal.services), clock, reply).services();
     return { services: services.map(shownService) };
   });
 
-  server.get<Asked>('/operations', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/operations', read, async ({ query, principal }, reply) => {
     const asked = plain(query);
-    const kind = textIn(asked, 'spanKind');
-    const service = textIn(asked, 'service');
+    const kind = getStringParameter(asked, 'spanKind');
+    const service = getStringParameter(asked, 'service');
     if (service === null) return { operations: [] };
     const listings = new Listings(store.readsFor(principal.services), clock, reply);
     const operations = await listings.operations(storedService(service));
@@ -45,32 +53,32 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     return { operations: wanted.map((one) => ({ name: one.name, spanKind: one.kind || 'internal' })) };
   });
 
-  server.get<Asked>('/trace-summaries', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/trace-summaries', read, async ({ query, principal }, reply) => {
     const found = await findTraces(store.readsFor(principal.services).searches, parseSearch(plain(query)));
-    describeFound(reply, store.id, found);
+    setSearchHeaders(reply, store.id, found);
     return { summaries: found.traces.map(summaryObject) };
   });
 
-  server.get<Asked>('/traces', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/traces', read, async ({ query, principal }, reply) => {
     const asked = plain(query);
-    const isRaw = booleanIn(asked, 'rawTraces');
+    const isRaw = getBooleanParameter(asked, 'rawTraces');
     const reads = store.readsFor(principal.services);
     const found = await findTraces(reads.searches, parseSearch(asked));
-    describeFound(reply, store.id, found);
-    return send(reply, openingFound(reads, found), isRaw);
+    setSearchHeaders(reply, store.id, found);
+    return send(reply, openFoundTraces(reads, found), isRaw);
   });
 
-  server.get<Asked>('/traces/:traceId', read, async ({ params, query, principal }, reply) => {
-    const isRaw = booleanIn(plain(query), 'rawTraces');
+  server.get<CompatibilityRequest>('/traces/:traceId', read, async ({ params, query, principal }, reply) => {
+    const isRaw = getBooleanParameter(plain(query), 'rawTraces');
     // Here Jaeger takes 8 bytes without their padding, too.
     const traceId = parseTraceId(params.traceId.replace(/^(?![\da-f]+$)[\w+/-]{11}$/i, '$&='));
-    return send(reply, openingTraces(store.readsFor(principal.services), [traceId], null), isRaw);
+    return send(reply, openTraces(store.readsFor(principal.services), [traceId], null), isRaw);
   });
 
   /** Answers 404 if there is no trace. */
   async function send(
     reply: FastifyReply,
-    traces: AsyncGenerator<NamedTrace, void, void>,
+    traces: AsyncGenerator<OpenedTrace, void, void>,
     isRaw: boolean,
   ): Promise<FastifyReply> {
     const text = writingOtlp(traces, isRaw, json);
@@ -86,7 +94,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
 
 /** All traces as one `{"result": {"resourceSpans": [...]}}`; nothing if there is none. */
 async function* writingOtlp(
-  traces: AsyncIterable<NamedTrace>,
+  traces: AsyncIterable<OpenedTrace>,
   isRaw: boolean,
   json: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
@@ -106,7 +114,7 @@ async function* writingOtlp(
 }
 
 /** The parameters by their plain names: `query.serviceName`, and `query.service_name` of older clients. */
-function plain(query: Parameters): Parameters {
+function plain(query: RawParameters): RawParameters {
   return Object.fromEntries(
     Object.entries(query).map(([name, value]) => {
       const short = name.replace(/^query\./, '').replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
@@ -115,23 +123,23 @@ function plain(query: Parameters): Parameters {
   );
 }
 
-function parseSearch(query: Parameters): JaegerSearch {
-  if (textIn(query, 'filter') !== null)
+function parseSearch(query: RawParameters): JaegerSearch {
+  if (getStringParameter(query, 'filter') !== null)
     throw badRequest('this node does not know query.filter: leave it out, and use query.attributes');
-  const [min, max] = [textIn(query, 'startTimeMin'), textIn(query, 'startTimeMax')];
+  const [min, max] = [getStringParameter(query, 'startTimeMin'), getStringParameter(query, 'startTimeMax')];
   if (min === null || max === null)
     throw badRequest('query.startTimeMin and query.startTimeMax are missing: give the time to search');
   const time = { fromNs: parseTime('query.startTimeMin', min), toNs: parseTime('query.startTimeMax', max) };
   if (time.toNs <= time.fromNs) throw badRequest('query.startTimeMin must be before query.startTimeMax');
-  const limit = integerIn(query, 'searchDepth') ?? depthDefault;
+  const limit = getIntegerParameter(query, 'searchDepth') ?? depthDefault;
   if (limit < 1) throw badRequest('query.searchDepth must be a number above 0');
   return {
     isOfV1: false,
-    service: textIn(query, 'serviceName'),
-    operation: textIn(query, 'operationName'),
-    minNs: durationIn(query, 'durationMin'),
-    maxNs: durationIn(query, 'durationMax'),
-    tags: textsIn(query, 'attributes'),
+    service: getStringParameter(query, 'serviceName'),
+    operation: getStringParameter(query, 'operationName'),
+    minNs: getDurationParameter(query, 'durationMin'),
+    maxNs: getDurationParameter(query, 'durationMax'),
+    tags: getStringMapParameter(query, 'attributes'),
     time,
     limit,
   };

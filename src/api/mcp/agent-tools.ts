@@ -13,8 +13,8 @@ import { mayBeNonString } from '../../query/language/keywords.ts';
 import { createSingleStep, createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
-import { parseQueryText } from '../query/query-text.ts';
-import type { SpanReader } from '../query/read-spans.ts';
+import { parseQueryParameter } from '../query/query-parameter.ts';
+import type { SpanReader } from '../query/span-reader.ts';
 import { latestNs, parseRange } from '../query/time-range.ts';
 import { ConversationPage } from './conversation.ts';
 import { timeOf, unknownName, whyNothing } from './found-nothing.ts';
@@ -112,7 +112,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
       by: z.enum(usageKeys).default('model'),
     },
     async ({ query: q, by }) => {
-      const asked = parseQueryText(q);
+      const asked = parseQueryParameter(q);
       const calls = toCallSelection(asked.traces);
       if (calls === null)
         throw badRequest('Calls are counted one by one: leave out braces and conditions about traces.');

@@ -2,10 +2,10 @@
 import type { z } from 'zod';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import type { SpanReader, SpanReaders } from '../query/read-spans.ts';
+import type { SpanReader, SpanReaderFactory } from '../query/span-reader.ts';
 
 export interface McpOptions extends Pick<ApiOptions, 'clock' | 'executor' | 'logger' | 'prices'>, QueryDeps {
-  readonly readers: SpanReaders;
+  readonly readers: SpanReaderFactory;
 }
 
 export type AddTool = <Shape extends z.ZodRawShape>(

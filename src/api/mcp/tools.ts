@@ -27,12 +27,12 @@ import { asQuorateError } from '../http/error-responses.ts';
 import { noPrices } from '../prices/prices.ts';
 import { findPartialReasons } from '../query/partial-list.ts';
 import { findDifferences } from '../query/difference-routes.ts';
-import { findGroups } from '../query/group-answer.ts';
+import { findGroups } from '../query/span-groups.ts';
 import { parseTraceId } from '../query/parameters.ts';
-import { parseQueryText } from '../query/query-text.ts';
-import type { SpanReader } from '../query/read-spans.ts';
+import { parseQueryParameter } from '../query/query-parameter.ts';
+import type { SpanReader } from '../query/span-reader.ts';
 import { latestNs, parseRange } from '../query/time-range.ts';
-import { WholeTrace } from '../query/whole-trace.ts';
+import { FullTraceReader } from '../query/full-trace-reader.ts';
 import { addAgentTools } from './agent-tools.ts';
 import { compareTraces } from './compare-traces.ts';
 import { comparedSteps } from './compared-steps.ts';
@@ -95,12 +95,12 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
 
   const last = z.string().default('1h').describe('How far back: 15m, 1h, 7d');
   const lastOf = (age: string): { readonly fromMs: number; readonly toMs: number } => {
-    const { lastMs } = parseQueryText(`last:${age}`);
+    const { lastMs } = parseQueryParameter(`last:${age}`);
     const toMs = clock.nowMs();
     return { fromMs: toMs - (lastMs ?? 0), toMs };
   };
   const search = async (q: string, limit: number, after: string | null = null): Promise<Found> => {
-    const asked = parseQueryText(q);
+    const asked = parseQueryParameter(q);
     const time = parseRange({ to: String(latestNs) }, clock.nowMs(), asked.lastMs);
     const turns = new TurnCollector(prices.computeCost.bind(prices));
     const request = { query: asked, time, limit, after, workMs: limits.searchStreamMs, visit: turns.visit };
@@ -227,9 +227,10 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
       if (found.inside === 0)
         return found.sampled
           ? 'No such trace was found, but there was no time for all. Ask for less time, for example last:5m, or try again.'
-          : ['No trace matches the query.', ...(await whyNothing(reads, parseQueryText(asked), clock.nowMs()))].join(
-              '\n',
-            );
+          : [
+              'No trace matches the query.',
+              ...(await whyNothing(reads, parseQueryParameter(asked), clock.nowMs())),
+            ].join('\n');
       if (found.outside === 0)
         return found.sampled
           ? 'No other traces were found to compare with, but there was no time for all. Ask for less time, for example last:5m, or try again.'
@@ -269,7 +270,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
         .filter((words) => words !== '')
         .join('; ');
       if (groups.length === 0) {
-        const asked = parseQueryText(q);
+        const asked = parseQueryParameter(q);
         const isWord = usageKeys.some((word) => word === by);
         const lines = [...rest, ...(isWord ? [`list_usage counts the calls of AI agents by ${by}.`] : [])];
         const why = without === null ? await whyNothing(reads, asked, clock.nowMs()) : [];
@@ -287,19 +288,19 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
 
   const read = async (id: string, reader: SpanReader): Promise<ReadTrace> => {
     const known = parseTraceId(id);
-    const trace = await WholeTrace.open(reads, known, null);
+    const trace = await FullTraceReader.open(reads, known, null);
     if (trace === null)
       throw new QuorateError(
         'not-found',
         `No span of trace ${known} is stored: check the id. The trace may also have expired.`,
       );
-    const { spans, bytes, isCut } = await reader.read(trace);
+    const { spans, bytes, isTruncated } = await reader.read(trace);
     return {
       spans,
       bytes,
       notes: [
-        ...(!isCut ? [] : [`This trace is very large: these are its first ${spans.length} spans.`]),
-        ...(trace.missing === null ? [] : [trace.missing]),
+        ...(!isTruncated ? [] : [`This trace is very large: these are its first ${spans.length} spans.`]),
+        ...(trace.gapMessage === null ? [] : [trace.gapMessage]),
       ],
     };
   };

@@ -1,4 +1,4 @@
-/** `GET /api/v1/changes`: what changed in the last three hours. */
+/** `GET /api/v1/changes`: the changes detected in the last three hours. */
 import type { FastifyInstance } from 'fastify';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';

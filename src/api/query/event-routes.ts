@@ -1,6 +1,6 @@
 /**
- * `GET /api/v1/events`: an event for each committed block (docs/events.md), as server-sent events, or in batches for clients
- * that ask again and again. `GET /api/v1/tail`: the traces that match a query, as their spans come in.
+ * `GET /api/v1/events`: an event for each committed block (docs/events.md), as a stream or in batches for polling
+ * clients. `GET /api/v1/tail`: the traces that match a query, as their spans arrive.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { limits } from '../../common/limits.ts';
@@ -11,96 +11,98 @@ import type { ApiOptions } from '../api-options.ts';
 import { reauthorize } from '../auth/reauthorization.ts';
 import { isUpgrade } from '../http/web-sockets.ts';
 import {
-  lastAnswer,
-  type Listener,
-  type News,
-  newsAfter,
-  placeOf,
-  sendNews,
-  stopWatch,
-  wantsStream,
+  connectionCloseHeader,
+  type Subscriber,
+  type LogPage,
+  waitForEntries,
+  resolveStartIndex,
+  streamUpdates,
+  trackShutdown,
+  wantsEventStream,
 } from './event-stream.ts';
-import { traceBody } from './search-routes.ts';
+import { toFoundTrace } from './search-routes.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import type { Parameters } from './parameters.ts';
+import type { RawParameters } from './parameters.ts';
 
-/** A listener that lacks more log entries than this catches up without pauses. */
-const entriesBehind = 32;
-export const eventBatch = 'application/cloudevents-batch+json; charset=utf-8';
+/** A subscriber that lags by more log entries than this is not throttled. */
+const catchUpThresholdEntries = 32;
+export const eventBatchContentType = 'application/cloudevents-batch+json; charset=utf-8';
 
 export async function eventRoutes(
   server: FastifyInstance,
   { store, clock, authorizer }: Pick<ApiOptions, 'store' | 'clock' | 'authorizer'>,
 ): Promise<void> {
-  const isStopping = stopWatch(server);
+  const isStopping = trackShutdown(server);
   const serve = createRouter(server, clock);
 
-  const listenerFor = (events: Events, reply: FastifyReply): Listener => {
-    const listener = {
+  const createSubscriber = (events: Events, reply: FastifyReply): Subscriber => {
+    const subscriber = {
       events,
-      after: placeOf(events, reply.request),
-      isOver: () => isStopping() || reply.raw.destroyed,
-      checkAllowed: () => reauthorize(authorizer, reply.request),
+      after: resolveStartIndex(events, reply.request),
+      isClosed: () => isStopping() || reply.raw.destroyed,
+      reauthorize: () => reauthorize(authorizer, reply.request),
     };
     void reply.header('quorate-node', store.id);
-    return listener;
+    return subscriber;
   };
 
   serve(routes.followEvents, async ({ query, principal, request }, reply) => {
     const { events } = store.readsFor(principal.services);
     const { errors: onlyErrors, service, timeout: timeoutMs } = query;
     const filter = { services: service === null ? null : new Set(service), onlyErrors };
-    const listener = listenerFor(events, reply);
-    if (wantsStream(request) || isUpgrade(request.raw)) {
-      const read = async (after: LogIndex): Promise<News> => {
+    const subscriber = createSubscriber(events, reply);
+    if (wantsEventStream(request) || isUpgrade(request.raw)) {
+      const read = async (after: LogIndex): Promise<LogPage> => {
         const { events: messages, upTo } = await events.read(after, filter);
-        return { messages, upTo, isBehind: events.now - upTo > entriesBehind };
+        return { messages, upTo, isBehind: events.now - upTo > catchUpThresholdEntries };
       };
-      return sendNews(reply, listener, read, { clock, everyMs: limits.eventEveryMs });
+      return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.eventEveryMs });
     }
-    const { events: found, upTo } = await gather(listener, filter, clock.monotonicMs() + timeoutMs, clock);
-    if (isStopping()) void reply.headers(lastAnswer);
-    void reply.type(eventBatch).header('link', `<${pathAfter(events.idOf(upTo), request.query)}>; rel="next"`);
-    return reply.send(`[${found.map(({ json }) => json).join(',\n')}]`);
+    const { events: batch, upTo } = await longPollEvents(subscriber, filter, clock.monotonicMs() + timeoutMs, clock);
+    if (isStopping()) void reply.headers(connectionCloseHeader);
+    void reply
+      .type(eventBatchContentType)
+      .header('link', `<${buildNextPath(events.idOf(upTo), request.query)}>; rel="next"`);
+    return reply.send(`[${batch.map(({ json }) => json).join(',\n')}]`);
   });
 
   serve(routes.tailTraces, async ({ query, request }, reply) => {
     const { events, searches } = store.readsFor(request.principal.services);
     const tail = searches.tail(query.q);
-    const listener = listenerFor(events, reply);
-    const read = async (after: LogIndex): Promise<News> => {
+    const subscriber = createSubscriber(events, reply);
+    const read = async (after: LogIndex): Promise<LogPage> => {
       if (events.now === after) return { messages: [], upTo: after };
       const { traces, skipped, isCut, upTo } = await tail.next(after);
-      const hasNews = traces.length > 0 || skipped > 0 || isCut;
-      const json = JSON.stringify({ traces: traces.map(traceBody), skipped, ...(isCut ? { truncated: true } : {}) });
-      return { messages: hasNews ? [{ id: events.idOf(upTo), json }] : [], upTo };
+      const hasUpdate = traces.length > 0 || skipped > 0 || isCut;
+      const json = JSON.stringify({ traces: traces.map(toFoundTrace), skipped, ...(isCut ? { truncated: true } : {}) });
+      return { messages: hasUpdate ? [{ id: events.idOf(upTo), json }] : [], upTo };
     };
-    return sendNews(reply, listener, read, { clock, everyMs: limits.tailEveryMs });
+    return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.tailEveryMs });
   });
 }
 
-/** The next events. Without any, waits for the first one. */
-async function gather(
-  listener: Listener,
+/** Returns the next events. If there are none, waits for the first one until the deadline. */
+async function longPollEvents(
+  subscriber: Subscriber,
   filter: EventFilter,
   deadlineMs: number,
   clock: ApiOptions['clock'],
 ): Promise<EventPage> {
-  for (let place = listener.after; ;) {
-    await listener.checkAllowed();
-    const page = await listener.events.read(place, filter);
-    const isLate = clock.monotonicMs() >= deadlineMs;
-    if (page.events.length > 0 || isLate || listener.isOver()) return page;
-    if (page.upTo === place) await newsAfter(place, listener, clock, deadlineMs);
-    place = page.upTo;
+  for (let position = subscriber.after; ;) {
+    await subscriber.reauthorize();
+    const page = await subscriber.events.read(position, filter);
+    const isTimedOut = clock.monotonicMs() >= deadlineMs;
+    if (page.events.length > 0 || isTimedOut || subscriber.isClosed()) return page;
+    if (page.upTo === position) await waitForEntries(position, subscriber, clock, deadlineMs);
+    position = page.upTo;
   }
 }
 
-/** Asks for the events after an id, and otherwise the same. */
-export function pathAfter(id: string, { service, errors, timeout }: Parameters): string {
-  const asked = Object.entries({ service, errors, timeout }).flatMap(([name, value]) =>
-    [value ?? []].flat().map((one): [string, string] => [name, one as string]),
+/** Returns the path that requests the events after `id` with the same filter. */
+export function buildNextPath(id: string, { service, errors, timeout }: RawParameters): string {
+  const parameters = Object.entries({ service, errors, timeout }).flatMap(([name, value]) =>
+    [value ?? []].flat().map((item): [string, string] => [name, item as string]),
   );
-  return `${routes.followEvents.path}?${String(new URLSearchParams([['after', id], ...asked]))}`;
+  return `${routes.followEvents.path}?${String(new URLSearchParams([['after', id], ...parameters]))}`;
 }

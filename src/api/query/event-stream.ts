@@ -1,6 +1,7 @@
 /**
- * Server-sent events about places of the log. A client that comes back, to any node, goes on after the last id that it has. One
- * that does not read costs no memory: the node reads the log no further for it.
+ * Streams updates about the log as server-sent events or over a WebSocket. A client can reconnect to any node and
+ * resume after the last ID that it received. A client that stops reading costs no memory, because backpressure stops
+ * the node from reading the log for it.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, toError } from '../../common/errors.ts';
@@ -12,52 +13,56 @@ import type { ApiOptions } from '../api-options.ts';
 import { isUpgrade, openWebSocket } from '../http/web-sockets.ts';
 import { sendStream } from '../http/streaming.ts';
 
-/** A message of the stream, without its line ends. */
-export interface Message {
-  /** The place that the client has reached with it. */
+/** A message without its wire framing. */
+export interface StreamMessage {
+  /** The cursor from which a client resumes after this message. */
   readonly id: string;
   readonly json: string;
 }
 
-export interface News {
-  readonly messages: readonly Message[];
+export interface LogPage {
+  readonly messages: readonly StreamMessage[];
   readonly upTo: LogIndex;
-  /** There is much more already: the next read need not wait for its time. */
+  /** Set if there is a large backlog, so the next read is not throttled. */
   readonly isBehind?: boolean;
 }
 
-/** News for a client. */
-export interface Update {
-  readonly messages: readonly Message[];
-  /** The place that the client has reached with them. */
+/** A batch of messages for a client. An empty batch is a heartbeat. */
+export interface StreamUpdate {
+  readonly messages: readonly StreamMessage[];
+  /** The cursor from which a client resumes after this batch. */
   readonly id: string;
 }
 
-interface Pace extends Pick<ApiOptions, 'clock'> {
-  readonly everyMs: number;
+interface StreamPacing extends Pick<ApiOptions, 'clock'> {
+  readonly intervalMs: number;
 }
 
-export interface Listener {
+export interface Subscriber {
   readonly events: Events;
   readonly after: LogIndex;
-  /** Whether the client has gone, or the node stops. */
-  readonly isOver: () => boolean;
-  /** Rejects once the client may no longer read what it could read at first. */
-  readonly checkAllowed: () => Promise<void>;
+  /** Returns true once the client has disconnected or the node is shutting down. */
+  readonly isClosed: () => boolean;
+  /** Rejects once the client has lost the permissions with which it connected. */
+  readonly reauthorize: () => Promise<void>;
 }
 
-export const eventStream = 'text/event-stream';
-/** A client whose connection breaks comes back after this time. */
-export const retryMs = 1_000;
-/** How often a node looks for news. What came meanwhile is sent together. */
+export const eventStreamContentType = 'text/event-stream';
+/** The delay before a client reconnects after losing its connection. */
+export const reconnectDelayMs = 1_000;
+/** How often the node checks for new entries. Those that arrive between two checks are sent together. */
 const pollIntervalMs = 50;
-/** A server that stops waits until its connections are closed. */
-export const lastAnswer = { connection: 'close' } as const;
+/** Needed because shutdown waits for all connections to close. */
+export const connectionCloseHeader = { connection: 'close' } as const;
 
-export const wantsStream = ({ headers }: FastifyRequest): boolean => headers.accept?.includes(eventStream) === true;
+export const wantsEventStream = ({ headers }: FastifyRequest): boolean =>
+  headers.accept?.includes(eventStreamContentType) === true;
 
-/** Tells whether the server stops. A stream has no end of its own, so the server would wait for it. */
-export function stopWatch(server: FastifyInstance): () => boolean {
+/**
+ * Returns a function that reports whether the server is shutting down. Streams must check it, or they would block
+ * shutdown forever.
+ */
+export function trackShutdown(server: FastifyInstance): () => boolean {
   let isStopping = false;
   server.addHook('preClose', async () => {
     isStopping = true;
@@ -65,115 +70,134 @@ export function stopWatch(server: FastifyInstance): () => boolean {
   return () => isStopping;
 }
 
-/** The place that a request names. A browser that connects again names it in a header, and still has the parameter. */
-export const namedPlace = ({ headers, query }: FastifyRequest): string | string[] | undefined =>
+/**
+ * Returns the request's cursor. The header takes precedence, because a reconnecting browser also repeats the original
+ * parameter.
+ */
+export const getEventCursor = ({ headers, query }: FastifyRequest): string | string[] | undefined =>
   headers['last-event-id'] ?? (query as { readonly after?: string | string[] }).after;
 
-/** Where a request begins. */
-export function placeOf(events: Events, request: FastifyRequest): LogIndex {
-  const after = namedPlace(request);
+/** Returns the log index after which the request starts. */
+export function resolveStartIndex(events: Events, request: FastifyRequest): LogIndex {
+  const after = getEventCursor(request);
   if (after === undefined || after === '') return events.now;
   if (after === '0') return events.oldest;
   if (typeof after === 'string') return events.placeOf(after);
   throw badRequest('after must be given once: give the id of the last event that you have');
 }
 
-/** Sends what `read` finds after each place, at most every `everyMs`: as a stream, or through a WebSocket if the client wants one. */
-export function sendNews(
+/**
+ * Streams the results of `read`, at most once per `intervalMs`: over a WebSocket for an upgrade request, and otherwise
+ * as server-sent events.
+ */
+export function streamUpdates(
   reply: FastifyReply,
-  listener: Listener,
-  read: (after: LogIndex) => Promise<News>,
-  pace: Pace,
+  subscriber: Subscriber,
+  read: (after: LogIndex) => Promise<LogPage>,
+  pacing: StreamPacing,
 ): FastifyReply | Promise<void> {
-  const { events, after, isOver } = listener;
+  const { events, after, isClosed } = subscriber;
   if (!isUpgrade(reply.request.raw))
-    return sendEventText(reply, streamText(events.idOf(after), following(listener, read, pace)));
-  return sendToSocket(reply, (hasLeft) => following({ ...listener, isOver: () => isOver() || hasLeft() }, read, pace));
+    return sendEventStream(reply, formatServerSentEvents(events.idOf(after), followLog(subscriber, read, pacing)));
+  return sendOverWebSocket(reply, (isDisconnected) =>
+    followLog({ ...subscriber, isClosed: () => isClosed() || isDisconnected() }, read, pacing),
+  );
 }
 
-/** Sends messages in the form of the stream. */
-export function sendEventText(reply: FastifyReply, text: AsyncIterable<string>): FastifyReply {
-  // Compression and proxies would hold back a message until there are more.
-  void reply.headers({ ...lastAnswer, 'content-encoding': 'identity', 'x-accel-buffering': 'no' }).type(eventStream);
-  return sendStream(reply, text);
+/** Sends formatted server-sent events. */
+export function sendEventStream(reply: FastifyReply, chunks: AsyncIterable<string>): FastifyReply {
+  // Disable compression and proxy buffering, which would delay messages.
+  void reply
+    .headers({ ...connectionCloseHeader, 'content-encoding': 'identity', 'x-accel-buffering': 'no' })
+    .type(eventStreamContentType);
+  return sendStream(reply, chunks);
 }
 
 /**
- * The text of a stream that begins after the place `id`. An id alone is no message, but clients keep it. So nothing is missed if
- * the connection breaks before the first message.
+ * Formats a stream that starts after the cursor `id`. An ID without data is not dispatched as an event, but clients
+ * store it, so they miss nothing if the connection drops before the first message.
  */
-export async function* streamText(id: string, news: AsyncIterable<Update>): AsyncGenerator<string, void, void> {
-  yield `retry: ${retryMs}\nid: ${id}\n\n`;
-  for await (const { messages, id: reached } of news)
+export async function* formatServerSentEvents(
+  id: string,
+  updates: AsyncIterable<StreamUpdate>,
+): AsyncGenerator<string, void, void> {
+  yield `retry: ${reconnectDelayMs}\nid: ${id}\n\n`;
+  for await (const { messages, id: reached } of updates)
     yield messages.length > 0
-      ? messages.map((one) => `id: ${one.id}\ndata: ${one.json}\n\n`).join('')
+      ? messages.map((message) => `id: ${message.id}\ndata: ${message.json}\n\n`).join('')
       : `id: ${reached}\n\n`;
 }
 
-/** Sends the messages of `follow` until it ends, or the client has left. Without messages, it asks whether the client is there. */
-export async function sendToSocket(
+/** Sends the messages of `follow` until it ends or the client disconnects. An empty batch triggers a ping. */
+export async function sendOverWebSocket(
   reply: FastifyReply,
-  follow: (hasLeft: () => boolean) => AsyncIterable<{ readonly messages: readonly Pick<Message, 'json'>[] }>,
+  follow: (
+    isDisconnected: () => boolean,
+  ) => AsyncIterable<{ readonly messages: readonly Pick<StreamMessage, 'json'>[] }>,
 ): Promise<void> {
   const socket = await openWebSocket(reply);
-  /** The client has answered the last ping. */
-  let isThere = true;
-  socket.on('pong', () => (isThere = true));
+  /** Whether the client has responded to the last ping. */
+  let isAlive = true;
+  socket.on('pong', () => (isAlive = true));
   try {
     for await (const { messages } of follow(() => socket.readyState !== socket.OPEN)) {
-      // The node reads no further for a client that does not read.
+      // Wait for each send, so that a slow client applies backpressure.
       for (const { json } of messages) await new Promise((resolve) => socket.send(json, resolve));
       if (messages.length > 0) continue;
-      if (!isThere) return socket.terminate();
-      isThere = false;
+      if (!isAlive) return socket.terminate();
+      isAlive = false;
       socket.ping();
     }
     socket.close(closeCodes.goingAway, 'this node stops: go on at another one');
   } catch (error) {
-    socket.close(closeCodes.error, closeReason(toError(error).message));
+    socket.close(closeCodes.error, truncateCloseReason(toError(error).message));
   }
 }
 
 /** See RFC 6455, section 7.4.1. */
 const closeCodes = { goingAway: 1001, error: 1011 } as const;
-const reasonBytesMax = 123;
-
-/** A reason that is too long would not be sent, and the client would wait on. The decoder leaves out a character that is cut. */
-export const closeReason = (text: string): string =>
-  new TextDecoder().decode(Buffer.from(text).subarray(0, reasonBytesMax), { stream: true });
+const maxCloseReasonBytes = 123;
 
 /**
- * What is new, and now and then only how far that reaches. Fails once something that the client lacks has expired, or once it may
- * no longer read. The client learns why when it comes back.
+ * An oversized reason would prevent the close frame from being sent, and leave the client waiting. Streaming mode makes
+ * the decoder drop an incomplete final character.
  */
-async function* following(
-  { events, after, isOver, checkAllowed }: Listener,
-  read: (after: LogIndex) => Promise<News>,
-  { clock, everyMs }: Pace,
-): AsyncGenerator<Update, void, void> {
-  let place = after;
-  let toldMs = clock.monotonicMs();
-  while (!isOver()) {
-    const beganMs = clock.monotonicMs();
-    await checkAllowed();
-    const { messages, upTo, isBehind = false } = await read(place);
-    const isSilent = clock.monotonicMs() - toldMs >= limits.eventSilenceMs;
-    if (messages.length > 0 || isSilent) {
+export const truncateCloseReason = (reason: string): string =>
+  new TextDecoder().decode(Buffer.from(reason).subarray(0, maxCloseReasonBytes), { stream: true });
+
+/**
+ * Yields new messages, and periodic heartbeats with only the cursor. Throws if entries that the client needs have
+ * expired, or if it loses its permissions. The client gets the reason when it reconnects.
+ */
+async function* followLog(
+  { events, after, isClosed, reauthorize }: Subscriber,
+  read: (after: LogIndex) => Promise<LogPage>,
+  { clock, intervalMs }: StreamPacing,
+): AsyncGenerator<StreamUpdate, void, void> {
+  let position = after;
+  let lastSentMs = clock.monotonicMs();
+  while (!isClosed()) {
+    const startMs = clock.monotonicMs();
+    await reauthorize();
+    const { messages, upTo, isBehind = false } = await read(position);
+    const needsHeartbeat = clock.monotonicMs() - lastSentMs >= limits.eventSilenceMs;
+    if (messages.length > 0 || needsHeartbeat) {
       yield { messages, id: events.idOf(upTo) };
-      toldMs = clock.monotonicMs();
+      lastSentMs = clock.monotonicMs();
     }
-    if (upTo === place) await newsAfter(place, { events, isOver }, clock, toldMs + limits.eventSilenceMs);
-    place = upTo;
-    if (!isBehind) await waitUntil(clock, isOver, { deadlineMs: beganMs + everyMs, pollIntervalMs });
+    if (upTo === position)
+      await waitForEntries(position, { events, isClosed }, clock, lastSentMs + limits.eventSilenceMs);
+    position = upTo;
+    if (!isBehind) await waitUntil(clock, isClosed, { deadlineMs: startMs + intervalMs, pollIntervalMs });
   }
 }
 
-/** Resolves once there is something after a place, at `untilMs`, or when the listener is over. */
-export async function newsAfter(
-  place: LogIndex,
-  { events, isOver }: Pick<Listener, 'events' | 'isOver'>,
+/** Resolves when the log advances past `position`, the deadline passes, or the subscriber is closed. */
+export async function waitForEntries(
+  position: LogIndex,
+  { events, isClosed }: Pick<Subscriber, 'events' | 'isClosed'>,
   clock: ApiOptions['clock'],
   deadlineMs: number,
 ): Promise<void> {
-  await waitUntil(clock, () => isOver() || events.now > place, { deadlineMs, pollIntervalMs });
+  await waitUntil(clock, () => isClosed() || events.now > position, { deadlineMs, pollIntervalMs });
 }

@@ -1,20 +1,23 @@
-/** How fresh an answer must be, as requests say it, and how fresh it is, as answers say it. */
+/** The `consistency` parameter of a read, and the response headers that report how fresh its result is. */
 import { badRequest } from '../../common/errors.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 
-/** null: the client leaves it to the mode of the cluster. Throws `bad-request`. */
+/** Returns null if the parameter is absent, so that the cluster's mode determines the default. Throws `bad-request`. */
 export function parseConsistency(consistency: unknown): Consistency | null {
   if (consistency === undefined) return null;
   if (consistency === 'linearizable' || consistency === 'stale') return consistency;
   throw badRequest(`consistency must be linearizable or stale, not ${JSON.stringify(consistency).slice(0, 64)}`);
 }
 
-/** For answers whose form has no place for `counted`: so many of the spans may count twice, because their export came again. */
-export const repeatedHeaders = (spans: number): Record<string, string> =>
+/**
+ * For responses that have no `counted` field: the number of spans that may be counted twice because their export was
+ * resent.
+ */
+export const buildResentSpansHeader = (spans: number): Record<string, string> =>
   spans === 0 ? {} : { 'quorate-repeated': String(spans) };
 
-export function freshnessHeaders(
+export function buildFreshnessHeaders(
   node: NodeId,
   { mode, consistency, applied, unsettled }: Freshness,
 ): Record<string, string> {

@@ -1,4 +1,7 @@
-/** Services, operations and dependencies for Jaeger and Zipkin. A list covers all stored spans, or its response says that it does not. */
+/**
+ * Lists of services, operations and dependencies for the Jaeger and Zipkin APIs. A list either covers all stored spans,
+ * or is marked as partial.
+ */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { dayMs, hourMs, nsPerMs } from '../../common/units.ts';
@@ -13,20 +16,20 @@ import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } 
 
 export interface Operation {
   readonly name: string;
-  /** As in `spanKinds`; '' if it is unspecified. */
+  /** One of `spanKinds`, or an empty string if unspecified. */
   readonly kind: string;
 }
 
 export interface Dependency {
-  /** Names of services. A message broker can stand between two of them. */
+  /** `parent` and `child` are names of services or message brokers. */
   readonly parent: string;
   readonly child: string;
   readonly calls: number;
   readonly errors: number;
 }
 
-const valuesMax = 1_000;
-const shownKinds: ReadonlySet<string> = new Set(['service', 'messaging']);
+const maxValues = 1_000;
+const dependencyNodeKinds: ReadonlySet<string> = new Set(['service', 'messaging']);
 const allTime = { fromNs: 0n, toNs: 2n ** 63n - 1n };
 
 export class Listings {
@@ -35,7 +38,7 @@ export class Listings {
   readonly #clock: Clock;
   readonly #reply: HeaderSink | null;
 
-  /** `reply` gets the header `Quorate-Partial` if a list is incomplete. */
+  /** The `Quorate-Partial` header is set on `reply` if a list is incomplete. */
   constructor({ statistics, searches }: TraceReads, clock: Clock, reply: HeaderSink | null = null) {
     this.#statistics = statistics;
     this.#searches = searches;
@@ -43,54 +46,56 @@ export class Listings {
     this.#reply = reply;
   }
 
-  /** Names in the order of their characters; '' if there are spans without one. */
+  /** Returns the sorted service names, including an empty string if some spans have none. */
   async services(): Promise<string[]> {
-    const series = await this.#series(byService);
+    const series = await this.#readSeries(byService);
     return series.map(({ name }) => name).toSorted();
   }
 
   async operations(service: string): Promise<Operation[]> {
-    const series = await this.#series(byOperation(service));
+    const series = await this.#readSeries(byOperation(service));
     return series.map(({ name, kind = '' }) => ({ name, kind: kind === 'unspecified' ? '' : kind }));
   }
 
   async attributes(): Promise<string[]> {
-    const { attributes } = await this.#readAll((fromMs, toMs) =>
+    const { attributes } = await this.#readAllTime((fromMs, toMs) =>
       this.#statistics.attributes(null, { fromMs, toMs }, null),
     );
     return attributes.map(({ name }) => name);
   }
 
-  /** The most frequent values of an attribute, of one service or of all. They come from a sample if there are many spans. */
+  /**
+   * Returns the most frequent values of an attribute, for one service or all. They are sampled if there are many spans.
+   */
   async values(key: string, service: string | null): Promise<string[]> {
-    const wanted = { key, service, prefix: '', limit: valuesMax };
-    const { values } = await this.#readAll((fromMs, toMs) =>
-      this.#statistics.attributeValues(null, { fromMs, toMs }, wanted),
+    const request = { key, service, prefix: '', limit: maxValues };
+    const { values } = await this.#readAllTime((fromMs, toMs) =>
+      this.#statistics.attributeValues(null, { fromMs, toMs }, request),
     );
     return values.map(({ value }) => value);
   }
 
   /**
-   * The values of `peer.service` on the spans of a service. A sample can miss a rare one, but the index has the address of every call.
-   * So each address that the sample lacks is looked up as a value.
+   * Returns the values of `peer.service` on a service's spans. A sample can miss a rare value, but the index has the
+   * address of every call, so each address that is not in the sample is searched for as a value.
    */
   async remoteServices(service: string): Promise<string[]> {
     const key = 'peer.service';
     const names = new Set(await this.values(key, service));
-    const addresses = (await this.#series(byAddress)).flatMap(({ name, to = '' }) =>
+    const addresses = (await this.#readSeries(byAddress)).flatMap(({ name, to = '' }) =>
       name === service && !isIpAddress(to) ? to : [],
     );
     await this.#searches.within(limits.searchStreamMs, null, async (options) => {
-      for (const text of new Set(addresses).difference(names)) {
+      for (const address of new Set(addresses).difference(names)) {
         const spans: SpanCondition = {
           kind: 'and',
           of: [
             { kind: 'service', test: { kind: 'equals', text: service } },
-            { kind: 'attribute', key, test: { kind: 'equals', text, isString: true } },
+            { kind: 'attribute', key, test: { kind: 'equals', text: address, isString: true } },
           ],
         };
-        const found = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);
-        for await (const _ of found) names.add(text);
+        const matches = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);
+        for await (const _ of matches) names.add(address);
         if (this.#clock.monotonicMs() >= options.untilMs) {
           this.#markPartial('time');
           break;
@@ -101,10 +106,10 @@ export class Listings {
     return [...names];
   }
 
-  /** Which services call which others, and which brokers. Times in ms. */
+  /** Returns the calls between services, and to and from message brokers. */
   async dependencies(fromMs: number, toMs: number): Promise<Dependency[]> {
-    const nsOf = (ms: number): bigint => BigInt(Math.max(0, Math.floor(ms))) * nsPerMs;
-    const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
+    const toNs = (ms: number): bigint => BigInt(Math.max(0, Math.floor(ms))) * nsPerMs;
+    const time = { fromNs: toNs(fromMs), toNs: toNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
     const { answer } = await this.#statistics.serviceMap(null, time, { at: null, hops: 1 });
     const { sample, summarisedFrom, more } = answer;
@@ -112,30 +117,32 @@ export class Listings {
       ...findPartialReasons({ summarisedFrom, ...(more && { more }), sample: { blocks: sample.spans, of: sample.of } }),
     );
     const nodes = new Map(answer.nodes.map((node) => [node.name, node]));
-    // A broker is one service there, whatever its queues are called.
-    const nameOf = (name: string): string => nodes.get(name)?.system ?? name;
-    const found = new Map<string, Dependency>();
+    // These APIs show a broker as one service, regardless of its queue names.
+    const getDisplayName = (name: string): string => nodes.get(name)?.system ?? name;
+    const byPair = new Map<string, Dependency>();
     for (const { from, to, calls, errors } of answer.edges) {
-      if ([from, to].some((name) => !shownKinds.has(nodes.get(name)?.kind ?? ''))) continue;
-      const [parent, child] = [nameOf(from), nameOf(to)];
+      if ([from, to].some((name) => !dependencyNodeKinds.has(nodes.get(name)?.kind ?? ''))) continue;
+      const [parent, child] = [getDisplayName(from), getDisplayName(to)];
       const key = JSON.stringify([parent, child]);
-      const known = found.get(key) ?? { parent, child, calls: 0, errors: 0 };
-      found.set(key, { parent, child, calls: known.calls + calls, errors: known.errors + errors });
+      const existing = byPair.get(key) ?? { parent, child, calls: 0, errors: 0 };
+      byPair.set(key, { parent, child, calls: existing.calls + calls, errors: existing.errors + errors });
     }
-    return [...found.values()];
+    return [...byPair.values()];
   }
 
-  async #series(grouping: Grouping): Promise<readonly CallSeries[]> {
+  async #readSeries(grouping: Grouping): Promise<readonly CallSeries[]> {
     return (
-      await this.#readAll((fromMs, toMs) => this.#statistics.callRates(null, createSingleStep(fromMs, toMs), grouping))
+      await this.#readAllTime((fromMs, toMs) =>
+        this.#statistics.callRates(null, createSingleStep(fromMs, toMs), grouping),
+      )
     ).series;
   }
 
-  /** Reads the statistics of all time. If that times out, it reads those of the last day. */
-  async #readAll<Result extends Parameters<typeof findPartialReasons>[0]>(
+  /** Reads the statistics for all time. If that times out, falls back to the last day. */
+  async #readAllTime<Result extends Parameters<typeof findPartialReasons>[0]>(
     read: (fromMs: number, toMs: number) => Promise<{ readonly answer: Result }>,
   ): Promise<Result> {
-    // The index has sums of whole hours.
+    // Align the range with the hourly rollups.
     const hourStartMs = Math.floor(this.#clock.nowMs() / hourMs) * hourMs;
     const toMs = hourStartMs + 366 * dayMs;
     const { answer } = await read(0, toMs).catch(async (error: unknown) => {

@@ -1,90 +1,91 @@
-/** The parameters of requests. All functions throw `bad-request`. */
+/** Parsers for request parameters. All of them throw `bad-request` on invalid input. */
 import { badRequest } from '../../common/errors.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../otlp/trace-id.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { durationUnits } from '../../query/language/keywords.ts';
 
-export type Parameters = Readonly<Record<string, unknown>>;
+export type RawParameters = Readonly<Record<string, unknown>>;
 
-/** A request to the API of another tool. Which of `Params` it has depends on the route. */
-export interface Asked {
+/** The Fastify request types of a compatibility API route. Which of `Params` are present depends on the route. */
+export interface CompatibilityRequest {
   Params: { traceId: string; '*': string };
-  Querystring: Parameters;
+  Querystring: RawParameters;
 }
 
-/** null if the parameter is absent. */
-export function givenIn(query: Parameters, name: string): string | null {
+/** Returns null if the parameter is absent. */
+export function getRawParameter(query: RawParameters, name: string): string | null {
   const value = query[name];
   if (value === undefined) return null;
   if (typeof value === 'string') return value;
   throw badRequest(`${name} is there more than once: give it once`);
 }
 
-/** null if the parameter is absent or empty: forms send all their fields. */
-export const textIn = (query: Parameters, name: string): string | null => givenIn(query, name) || null;
+/** Returns null if the parameter is absent or empty, because forms also submit their empty fields. */
+export const getStringParameter = (query: RawParameters, name: string): string | null =>
+  getRawParameter(query, name) || null;
 
-/** `what`: what to give. */
-export function requiredIn(query: Parameters, name: string, what?: string): string {
-  const text = textIn(query, name);
-  if (text === null) throw badRequest(`the parameter ${name} is missing${what === undefined ? '' : `: give ${what}`}`);
+/** `hint` describes the expected value in the error message. */
+export function getRequiredParameter(query: RawParameters, name: string, hint?: string): string {
+  const text = getStringParameter(query, name);
+  if (text === null) throw badRequest(`the parameter ${name} is missing${hint === undefined ? '' : `: give ${hint}`}`);
   return text;
 }
 
-/** A parameter that can be there more than once. */
-export const allIn = (query: Parameters, name: string): string[] =>
+/** Returns all values of a parameter that may be repeated. */
+export const getRepeatedParameter = (query: RawParameters, name: string): string[] =>
   [query[name]].flat().filter((value) => typeof value === 'string');
 
-export function integerIn(query: Parameters, name: string): number | null {
-  const text = textIn(query, name);
+export function getIntegerParameter(query: RawParameters, name: string): number | null {
+  const text = getStringParameter(query, name);
   if (text === null) return null;
   if (/^-?\d{1,15}$/.test(text)) return Number(text);
   if (/^\d{16}$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
-  throw badRequest(`${name} must be a whole number, not ${shown(text)}`);
+  throw badRequest(`${name} must be a whole number, not ${quote(text)}`);
 }
 
-export function positiveIn(query: Parameters, name: string): number | null {
-  const number = integerIn(query, name);
+export function getPositiveParameter(query: RawParameters, name: string): number | null {
+  const number = getIntegerParameter(query, name);
   if (number === null || number > 0) return number;
   throw badRequest(`${name} must be a number above 0`);
 }
 
-export function booleanIn(query: Parameters, name: string): boolean {
-  const text = textIn(query, name);
+export function getBooleanParameter(query: RawParameters, name: string): boolean {
+  const text = getStringParameter(query, name);
   if (text === null || text === 'false' || text === '0') return false;
   if (text === 'true' || text === '1') return true;
-  throw badRequest(`${name} must be true or false, not ${shown(text)}`);
+  throw badRequest(`${name} must be true or false, not ${quote(text)}`);
 }
 
-const part = /(\d+(?:\.\d*)?|\.\d+)([a-zµμ]+)/g;
+const durationPartPattern = /(\d+(?:\.\d*)?|\.\d+)([a-zµμ]+)/g;
 
-/** A duration as Go writes it, such as 1.5s or 1h30m, in ns. */
-export function durationIn(query: Parameters, name: string): bigint | null {
-  const text = textIn(query, name);
+/** Parses a Go duration, such as 1.5s or 1h30m, into nanoseconds. */
+export function getDurationParameter(query: RawParameters, name: string): bigint | null {
+  const text = getStringParameter(query, name);
   if (text === null) return null;
   let ns = 0;
   let length = 0;
-  for (const [all, amount, unit = ''] of text.matchAll(part)) {
-    length += all.length;
+  for (const [match, amount, unit = ''] of text.matchAll(durationPartPattern)) {
+    length += match.length;
     ns += Number(amount) * Number(durationUnits.get(unit) ?? Number.NaN);
   }
   if (length !== text.length || !Number.isFinite(ns))
-    throw badRequest(`${name} must be a duration with a unit, such as 1.5s or 200ms, not ${shown(text)}`);
+    throw badRequest(`${name} must be a duration with a unit, such as 1.5s or 200ms, not ${quote(text)}`);
   return BigInt(Math.round(ns));
 }
 
-/** A JSON object of texts. */
-export function textsIn(query: Parameters, name: string): [key: string, value: string][] {
-  const text = textIn(query, name);
+/** Parses a JSON object whose values are strings. */
+export function getStringMapParameter(query: RawParameters, name: string): [key: string, value: string][] {
+  const text = getStringParameter(query, name);
   if (text === null) return [];
-  const entries = Object.entries(objectIn(text) ?? { '': null });
+  const entries = Object.entries(parseJsonObject(text) ?? { '': null });
   if (entries.some(([, value]) => typeof value !== 'string'))
     throw badRequest(
-      `${name} must be a JSON object of strings, such as {"http.status_code":"500"}, not ${shown(text)}`,
+      `${name} must be a JSON object of strings, such as {"http.status_code":"500"}, not ${quote(text)}`,
     );
   return entries as [string, string][];
 }
 
-function objectIn(text: string): object | null {
+function parseJsonObject(text: string): object | null {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === 'object' && !Array.isArray(value) ? value : null;
@@ -93,17 +94,16 @@ function objectIn(text: string): object | null {
   }
 }
 
-/** 32 hex digits. */
+/** Returns the ID as 32 hexadecimal digits. */
 export function parseTraceId(text: string): string {
   const traceId = extractTraceId(text);
   if (traceId === null) throw badRequest(`"${text.slice(0, 64)}" ${invalidTraceIdMessage}`);
   return traceId;
 }
 
-/** The index of a log entry. `refusal`: what to say of anything else. */
-export function parseLogIndex(value: unknown, refusal: string): LogIndex {
+export function parseLogIndex(value: unknown, errorMessage: string): LogIndex {
   if (typeof value === 'string' && /^\d{1,15}$/.test(value)) return asIndex(Number(value));
-  throw badRequest(refusal);
+  throw badRequest(errorMessage);
 }
 
-const shown = (text: string): string => JSON.stringify(text.slice(0, 64));
+const quote = (text: string): string => JSON.stringify(text.slice(0, 64));

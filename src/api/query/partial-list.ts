@@ -9,10 +9,10 @@ export type HeaderSink = Pick<FastifyReply, 'getHeader' | 'header'>;
 
 /** Adds the reasons to the header `Quorate-Partial`. */
 export function markPartial(reply: HeaderSink, ...reasons: readonly string[]): void {
-  const all = new Set(
-    [...String(reply.getHeader('quorate-partial') ?? '').split(', '), ...reasons].filter((word) => word !== ''),
+  const merged = new Set(
+    [...String(reply.getHeader('quorate-partial') ?? '').split(', '), ...reasons].filter((reason) => reason !== ''),
   );
-  if (all.size > 0) void reply.header('quorate-partial', [...all].join(', '));
+  if (merged.size > 0) void reply.header('quorate-partial', [...merged].join(', '));
 }
 
 export function findPartialReasons({

@@ -1,6 +1,6 @@
 /**
- * `GET /api/v1/traces?q=...`: the traces that match a query, newest first, in pages (docs/http.md). As JSON a page comes
- * whole; as NDJSON it comes trace by trace, as they are found.
+ * `GET /api/v1/traces?q=...`: the traces that match a query, newest first, in pages (docs/http.md). A JSON page is sent
+ * once it is complete. With NDJSON, each trace is sent as soon as it is found.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
@@ -11,10 +11,10 @@ import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
 import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjson, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
-import { freshnessHeaders } from './freshness.ts';
+import { buildFreshnessHeaders } from './freshness.ts';
 import { noPrices } from '../prices/prices.ts';
-import { orderedTraces } from './ordered-traces.ts';
-import { detailsIn } from './trace-details.ts';
+import { findOrderedTraces } from './ordered-traces.ts';
+import { createTraceDetails } from './trace-details.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { resolveSearchScope } from './search-scope.ts';
@@ -25,35 +25,35 @@ export async function searchRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.searchTraces, async ({ query, nowMs, request }, reply) => {
-    const { consistency: asked, order } = query;
-    const streams = request.headers.accept?.includes(ndjson) === true;
+    const { consistency, order } = query;
+    const isStreaming = request.headers.accept?.includes(ndjson) === true;
     if (order !== 'newest' && request.query['after'] !== undefined)
       throw badRequest(`the ${order} traces are one page: give a higher limit in place of after`);
     const scope = resolveSearchScope(query, nowMs);
-    const wanted = { ...scope, after: query.after, limit: query.limit, workMs: limits.searchWorkMs };
-    const details = detailsIn(query, { order, traces: wanted.query.traces, prices });
-    const bodyOf: BodyOf = (found) => ({ ...rankedBody(found), ...details.take(found.traceId) });
-    const search = { ...wanted, ...details.visiting, ...(query.archive && includeArchive(order, reply)) };
+    const baseRequest = { ...scope, after: query.after, limit: query.limit, workMs: limits.searchWorkMs };
+    const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
+    const formatTrace: TraceFormatter = (summary) => ({ ...toRankedTrace(summary), ...details.take(summary.traceId) });
+    const search = { ...baseRequest, ...details.searchOptions, ...(query.archive && includeArchive(order, reply)) };
     const reads = store.readsFor(request.principal.services);
     const { searches } = reads;
     if (order !== 'newest') {
-      const { traces, isCut, ...freshness } = await orderedTraces(order, search, reads, asked);
-      const end = endBody({ next: null, searchedToNs: null, isCut, hasExpired: false }, search);
-      void reply.headers(freshnessHeaders(store.id, freshness));
-      const bodies = traces.map(bodyOf);
-      if (!streams) return { traces: bodies, ...end };
+      const { traces, isCut, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
+      const end = toPageEnd({ next: null, searchedToNs: null, isCut, hasExpired: false }, search);
+      void reply.headers(buildFreshnessHeaders(store.id, freshness));
+      const bodies = traces.map(formatTrace);
+      if (!isStreaming) return { traces: bodies, ...end };
       return reply.type(ndjson).send([...bodies, end].map((line) => `${JSON.stringify(line)}\n`).join(''));
     }
-    if (streams) {
+    if (isStreaming) {
       const workMs = Math.max(search.workMs, limits.searchStreamMs);
-      const page = await searches.stream({ ...search, workMs }, asked);
-      void reply.headers(freshnessHeaders(store.id, page)).type(ndjson);
-      return sendLines(reply, page.found, search, bodyOf);
+      const page = await searches.stream({ ...search, workMs }, consistency);
+      void reply.headers(buildFreshnessHeaders(store.id, page)).type(ndjson);
+      return sendLines(reply, page.found, search, formatTrace);
     }
-    const { traces, end, ...freshness } = await searches.page(search, asked);
-    void reply.headers(freshnessHeaders(store.id, freshness));
+    const { traces, end, ...freshness } = await searches.page(search, consistency);
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
     if ((end.skippedFiles ?? []).length > 0) void reply.header('quorate-partial', 'archive');
-    return { traces: traces.map(bodyOf), ...endBody(end, search) };
+    return { traces: traces.map(formatTrace), ...toPageEnd(end, search) };
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal }) => {
     const { time } = resolveSearchScope(query, nowMs);
@@ -61,42 +61,51 @@ export async function searchRoutes(
   });
 }
 
-/** A search that includes the archive takes longer, and ends when its client has gone. */
+/** A search that includes the archive has a longer time limit, and is canceled when its client disconnects. */
 function includeArchive(order: string, reply: FastifyReply): Pick<SearchRequest, 'archive' | 'workMs'> {
   if (order !== 'newest')
     throw badRequest(`a search of the archive gives the newest traces first: leave out order=${order}`);
-  const ending = new AbortController();
-  onCancel(reply, () => ending.abort());
-  // While DuckDB reads a file, there is nothing to send.
+  const controller = new AbortController();
+  onCancel(reply, () => controller.abort());
+  // The connection is idle while DuckDB reads a file.
   reply.raw.setTimeout(2 * limits.archiveSearchMs);
-  return { archive: ending.signal, workMs: limits.archiveSearchMs / 2 };
+  return { archive: controller.signal, workMs: limits.archiveSearchMs / 2 };
 }
 
-type BodyOf = (found: RankedSummary) => RankedTrace;
+type TraceFormatter = (summary: RankedSummary) => RankedTrace;
 
-function sendLines(reply: FastifyReply, found: FoundTraces, search: SearchRequest, bodyOf: BodyOf): FastifyReply {
-  const end = (): void =>
-    void found.return({ next: null, searchedToNs: null, isCut: true, hasExpired: false }).catch(() => undefined);
-  if (search.archive === undefined) onDisconnect(reply, end);
-  else search.archive.addEventListener('abort', end);
-  return sendStream(reply, linesOf(found, search, bodyOf));
+function sendLines(
+  reply: FastifyReply,
+  results: FoundTraces,
+  search: SearchRequest,
+  formatTrace: TraceFormatter,
+): FastifyReply {
+  const cancel = (): void =>
+    void results.return({ next: null, searchedToNs: null, isCut: true, hasExpired: false }).catch(() => undefined);
+  if (search.archive === undefined) onDisconnect(reply, cancel);
+  else search.archive.addEventListener('abort', cancel);
+  return sendStream(reply, formatLines(results, search, formatTrace));
 }
 
-async function* linesOf(found: FoundTraces, search: SearchRequest, bodyOf: BodyOf): AsyncGenerator<string, void, void> {
+async function* formatLines(
+  results: FoundTraces,
+  search: SearchRequest,
+  formatTrace: TraceFormatter,
+): AsyncGenerator<string, void, void> {
   for (;;) {
-    const step = await found.next();
-    yield `${JSON.stringify(step.done === true ? endBody(step.value, search) : bodyOf(step.value))}\n`;
+    const step = await results.next();
+    yield `${JSON.stringify(step.done === true ? toPageEnd(step.value, search) : formatTrace(step.value))}\n`;
     if (step.done === true) return;
   }
 }
 
-const rankedBody = (found: RankedSummary): RankedTrace => ({
-  ...traceBody(found),
-  rankNs: String(found.rankNs),
-  ...(found.isArchived === true ? { archived: true } : {}),
+const toRankedTrace = (summary: RankedSummary): RankedTrace => ({
+  ...toFoundTrace(summary),
+  rankNs: String(summary.rankNs),
+  ...(summary.isArchived === true ? { archived: true } : {}),
 });
 
-export function traceBody({
+export function toFoundTrace({
   traceId,
   startNs,
   durationNs,
@@ -116,7 +125,7 @@ export function traceBody({
   };
 }
 
-function endBody(
+function toPageEnd(
   { next, searchedToNs, isCut, hasExpired, skippedFiles = [] }: SearchPageEnd,
   { query: { patternBytes } }: SearchRequest,
 ): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {

@@ -1,4 +1,6 @@
-/** Listings and statistics: services, their operations and attributes, how often they call one another, and spans over time. */
+/**
+ * The routes for listings and statistics: services, operations, attributes, the service map, and span counts over time.
+ */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { joinedDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
@@ -17,10 +19,10 @@ import type { TraceReads } from '../../service/trace-store.ts';
 import type { StatisticsRead } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjson, sendPartialResults } from '../http/streaming.ts';
-import { countedBetween } from './counted-between.ts';
-import { freshnessHeaders } from './freshness.ts';
-import { findGroups } from './group-answer.ts';
-import { type AskedRange, resolveRange, resolveSteps } from './time-range.ts';
+import { computeSampleAccuracy } from './sample-accuracy.ts';
+import { buildFreshnessHeaders } from './freshness.ts';
+import { findGroups } from './span-groups.ts';
+import { type RequestedRange, resolveRange, resolveSteps } from './time-range.ts';
 import { createRouter, type Route, type RouteInput } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { nsPerMs } from '../../common/units.ts';
@@ -33,29 +35,29 @@ export async function statisticsRoutes(
   const send = async (
     reply: FastifyReply,
     { answer, ...freshness }: StatisticsRead<object>,
-    bodyOf: BodyOf = (element) => element,
+    formatElement: ElementFormatter = (element) => element,
   ): Promise<FastifyReply> => {
-    const json = await executor.run(writingJson(answer, bodyOf));
-    return reply.headers(freshnessHeaders(store.id, freshness)).type('application/json').send(json);
+    const json = await executor.run(serializeJson(answer, formatElement));
+    return reply.headers(buildFreshnessHeaders(store.id, freshness)).type('application/json').send(json);
   };
 
   const serveStatistics = <Declared extends Route>(
     route: Declared,
     read: (statistics: TraceReads['statistics'], input: RouteInput<Declared>) => Promise<StatisticsRead<object>>,
-    bodyOf?: BodyOf,
+    formatElement?: ElementFormatter,
   ): void =>
     serve(route, async (input, reply) =>
-      send(reply, await read(store.readsFor(input.principal.services).statistics, input), bodyOf),
+      send(reply, await read(store.readsFor(input.principal.services).statistics, input), formatElement),
     );
 
-  const bodyOfSeries = (series: unknown): object => withQuantiles(series as CallSeries);
+  const formatSeries = (series: unknown): object => withQuantiles(series as CallSeries);
   serveStatistics(
     routes.listServices,
     (statistics, { query, nowMs }) => {
       const by = { service: byService, address: byAddress }[query.by];
       return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), by);
     },
-    bodyOfSeries,
+    formatSeries,
   );
   serveStatistics(
     routes.getServiceRates,
@@ -65,26 +67,26 @@ export async function statisticsRoutes(
       );
       return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), by);
     },
-    bodyOfSeries,
+    formatSeries,
   );
   serveStatistics(routes.listOperations, (statistics, { params, query, nowMs }) =>
-    statistics.operations(query.consistency, inMs(resolveRange(query, nowMs)), params.service),
+    statistics.operations(query.consistency, toRangeMs(resolveRange(query, nowMs)), params.service),
   );
   serveStatistics(routes.listAttributes, (statistics, { query, nowMs }) =>
-    statistics.attributes(query.consistency, inMs(resolveRange(query, nowMs)), query.service),
+    statistics.attributes(query.consistency, toRangeMs(resolveRange(query, nowMs)), query.service),
   );
   serveStatistics(routes.listAttributeValues, (statistics, { params, query, nowMs }) => {
-    const wanted = { key: params.key, service: query.service, prefix: query.prefix ?? '', limit: query.limit };
-    return statistics.attributeValues(query.consistency, inMs(resolveRange(query, nowMs)), wanted);
+    const request = { key: params.key, service: query.service, prefix: query.prefix ?? '', limit: query.limit };
+    return statistics.attributeValues(query.consistency, toRangeMs(resolveRange(query, nowMs)), request);
   });
   serveStatistics(routes.suggestConditions, (statistics, { query, nowMs }) => {
     const { limit } = query;
-    return statistics.conditions(query.consistency, inMs(resolveRange(query, nowMs)), query.text ?? '', limit);
+    return statistics.conditions(query.consistency, toRangeMs(resolveRange(query, nowMs)), query.text ?? '', limit);
   });
   serveStatistics(routes.getServiceMap, (statistics, { query, nowMs }) => {
     if (!query.addresses) return statistics.joinedCalls(query.consistency, resolveRange(query, nowMs));
-    const around = { at: query.at, hops: query.hops };
-    return statistics.serviceMap(query.consistency, resolveRange(query, nowMs), around);
+    const neighborhood = { at: query.at, hops: query.hops };
+    return statistics.serviceMap(query.consistency, resolveRange(query, nowMs), neighborhood);
   });
 
   serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {
@@ -95,55 +97,60 @@ export async function statisticsRoutes(
   serve(routes.getSpanHistogram, async ({ query, nowMs, principal, request: { headers } }, reply) => {
     const { traces, lastMs } = query.q;
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
-    const asked = query.consistency;
+    const consistency = query.consistency;
     const { searches, statistics } = store.readsFor(principal.services);
     if (hasOnlySpanConditions(traces)) {
       if (headers.accept?.includes(ndjson) !== true)
-        return send(reply, await statistics.histogram(asked, steps, traces));
+        return send(reply, await statistics.histogram(consistency, steps, traces));
       return sendPartialResults(
         reply,
-        async (takePart) => (await statistics.histogram(asked, steps, traces, takePart)).answer,
+        async (onPartial) => (await statistics.histogram(consistency, steps, traces, onPartial)).answer,
       );
     }
-    const { counted: found, sample, steps: longer, ...freshness } = await searches.histogram(traces, steps, asked);
-    void reply.headers(freshnessHeaders(store.id, freshness));
-    const { fromMs, stepMs } = longer;
-    if (sample.isAll) return { fromMs, stepMs, ...found, counted: 'all' as const, searchedTo: null };
-    // No more spans than these, whatever the rest of their traces is like.
-    const { answer: most } = await statistics.histogram(asked, steps, {
+    const {
+      counted: histogram,
+      sample,
+      steps: effectiveSteps,
+      ...freshness
+    } = await searches.histogram(traces, steps, consistency);
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    const { fromMs, stepMs } = effectiveSteps;
+    if (sample.isAll) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
+    // Ignoring the trace-level conditions gives an upper bound.
+    const { answer: upperBound } = await statistics.histogram(consistency, steps, {
       kind: 'some',
       spans: getPrimarySpanCondition(traces),
     });
-    const counted = countedBetween(sumCounts(found.counts), most);
-    return { fromMs, stepMs, ...found, counted, searchedTo: null, sample: { traces: sample.traces } };
+    const counted = computeSampleAccuracy(sumCounts(histogram.counts), upperBound);
+    return { fromMs, stepMs, ...histogram, counted, searchedTo: null, sample: { traces: sample.traces } };
   });
 }
 
-/** What an element of a list becomes in the answer. */
-type BodyOf = (element: unknown) => unknown;
+/** Converts a list element to its form in the response. */
+type ElementFormatter = (element: unknown) => unknown;
 
-/** How long the calls of the whole time took: see `computeQuantileNs`. */
+/** Adds the latency quantiles over the whole time range. */
 function withQuantiles(series: CallSeries): object {
-  const all = joinedDurations(series.fineDurations);
+  const merged = joinedDurations(series.fineDurations);
   return {
     ...series,
-    longestNs: all.longestNs,
-    p50Ns: computeQuantileNs(all, 0.5),
-    p95Ns: computeQuantileNs(all, 0.95),
+    longestNs: merged.longestNs,
+    p50Ns: computeQuantileNs(merged, 0.5),
+    p95Ns: computeQuantileNs(merged, 0.95),
   };
 }
 
-/** A job that can pause after each element of a long list. */
-function* writingJson(answer: object, bodyOf: BodyOf): Generator<void, string, void> {
+/** Serializes a response, and yields after each list element. */
+function* serializeJson(body: object, formatElement: ElementFormatter): Generator<void, string, void> {
   const fields: string[] = [];
-  for (const [name, value] of Object.entries(answer)) {
+  for (const [name, value] of Object.entries(body)) {
     if (!Array.isArray(value)) {
       fields.push(`${JSON.stringify(name)}:${JSON.stringify(value)}`);
       continue;
     }
     const elements: string[] = [];
     for (const element of value) {
-      elements.push(JSON.stringify(bodyOf(element)));
+      elements.push(JSON.stringify(formatElement(element)));
       yield;
     }
     fields.push(`${JSON.stringify(name)}:[${elements.join(',')}]`);
@@ -151,7 +158,7 @@ function* writingJson(answer: object, bodyOf: BodyOf): Generator<void, string, v
   return `{${fields.join(',')}}`;
 }
 
-const inMs = ({ fromNs, toNs }: AskedRange): TimeRangeMs => ({
+const toRangeMs = ({ fromNs, toNs }: RequestedRange): TimeRangeMs => ({
   fromMs: Number(fromNs / nsPerMs),
   toMs: Number(toNs / nsPerMs),
 });

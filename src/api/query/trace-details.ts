@@ -1,6 +1,6 @@
 /**
- * What a list says of each trace if it is asked to: the values of some attributes (`columns`), the spans that match, and what an AI
- * agent did (`turns`).
+ * The optional details of each trace in a search result: attribute values (`columns`), matching spans (`matching`), and
+ * a summary of an AI agent's turn (`turns`).
  */
 import { MatchingSpanCollector, type SpanOrder } from '../../query/search/matching-spans.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
@@ -12,35 +12,35 @@ import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
 
 export interface TraceDetails {
-  /** For the search that finds the traces. */
-  readonly visiting: Pick<SearchRequest, 'visit'>;
-  /** Fields of the answer. They can be taken once. */
+  /** Options for the search, which collect the details as it visits each trace. */
+  readonly searchOptions: Pick<SearchRequest, 'visit'>;
+  /** Returns the additional response fields of a trace. Call it only once per trace. */
   readonly take: (traceId: string) => object;
 }
 
-interface Listed {
+interface TraceDetailsOptions {
   readonly order: SpanOrder;
-  /** The query whose spans are meant. */
+  /** The query that determines the matching spans. */
   readonly traces: TraceCondition;
   readonly prices: PriceList;
 }
 
-export function detailsIn(
+export function createTraceDetails(
   query: QueryParameters<typeof routes.searchTraces>,
-  { order, traces, prices }: Listed,
+  { order, traces, prices }: TraceDetailsOptions,
 ): TraceDetails {
   const { columns: names, matching: maxSpansPerTrace } = query;
   const turns = query.turns ? new TurnCollector(prices.computeCost.bind(prices)) : null;
   const columns = names.length === 0 ? null : new TraceColumns(names);
   const spans =
     maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });
-  if (columns === null && spans === null && turns === null) return { visiting: {}, take: () => ({}) };
+  if (columns === null && spans === null && turns === null) return { searchOptions: {}, take: () => ({}) };
   return {
-    visiting: {
-      *visit(traceId, found, rankNs, time) {
-        yield* columns?.visit(traceId, found) ?? [];
-        yield* spans?.visit(traceId, found, rankNs, time) ?? [];
-        yield* turns?.visit(traceId, found) ?? [];
+    searchOptions: {
+      *visit(traceId, traceSpans, rankNs, time) {
+        yield* columns?.visit(traceId, traceSpans) ?? [];
+        yield* spans?.visit(traceId, traceSpans, rankNs, time) ?? [];
+        yield* turns?.visit(traceId, traceSpans) ?? [];
       },
     },
     take: (traceId) => {

@@ -1,7 +1,7 @@
 /**
- * `GET /api/v1/traces/:traceId`: one trace, as fresh as the client asks, or else as the mode of the cluster promises. The
- * answer says which of the two it is. Its size is limited: a larger trace comes in pages, and each page but the last
- * links to the next one (rule D4). When a part of the trace has expired, the answer says so (rule D3).
+ * `GET /api/v1/traces/:traceId`: returns one trace, with the requested consistency or the default of the cluster's
+ * mode. The response reports which consistency was used. A large trace is split into pages, and each page but the last
+ * links to the next (rule D4). The response also reports if part of the trace has expired (rule D3).
  */
 import type { FastifyInstance } from 'fastify';
 import { formatSkippedHeader } from '../../common/archive-faults.ts';
@@ -10,7 +10,7 @@ import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
-import { freshnessHeaders } from './freshness.ts';
+import { buildFreshnessHeaders } from './freshness.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
@@ -28,16 +28,16 @@ export async function traceRoutes(
   );
   const serve = createRouter(server, clock);
   serve(routes.getTrace, async ({ params: { traceId }, query, request }, reply) => {
-    const { consistency: asked, after, asOf: upTo } = query;
-    const sinceMs = clock.monotonicMs();
-    const found = await store
+    const { consistency: requestedConsistency, after, asOf: upTo } = query;
+    const startMs = clock.monotonicMs();
+    const result = await store
       .readsFor(request.principal.services)
-      .read(Buffer.from(traceId, 'hex'), asked, { after, upTo });
-    durations.add(clock.monotonicMs() - sinceMs);
-    const { trace, next, expired, lacksArchive, skippedFiles = [], consistency, release } = found;
-    // A large lookup keeps its turn until the answer is sent.
+      .read(Buffer.from(traceId, 'hex'), requestedConsistency, { after, upTo });
+    durations.add(clock.monotonicMs() - startMs);
+    const { trace, next, expired, lacksArchive, skippedFiles = [], consistency, release } = result;
+    // A large lookup holds its permit until the response has been sent.
     onDisconnect(reply, release);
-    void reply.headers(freshnessHeaders(store.id, found));
+    void reply.headers(buildFreshnessHeaders(store.id, result));
     if (trace === null)
       throw new QuorateError(
         'not-found',
@@ -48,8 +48,11 @@ export async function traceRoutes(
     const wantsJson = !wantsProtobuf(request.headers.accept);
     const body = wantsJson ? await json.encode(trace) : trace;
     if (next !== null) {
-      const same = `${asked === null ? '' : `&consistency=${asked}`}${upTo === null ? '' : `&asOf=${upTo}`}`;
-      void reply.header('link', `</api/v1/traces/${traceId}?after=${textOf(next)}${same}>; rel="next"`);
+      const carriedParameters = `${requestedConsistency === null ? '' : `&consistency=${requestedConsistency}`}${upTo === null ? '' : `&asOf=${upTo}`}`;
+      void reply.header(
+        'link',
+        `</api/v1/traces/${traceId}?after=${formatPageCursor(next)}${carriedParameters}>; rel="next"`,
+      );
     }
     const partial = [
       ...(next === null ? [] : ['page']),
@@ -64,16 +67,17 @@ export async function traceRoutes(
 }
 
 /**
- * The end of a page as a link names it: `42`, or `ORIGIN-42` for a block that is not in the common log yet. At a gateway,
- * ORIGIN names a place in each cluster.
+ * Formats a page cursor: `42`, or `ORIGIN-42` for a block that is not in the Raft log yet. On a gateway, ORIGIN encodes
+ * a position in each cell.
  */
-const textOf = ({ origin, index }: PageEnd): string => (origin === null ? String(index) : `${origin}-${index}`);
+const formatPageCursor = ({ origin, index }: PageEnd): string =>
+  origin === null ? String(index) : `${origin}-${index}`;
 
-/** JSON is the default. A client gets protobuf if its Accept header names it, and does not name JSON first. */
+/** JSON is the default. A client gets protobuf if its Accept header lists it, and does not list JSON first. */
 function wantsProtobuf(accept: string | undefined): boolean {
   const types = accept?.split(',').map((part) => part.split(';')[0]?.trim().toLowerCase()) ?? [];
-  const wanted = types.find(
+  const preferred = types.find(
     (type) => type === 'application/json' || type === protobuf || type === 'application/protobuf',
   );
-  return wanted !== undefined && wanted !== 'application/json';
+  return preferred !== undefined && preferred !== 'application/json';
 }

@@ -1,6 +1,6 @@
 /**
- * `GET /api/v1/turns?q=...`: what AI agents said and did in the traces of a search, the oldest first (docs/agents.md). Each trace is
- * sent before the next one is read, because they can be large.
+ * `GET /api/v1/turns?q=...`: the messages and tool calls of AI agents in the matching traces, oldest first
+ * (docs/agents.md). Traces can be large, so each one is sent before the next is read.
  */
 import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';
@@ -10,87 +10,97 @@ import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { freshnessHeaders } from './freshness.ts';
-import { orderedTraces } from './ordered-traces.ts';
-import { readBytesMax, type SpanReader, type SpanReaders, type SpansRead } from './read-spans.ts';
-import { traceBody } from './search-routes.ts';
-import { openingFound } from './whole-trace.ts';
+import { buildFreshnessHeaders } from './freshness.ts';
+import { findOrderedTraces } from './ordered-traces.ts';
+import { maxReadBytes, type SpanReader, type SpanReaderFactory, type DecodedSpans } from './span-reader.ts';
+import { toFoundTrace } from './search-routes.ts';
+import { openFoundTraces } from './full-trace-reader.ts';
 import { createRouter, bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { resolveSearchScope } from './search-scope.ts';
 
-const turnsMax = 50;
+const maxTurnsPerPage = 50;
 
-interface Page {
-  /** The oldest first. */
+interface TurnPage {
+  /** Oldest first. */
   readonly traces: readonly TraceSummary[];
-  /** So many are on earlier pages. */
-  readonly before: number;
-  readonly isCut: boolean;
+  /** Number of traces on earlier pages. */
+  readonly offset: number;
+  readonly isTruncated: boolean;
 }
 
 interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, QueryDeps {
-  readonly readers: SpanReaders;
+  readonly readers: SpanReaderFactory;
 }
 
 export async function turnRoutes(server: FastifyInstance, { store, clock, json, readers }: TurnOptions): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.listTurns, async ({ query, nowMs, principal, request }, reply) => {
-    const before = query.after;
-    const asked = { ...resolveSearchScope(query, nowMs), after: null, workMs: limits.searchWorkMs };
+    const offset = query.after;
+    const baseRequest = { ...resolveSearchScope(query, nowMs), after: null, workMs: limits.searchWorkMs };
     // `limit` has no effect on this route, but an invalid value is rejected as in a search.
     void bindParameters(routes.searchTraces.query, { ...request.query }, nowMs).limit;
     const reads = store.readsFor(principal.services);
-    // One more says whether there is a next page.
-    const search = { ...asked, limit: Math.min(before + turnsMax + 1, limits.searchResultsMax) };
-    const { traces, isCut, ...freshness } = await orderedTraces('oldest', search, reads, query.consistency);
+    // Fetch one extra trace to determine whether there is a next page.
+    const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
+    const {
+      traces,
+      isCut: isTruncated,
+      ...freshness
+    } = await findOrderedTraces('oldest', search, reads, query.consistency);
     const reader = readers.open();
-    // Once the answer has begun, an error could only break it off.
-    await reader.enter();
-    void reply.headers(freshnessHeaders(store.id, freshness));
-    return sendJsonStream(reply, writingPage(reads, { traces, before, isCut }, { reader, json }), () =>
+    // Acquire the permit now: once the response has started, a timeout could only abort the connection.
+    await reader.acquire();
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    return sendJsonStream(reply, serializePage(reads, { traces, offset, isTruncated }, { reader, json }), () =>
       reader.release(),
     );
   });
 }
 
-async function* writingPage(
+async function* serializePage(
   reads: TraceReads,
-  { traces, before, isCut }: Page,
+  { traces, offset, isTruncated }: TurnPage,
   { reader, json }: { readonly reader: SpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
-  const said = new Conversation();
-  const wanted = traces.slice(before, before + turnsMax);
+  const conversation = new Conversation();
+  const pageTraces = traces.slice(offset, offset + maxTurnsPerPage);
   let count = 0;
   let bytes = 0;
   let separator = '';
   yield '{"turns":[';
-  for await (const { trace } of openingFound(reads, { traces: wanted })) {
-    const summary = wanted[count] as TraceSummary;
+  for await (const { trace } of openFoundTraces(reads, { traces: pageTraces })) {
+    const summary = pageTraces[count] as TraceSummary;
     count += 1;
-    // It has expired since.
+    // The trace has expired since the search.
     if (trace === null) continue;
-    const read = await reader.read(trace);
+    const decoded = await reader.read(trace);
     yield separator;
-    yield* json.toChunks(writingTurn(summary, { ...read, isCut: read.isCut || trace.missing !== null }, said));
+    yield* json.toChunks(
+      serializeTurn(
+        summary,
+        { ...decoded, isTruncated: decoded.isTruncated || trace.gapMessage !== null },
+        conversation,
+      ),
+    );
     separator = ',';
-    bytes += read.bytes;
-    if (bytes >= readBytesMax) break;
+    bytes += decoded.bytes;
+    if (bytes >= maxReadBytes) break;
   }
-  const next = before + count < traces.length ? String(before + count) : null;
-  yield `],"next":${JSON.stringify(next)},"truncated":${isCut}}`;
+  const next = offset + count < traces.length ? String(offset + count) : null;
+  yield `],"next":${JSON.stringify(next)},"truncated":${isTruncated}}`;
 }
 
-/** As `TurnsResponse` says it. */
-function* writingTurn(
+/** Serializes one element of the response's `turns`. */
+function* serializeTurn(
   summary: TraceSummary,
-  { spans, isCut }: SpansRead,
-  said: Conversation,
+  { spans, isTruncated }: DecodedSpans,
+  conversation: Conversation,
 ): Generator<string | void, void, void> {
-  const { steps, ...told } = yield* said.readSteps(spans);
-  // Messages may be missing, whoever has left them out.
-  const about = { ...traceBody(summary), ...told, isPartial: told.isPartial || isCut };
-  yield `${JSON.stringify(about).slice(0, -1)},"steps":[`;
+  const { steps, ...turn } = yield* conversation.readSteps(spans);
+  // Messages may be missing because the sender omitted them, or because the trace was not read completely.
+  const header = { ...toFoundTrace(summary), ...turn, isPartial: turn.isPartial || isTruncated };
+  yield `${JSON.stringify(header).slice(0, -1)},"steps":[`;
   let separator = '';
   for (const step of toTurnSteps(spans, steps)) {
     yield separator + JSON.stringify(step);

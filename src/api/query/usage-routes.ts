@@ -1,6 +1,6 @@
 /**
- * What AI agents used, and what it cost (docs/agents.md): `GET /api/v1/usage?q=...&by=model`, and the prices of models, for
- * `GET /api/v1/prices?model=opal-4`.
+ * The token usage and cost of AI agents (docs/agents.md): `GET /api/v1/usage?q=...&by=model`, and the prices of models
+ * at `GET /api/v1/prices?model=opal-4`.
  */
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
@@ -8,7 +8,7 @@ import type { UsageResponse } from '../../common/api-types.ts';
 import { toCallSelection } from '../../query/analysis/agent-usage.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
-import { freshnessHeaders } from './freshness.ts';
+import { buildFreshnessHeaders } from './freshness.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -25,7 +25,7 @@ export async function usageRoutes(
     if (calls === null) throw badRequest('usage is counted span by span: leave out braces and conditions about traces');
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const { searches } = store.readsFor(principal.services);
-    const asked = {
+    const request = {
       calls,
       steps,
       by,
@@ -33,11 +33,11 @@ export async function usageRoutes(
       defersTotals: query.deferTotals,
     };
     const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.usage(
-      asked,
+      request,
       query.consistency,
     );
-    void reply.headers(freshnessHeaders(store.id, freshness));
-    const answer: UsageResponse = {
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    const response: UsageResponse = {
       usage,
       fromMs: steps.fromMs,
       stepMs: steps.stepMs,
@@ -46,7 +46,7 @@ export async function usageRoutes(
       ...(deferredTraces && { deferredTraces }),
       ...(hasMore ? { more: true } : {}),
     };
-    return answer;
+    return response;
   });
 
   serve(routes.getPrices, async ({ query }) => prices.getPrices(query.model));

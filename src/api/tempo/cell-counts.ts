@@ -9,7 +9,7 @@ import { Packr } from 'msgpackr';
 import { badRequest } from '../../common/errors.ts';
 import { metricsIn } from '../../query/traceql/metrics.ts';
 import type { SeriesCounts } from '../../query/traceql/series.ts';
-import { type Parameters, textIn } from '../query/parameters.ts';
+import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { countIn } from './parameters.ts';
 import type { CountSpans, MetricQuestion, SpanCounts } from './span-counts.ts';
 
@@ -40,8 +40,8 @@ interface AskedCounts {
 }
 
 /** null: the request is for the metric itself. Throws `bad-request`. */
-export const countsIn = (query: Parameters): AskedCounts | null =>
-  textIn(query, 'counts') === null
+export const countsIn = (query: RawParameters): AskedCounts | null =>
+  getStringParameter(query, 'counts') === null
     ? null
     : { metric: countIn(query, 'counts', 0), isByMinute: countIn(query, 'minutes', 0) === 1 };
 

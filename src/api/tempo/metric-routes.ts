@@ -11,8 +11,8 @@ import { areSame, type Grid, type Series } from '../../query/traceql/series.ts';
 import type { Operand } from '../../query/traceql/syntax.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
-import { type Asked, type Parameters, textIn } from '../query/parameters.ts';
+import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
+import { type CompatibilityRequest, type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { anyValue } from './any-value.ts';
 import { countsFor, countsIn, countsType, packCounts } from './cell-counts.ts';
 import { type AskedTime, lengthIn, metricTimeIn, traceqlIn } from './parameters.ts';
@@ -29,7 +29,7 @@ const roundShortStep = 50n * nsPerMs;
 
 export interface MetricOptions extends Pick<ApiOptions, 'clock'>, QueryDeps {
   /** What counts the spans for a request. */
-  readonly countingFor: (request: FastifyRequest<Asked>, question: MetricQuestion) => CountSpans;
+  readonly countingFor: (request: FastifyRequest<CompatibilityRequest>, question: MetricQuestion) => CountSpans;
   /** A gateway tells its cells the steps before it knows whether they count by the minute. */
   readonly isGateway: boolean;
 }
@@ -38,14 +38,17 @@ export async function metricRoutes(
   server: FastifyInstance,
   { clock, store, countingFor, isGateway }: MetricOptions,
 ): Promise<void> {
-  const questionIn = (query: Parameters, gridFor: (time: AskedTime, isByMinute: boolean) => Grid): MetricQuestion => {
-    const { spans, metric } = traceqlIn(textIn(query, 'q') ?? textIn(query, 'query') ?? '');
+  const questionIn = (
+    query: RawParameters,
+    gridFor: (time: AskedTime, isByMinute: boolean) => Grid,
+  ): MetricQuestion => {
+    const { spans, metric } = traceqlIn(getStringParameter(query, 'q') ?? getStringParameter(query, 'query') ?? '');
     if (metric === null) throw badRequest('not a metrics query: end it with a metric such as | rate()');
     const time = metricTimeIn(query, clock.nowMs());
     return { spans, metric, time, gridOf: (isByMinute) => gridFor(time, isByMinute) };
   };
   const answer = async (
-    request: FastifyRequest<Asked>,
+    request: FastifyRequest<CompatibilityRequest>,
     reply: FastifyReply,
     question: MetricQuestion,
     bodyOf: (series: Series) => object,
@@ -55,7 +58,7 @@ export async function metricRoutes(
     const forGateway = countsIn(request.query);
     if (forGateway !== null) {
       const counted = await countsFor(forGateway, question, count);
-      void reply.headers(freshnessHeaders(store.id, counted)).type(countsType);
+      void reply.headers(buildFreshnessHeaders(store.id, counted)).type(countsType);
       return packCounts(counted);
     }
     const found =
@@ -71,18 +74,18 @@ export async function metricRoutes(
   };
   const read = { config: { role: 'read' } } as const;
 
-  server.get<Asked>('/api/metrics/query_range', read, async (request, reply) => {
+  server.get<CompatibilityRequest>('/api/metrics/query_range', read, async (request, reply) => {
     const question = questionIn(request.query, (time, isByMinute) => {
       const asked = stepIn(request.query, time);
       // Whole hours are counted much faster (whole-hours.ts).
-      const isLong = textIn(request.query, 'step') === null && 2n * asked >= nsPerHour;
+      const isLong = getStringParameter(request.query, 'step') === null && 2n * asked >= nsPerHour;
       if (isLong && (isByMinute || isGateway)) return rangeGrid(time, upTo(asked, nsPerHour));
       return rangeGrid(time, isByMinute ? upTo(asked, nsPerMinute) : asked);
     });
     return answer(request, reply, question, rangeBody);
   });
 
-  server.get<Asked>('/api/metrics/query', read, async (request, reply) => {
+  server.get<CompatibilityRequest>('/api/metrics/query', read, async (request, reply) => {
     const question = questionIn(request.query, ({ startNs, endNs }, isByMinute) => {
       const unit = isByMinute ? nsPerMinute : nsPerSecond;
       const afterNs = (startNs / unit) * unit;
@@ -147,8 +150,8 @@ function rangeGrid({ startNs, endNs }: AskedTime, stepNs: bigint): Grid {
 }
 
 /** `step` in ns. */
-function stepIn(query: Parameters, { startNs, endNs }: AskedTime): bigint {
-  const text = textIn(query, 'step');
+function stepIn(query: RawParameters, { startNs, endNs }: AskedTime): bigint {
+  const text = getStringParameter(query, 'step');
   const rangeNs = endNs - startNs;
   if (text === null) {
     const least = rangeNs / samplesByDefault;
@@ -182,7 +185,7 @@ function metricsBody(
 ): object {
   const { time, series, searchedToNs, hasMore, isSample = false, repeated = 0 } = found;
   if ((searchedToNs !== null || isSample) && series.length === 0) throw noneInTime();
-  void reply.headers({ ...freshnessHeaders(node, found), ...repeatedHeaders(repeated) });
+  void reply.headers({ ...buildFreshnessHeaders(node, found), ...buildResentSpansHeader(repeated) });
   if (hasMore) void reply.header('quorate-more', 'series');
   if (isSample) void reply.header('quorate-partial', 'sample');
   return progressBody(reply, found, { fromNs: time.startNs, toNs: time.endNs });

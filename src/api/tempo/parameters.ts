@@ -6,7 +6,7 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import { parseTraceql } from '../../query/traceql/parse.ts';
 import type { TraceqlQuery } from '../../query/traceql/syntax.ts';
 import { durationIn, TraceqlError, unquoted } from '../../query/traceql/tokens.ts';
-import { type Parameters, textIn } from '../query/parameters.ts';
+import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { parseTime } from '../query/time-range.ts';
 
 /** Clocks of the senders may be ahead, by hours too. */
@@ -15,8 +15,8 @@ const tracesByDefault = 20;
 const spansByDefault = 3;
 const spansMax = 100;
 
-export function countIn(query: Parameters, name: string, otherwise: number): number {
-  const text = textIn(query, name);
+export function countIn(query: RawParameters, name: string, otherwise: number): number {
+  const text = getStringParameter(query, name);
   if (text === null) return otherwise;
   if (/^\d{1,12}$/.test(text)) return Number(text);
   throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a whole number`);
@@ -29,15 +29,15 @@ export interface AskedTime {
 }
 
 /** A number whose digits tell its unit, or RFC 3339. null if the parameter is absent, empty or 0. */
-function momentIn(query: Parameters, name: string): bigint | null {
-  const text = textIn(query, name);
+function momentIn(query: RawParameters, name: string): bigint | null {
+  const text = getStringParameter(query, name);
   if (text === null || /^0+$/.test(text)) return null;
   return /^\d{1,8}$/.test(text) ? BigInt(text) * nsPerSecond : parseTime(name, text);
 }
 
 /** `since`: `5m`, or seconds. */
-function sinceIn(query: Parameters): bigint | null {
-  const text = textIn(query, 'since');
+function sinceIn(query: RawParameters): bigint | null {
+  const text = getStringParameter(query, 'since');
   return text === null ? null : lengthIn('since', text);
 }
 
@@ -49,7 +49,7 @@ export function lengthIn(name: string, text: string): bigint {
 }
 
 /** The time of a search, or of a trace: null if nothing about it is said. */
-export function askedTimeIn(query: Parameters, nowMs: number): AskedTime | null {
+export function askedTimeIn(query: RawParameters, nowMs: number): AskedTime | null {
   const [startNs, endNs, since] = [momentIn(query, 'start'), momentIn(query, 'end'), sinceIn(query)];
   if (since !== null) return metricTimeIn(query, nowMs);
   if (startNs === null && endNs === null) return null;
@@ -58,7 +58,7 @@ export function askedTimeIn(query: Parameters, nowMs: number): AskedTime | null 
 }
 
 /** As Tempo does it: the time ends now, and begins `since` before its end, or an hour. */
-export function metricTimeIn(query: Parameters, nowMs: number): AskedTime {
+export function metricTimeIn(query: RawParameters, nowMs: number): AskedTime {
   const nowNs = BigInt(Math.floor(nowMs)) * 1_000_000n;
   const endNs = momentIn(query, 'end') ?? nowNs;
   const startNs =
@@ -68,21 +68,21 @@ export function metricTimeIn(query: Parameters, nowMs: number): AskedTime {
   return inOrder(query, { startNs: startNs < 0n ? 0n : startNs, endNs: isOneSecond ? endNs + nsPerSecond : endNs });
 }
 
-function inOrder(query: Parameters, time: AskedTime): AskedTime {
+function inOrder(query: RawParameters, time: AskedTime): AskedTime {
   if (time.startNs < time.endNs) return time;
-  const [start, end] = [textIn(query, 'start') ?? '', textIn(query, 'end') ?? ''];
+  const [start, end] = [getStringParameter(query, 'start') ?? '', getStringParameter(query, 'end') ?? ''];
   throw badRequest(`start must be before end: received start=${start} end=${end}`);
 }
 
 /** The whole last second counts, so that a span is found at once. Without `start` and `end`: everything. */
-export function timeIn(query: Parameters, nowMs: number): TimeRangeNs {
+export function timeIn(query: RawParameters, nowMs: number): TimeRangeNs {
   const time = askedTimeIn(query, nowMs);
   if (time === null) return { fromNs: 0n, toNs: endOfTimeNs };
   return { fromNs: time.startNs, toNs: (time.endNs / nsPerSecond + 1n) * nsPerSecond - 1n };
 }
 
 /** Traces in the answer, each with `spansIn` spans. */
-export function tracesIn(query: Parameters): number {
+export function tracesIn(query: RawParameters): number {
   const limit = countIn(query, 'limit', tracesByDefault);
   const most = Math.floor(limits.tempoSpansMax / spansIn(query));
   if (limit >= 1 && limit <= most) return limit;
@@ -90,7 +90,7 @@ export function tracesIn(query: Parameters): number {
 }
 
 /** Spans in each set. */
-export function spansIn(query: Parameters): number {
+export function spansIn(query: RawParameters): number {
   const spans = countIn(query, 'spss', 0);
   if (spans <= spansMax) return spans === 0 ? spansByDefault : spans;
   throw badRequest(`spss is at most ${spansMax}, not ${spans}`);
@@ -106,11 +106,11 @@ export function traceqlIn(text: string): TraceqlQuery {
 }
 
 /** The form of requests before TraceQL: `tags=key=value`, `minDuration` and `maxDuration`. null: they are absent. */
-export function oldFormIn(query: Parameters): string | null {
-  const tags = textIn(query, 'tags');
+export function oldFormIn(query: RawParameters): string | null {
+  const tags = getStringParameter(query, 'tags');
   const conditions = tags === null ? plainTagsIn(query) : tagsIn(tags);
   for (const [name, sign] of [['minDuration', '>='] as const, ['maxDuration', '<='] as const]) {
-    const text = textIn(query, name);
+    const text = getStringParameter(query, name);
     if (text === null) continue;
     if (!/^(?:\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h))+$/.test(text))
       throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a duration such as 100ms`);
@@ -122,10 +122,10 @@ export function oldFormIn(query: Parameters): string | null {
 const ownNames = ['q', 'tags', 'minDuration', 'maxDuration', 'limit', 'spss', 'start', 'end', 'since', 'consistency'];
 
 /** The first versions of Grafana sent each tag as a parameter, and never a time. */
-function plainTagsIn(query: Parameters): string[] {
-  if (['start', 'end', 'since'].some((name) => textIn(query, name) !== null)) return [];
+function plainTagsIn(query: RawParameters): string[] {
+  if (['start', 'end', 'since'].some((name) => getStringParameter(query, name) !== null)) return [];
   return Object.keys(query).flatMap((name) => {
-    const value = ownNames.includes(name) ? null : textIn(query, name);
+    const value = ownNames.includes(name) ? null : getStringParameter(query, name);
     return value === null ? [] : [conditionFor(name, value)];
   });
 }

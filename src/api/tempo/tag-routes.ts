@@ -12,13 +12,13 @@ import { TraceqlError } from '../../query/traceql/tokens.ts';
 import { exactCondition, translate } from '../../query/traceql/translate.ts';
 import { finishedCondition } from '../../query/traceql/unfinished.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { freshnessHeaders } from '../query/freshness.ts';
-import { type Parameters, textIn } from '../query/parameters.ts';
+import { buildFreshnessHeaders } from '../query/freshness.ts';
+import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { markPartial } from '../query/partial-list.ts';
 import { countIn, timeIn } from './parameters.ts';
 
 interface Asked {
-  Querystring: Parameters;
+  Querystring: RawParameters;
 }
 interface AskedTag extends Asked {
   Params: { tag?: string; '*'?: string };
@@ -60,7 +60,7 @@ export async function tagRoutes(
   { clock, store }: Pick<ApiOptions, 'clock' | 'store'>,
 ): Promise<void> {
   const namesFor = async ({ query, principal }: FastifyRequest<Asked>, reply: FastifyReply) => {
-    const scope = textIn(query, 'scope') ?? 'none';
+    const scope = getStringParameter(query, 'scope') ?? 'none';
     if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope}: it must be one of ${scopes.join(', ')}`);
     const time = timeIn(query, clock.nowMs());
     const limit = listLimit(query);
@@ -98,20 +98,20 @@ export async function tagRoutes(
 
   server.get<Asked>('/api/v2/search/tags', read, async (request, reply) => {
     const { scopes: found, ...freshness } = await namesFor(request, reply);
-    void reply.headers(freshnessHeaders(store.id, freshness));
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
     return { scopes: found, metrics: {} };
   });
   server.get<Asked>('/api/search/tags', read, async (request, reply) => {
     const { scopes: found, ...freshness } = await namesFor(request, reply);
-    void reply.headers(freshnessHeaders(store.id, freshness));
-    const isAsked = textIn(request.query, 'scope') === 'intrinsic';
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    const isAsked = getStringParameter(request.query, 'scope') === 'intrinsic';
     const tags = found.filter(({ name }) => isAsked || name !== 'intrinsic').flatMap((scope) => scope.tags);
     return { tagNames: [...new Set(tags)].toSorted(), metrics: {} };
   });
-  serveValues<Parameters>(server, '/api/v2/search/tag', async (tag, request, reply) => {
+  serveValues<RawParameters>(server, '/api/v2/search/tag', async (tag, request, reply) => {
     const fields = fieldsIn(tag);
     const { values, ...freshness } = await valuesFor(request, reply, fields);
-    void reply.headers(freshnessHeaders(store.id, freshness));
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
     const isWord = fields.some(({ type }) => type === 'status' || type === 'kind');
     const tagValuesBody = values.map((value) => ({
       type: isWord ? 'keyword' : typeNames[typeof value],
@@ -119,14 +119,14 @@ export async function tagRoutes(
     }));
     return { tagValues: tagValuesBody.toSorted((one, other) => (one.value < other.value ? -1 : 1)), metrics: {} };
   });
-  serveValues<Parameters>(server, '/api/search/tag', async (tag, request, reply) => {
+  serveValues<RawParameters>(server, '/api/search/tag', async (tag, request, reply) => {
     const isStatus = tag === 'status.code';
     const fields =
       isStatus || Object.hasOwn(intrinsics, tag)
         ? fieldsIn(isStatus ? 'status' : tag)
         : spellings(tag).map(attributeNamed);
     const { values, ...freshness } = await valuesFor(request, reply, fields);
-    void reply.headers(freshnessHeaders(store.id, freshness));
+    void reply.headers(buildFreshnessHeaders(store.id, freshness));
     // The number of a status is its place in the list.
     const codes = isStatus ? statuses.map((_, code) => String(code)) : [];
     return { tagValues: [...new Set([...codes, ...values.map(textOf)])].toSorted(), metrics: {} };
@@ -145,11 +145,11 @@ const typeNames: Readonly<Record<string, string>> = {
 const textOf = (value: Scalar): string =>
   typeof value === 'number' && Number.isInteger(value) ? `${value}.0` : String(value);
 
-const listLimit = (query: Parameters): number => Math.min(listMax, countIn(query, 'limit', listMax) || listMax);
+const listLimit = (query: RawParameters): number => Math.min(listMax, countIn(query, 'limit', listMax) || listMax);
 
 /** The condition in `q`, as far as it is finished: it comes with every key stroke. */
-function conditionIn(query: Parameters): SpanCondition | null {
-  const text = textIn(query, 'q');
+function conditionIn(query: RawParameters): SpanCondition | null {
+  const text = getStringParameter(query, 'q');
   const condition = text === null ? null : finishedCondition(text);
   return condition && (exactCondition(condition) ?? translate(condition).condition);
 }

@@ -13,8 +13,8 @@ import { limits } from '../../common/limits.ts';
 import { findTraces } from '../../query/traceql/find-traces.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { freshnessHeaders } from '../query/freshness.ts';
-import { type Asked, textIn } from '../query/parameters.ts';
+import { buildFreshnessHeaders } from '../query/freshness.ts';
+import { type CompatibilityRequest, getStringParameter } from '../query/parameters.ts';
 import { metricRoutes } from './metric-routes.ts';
 import { oldFormIn, spansIn, timeIn, traceqlIn, tracesIn } from './parameters.ts';
 import { noneInTime, progressBody } from './progress.ts';
@@ -55,9 +55,9 @@ export async function tempoTraceRoutes(
   server.get('/api/status/buildinfo', open, async () => ({ version: spokenVersion }));
   await traceByIdRoutes(server, options);
 
-  server.get<Asked>('/api/search', read, async ({ query, principal }, reply) => {
-    const text = textIn(query, 'q');
-    if (text !== null && textIn(query, 'tags') !== null)
+  server.get<CompatibilityRequest>('/api/search', read, async ({ query, principal }, reply) => {
+    const text = getStringParameter(query, 'q');
+    if (text !== null && getStringParameter(query, 'tags') !== null)
       throw badRequest('tags is the old form of q: give only one of them');
     const asked = traceqlIn(text ?? oldFormIn(query) ?? '');
     if (asked.metric !== null) throw badRequest('this query asks for a metric: use /api/metrics/query_range');
@@ -70,7 +70,7 @@ export async function tempoTraceRoutes(
     const { searches } = store.readsFor(principal.services);
     const found = await searches.within(limits.searchStreamMs, null, (means) => findTraces(search, means));
     if (found.searchedToNs !== null && found.traces.length === 0) throw noneInTime();
-    void reply.headers(freshnessHeaders(store.id, found));
+    void reply.headers(buildFreshnessHeaders(store.id, found));
     return {
       traces: found.traces.map((trace) => traceBody(trace, text !== null)),
       metrics: progressBody(reply, found, search.time),

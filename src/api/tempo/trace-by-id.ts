@@ -10,9 +10,9 @@ import type { PageEnd } from '../../service/lookup.ts';
 import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
-import { freshnessHeaders } from '../query/freshness.ts';
-import { type Asked, parseTraceId } from '../query/parameters.ts';
-import { describeArchiveGap } from '../query/whole-trace.ts';
+import { buildFreshnessHeaders } from '../query/freshness.ts';
+import { type CompatibilityRequest, parseTraceId } from '../query/parameters.ts';
+import { describeArchiveGap } from '../query/full-trace-reader.ts';
 import { askedTimeIn } from './parameters.ts';
 
 /** `partial` status of Tempo's TraceByIDResponse. */
@@ -21,14 +21,18 @@ export async function traceByIdRoutes(
   server: FastifyInstance,
   { clock, json, store }: Pick<ApiOptions, 'clock' | 'json'> & QueryDeps,
 ): Promise<void> {
-  const answer = async (request: FastifyRequest<Asked>, reply: FastifyReply, isV2: boolean): Promise<FastifyReply> => {
+  const answer = async (
+    request: FastifyRequest<CompatibilityRequest>,
+    reply: FastifyReply,
+    isV2: boolean,
+  ): Promise<FastifyReply> => {
     const { params, query, principal } = request;
     // A trace is shown whole, whatever part of it the range covers.
     askedTimeIn(query, clock.nowMs());
     const id = parseTraceId(params.traceId);
     const found = await wholeTrace(store.readsFor(principal.services), Buffer.from(id, 'hex'));
     onDisconnect(reply, found.last.release);
-    void reply.headers(freshnessHeaders(store.id, found.last));
+    void reply.headers(buildFreshnessHeaders(store.id, found.last));
     const { trace, missing } = found;
     if (missing !== null) void reply.header('quorate-partial', missing.word);
     if (trace.length === 0 && !isV2) throw new QuorateError('not-found', `no span of trace ${id} is stored`);
@@ -43,8 +47,8 @@ export async function traceByIdRoutes(
     return sendStream(reply, wrapped(chunks, isV2 ? null : 'batches', prefix, suffix));
   };
   const read = { config: { role: 'read' } } as const;
-  server.get<Asked>('/api/v2/traces/:traceId', read, (request, reply) => answer(request, reply, true));
-  server.get<Asked>('/api/traces/:traceId', read, (request, reply) => answer(request, reply, false));
+  server.get<CompatibilityRequest>('/api/v2/traces/:traceId', read, (request, reply) => answer(request, reply, true));
+  server.get<CompatibilityRequest>('/api/traces/:traceId', read, (request, reply) => answer(request, reply, false));
 }
 
 interface Missing {

@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import { asIndex, asNodeId, isNodeId, type LogIndex, modes, type NodeId } from '../../raft/types.ts';
 import { parseTicket } from '../admin/ticket.ts';
 import { parseDeletionCondition, parseDeletionRequest } from '../deletion/deletion-request.ts';
-import { type Parameters, parseTraceId } from '../query/parameters.ts';
+import { type RawParameters, parseTraceId } from '../query/parameters.ts';
 import { logIndexSchema, optionalBoolean, optionalString, timeFormats, validate } from './fields.ts';
 import type { RequestBody } from './route.ts';
 
@@ -30,9 +30,9 @@ const declareBody = <Schema extends z.ZodType, Value>(
 ): RequestBody<Value> => ({ schema, parse: (body, nowMs) => parse(body, schema, nowMs) });
 
 /** Checks only that `body` is an object without unknown keys, for bodies whose fields have error messages of their own. */
-function requireKnownKeys(body: unknown, { shape }: z.ZodObject, message: string): Parameters {
+function requireKnownKeys(body: unknown, { shape }: z.ZodObject, message: string): RawParameters {
   const isObject = typeof body === 'object' && body !== null && !Array.isArray(body);
-  if (isObject && Object.keys(body).every((key) => Object.hasOwn(shape, key))) return body as Parameters;
+  if (isObject && Object.keys(body).every((key) => Object.hasOwn(shape, key))) return body as RawParameters;
   throw badRequest(message);
 }
 
@@ -89,7 +89,7 @@ export const successor = declareBody(
 export const stopRequest = declareBody(
   z.strictObject({ all: optionalBoolean.describe('Permit all nodes to stop, not only this one.') }).optional(),
   (body) => {
-    const { all = false, ...others } = (body ?? {}) as Parameters;
+    const { all = false, ...others } = (body ?? {}) as RawParameters;
     if (typeof all === 'boolean' && Object.keys(others).length === 0) return { all };
     throw badRequest('the body must be {}, or {"all": true} to let all nodes stop');
   },

@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { parseTicket } from '../admin/ticket.ts';
 import { parseOptionalTicket } from '../deletion/deletion-request.ts';
-import { givenIn, integerIn, parseLogIndex, textIn } from '../query/parameters.ts';
+import { getRawParameter, getIntegerParameter, parseLogIndex, getStringParameter } from '../query/parameters.ts';
 import * as bodies from './admin-bodies.ts';
 import {
   consistencySchema,
@@ -15,7 +15,7 @@ import {
   optionalLogIndex,
   optionalString,
   pathSegment,
-  text,
+  stringField,
   traceId,
   unused,
 } from './fields.ts';
@@ -36,8 +36,8 @@ export const scopeReasons = {
 } as const;
 
 const notAudited = { isAudited: false } as const;
-/** The gateway reads it from the URL that it forwards. */
-const cell = text(
+/** The gateway reads this parameter from the URL that it forwards. */
+const cell = stringField(
   'On a gateway with several cells, the cell that serves the request. A node ignores it. Without it, holds, checkpoints and proofs cover all cells, other reads go to the first cell, and other changes are rejected.',
 );
 const consistency = field(
@@ -50,7 +50,7 @@ const booleanOption = (name: 'force' | 'acceptLoss' | 'inPlace') =>
 
 const status = { method: 'GET', role: 'read', gateway: 'forward', audit: notAudited } as const;
 const adminRead = { method: 'GET', role: 'admin', gateway: 'forward', query: { cell } } as const;
-const change = { ...adminRead, method: 'POST', bodyBytesMax: limits.adminBodyBytesMax } as const;
+const change = { ...adminRead, method: 'POST', maxBodyBytes: limits.adminBodyBytesMax } as const;
 const holds = {
   gateway: 'fan-out',
   requiresAllServices: scopeReasons.wholeTraces,
@@ -149,7 +149,7 @@ export const adminRoutes = {
       after: {
         schema: z.string().regex(bodies.sha256Pattern).optional().describe('The `next` cursor of the previous page.'),
         parse: (source, name) => {
-          const cursor = givenIn(source, name);
+          const cursor = getRawParameter(source, name);
           if (cursor === null || bodies.sha256Pattern.test(cursor)) return cursor;
           throw badRequest('after is not the start of a page: take it from `next` of the previous page');
         },
@@ -229,7 +229,7 @@ export const adminRoutes = {
       ticket: {
         schema: optionalString.describe('The ticket of the hold. Required if the trace has several holds.'),
         parse: (source, name) => {
-          const ticket = givenIn(source, name);
+          const ticket = getRawParameter(source, name);
           return ticket === null ? null : parseTicket(ticket);
         },
       },
@@ -293,7 +293,7 @@ export const adminRoutes = {
     summary: 'Count the traces that a deletion would remove',
     audit: { readsSpans: true },
     body: bodies.deletionCondition,
-    bodyBytesMax: limits.adminBodyBytesMax,
+    maxBodyBytes: limits.adminBodyBytesMax,
     response: {
       description:
         'The totals. As NDJSON, each line has more trace IDs and the totals so far, and the last line has only the totals.',
@@ -309,15 +309,15 @@ export const adminRoutes = {
     query: {
       spans: {
         schema: z.int().min(0).default(0).describe('With a binary body, the number of spans in the traces.'),
-        parse: (source, name) => integerIn(source, name) ?? 0,
+        parse: (source, name) => getIntegerParameter(source, name) ?? 0,
       },
       ticket: {
         schema: optionalString.describe('With a binary body, the reason for the deletion, such as a case number.'),
-        parse: (source, name) => parseOptionalTicket(textIn(source, name)),
+        parse: (source, name) => parseOptionalTicket(getStringParameter(source, name)),
       },
     },
     body: bodies.deletionRequest,
-    bodyBytesMax: limits.deletionTracesMax * traceIdBytes,
+    maxBodyBytes: limits.deletionTracesMax * traceIdBytes,
     response: { description: 'The deletion. Its traces are already hidden from all reads.', json: 'deletionResult' },
   },
   listDeletions: {

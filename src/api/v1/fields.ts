@@ -2,8 +2,8 @@
 import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { parseConsistency } from '../query/freshness.ts';
-import { booleanIn, givenIn, parseLogIndex, parseTraceId } from '../query/parameters.ts';
-import { parseQueryText } from '../query/query-text.ts';
+import { getBooleanParameter, getRawParameter, parseLogIndex, parseTraceId } from '../query/parameters.ts';
+import { parseQueryParameter } from '../query/query-parameter.ts';
 import { parseDuration, parseOptionalTime, parseStepLength, parseTime } from '../query/time-range.ts';
 import type { Field } from './route.ts';
 
@@ -29,27 +29,27 @@ export const logIndexSchema = z.int().min(0);
 
 export const pathSegment = (description: string): Field<string> => field(z.string(), description, String);
 
-/** Null if absent. */
-export const text = (description: string): Field<string | null> => ({
+/** A string parameter. Its value is null if it is absent. */
+export const stringField = (description: string): Field<string | null> => ({
   schema: optionalString.describe(description),
-  parse: givenIn,
+  parse: getRawParameter,
 });
 
-/** Also accepts 1 and 0. */
-export const flag = (description: string): Field<boolean> => ({
+/** A boolean parameter that also accepts 1 and 0. */
+export const booleanField = (description: string): Field<boolean> => ({
   schema: optionalBoolean.describe(description),
-  parse: booleanIn,
+  parse: getBooleanParameter,
 });
 
-/** A flag that is either `true` or absent. */
-export const trueOnly = (description: string): Field<boolean> =>
+/** A boolean parameter that is either `true` or absent. */
+export const trueOnlyField = (description: string): Field<boolean> =>
   field(z.literal(true).optional(), description, (value, name) => {
     if (value === undefined || value === 'true') return value === 'true';
     throw badRequest(`${name} must be true: leave it out, or correct it`);
   });
 
 /** The first of `values` is the default. */
-export function choice<const Values extends readonly [string, ...string[]]>(
+export function enumField<const Values extends readonly [string, ...string[]]>(
   values: Values,
   description: string,
 ): Field<Values[number]> {
@@ -60,31 +60,34 @@ export function choice<const Values extends readonly [string, ...string[]]>(
   );
 }
 
-/** A flag that is `true`, `false` or absent. */
-export const strictFlag = (byDefault: boolean, description: string): Field<boolean> =>
-  field(z.boolean().default(byDefault), description, (value, name) => {
-    if (value === undefined) return byDefault;
+/** A boolean parameter that accepts only `true` and `false`. */
+export const strictBooleanField = (defaultValue: boolean, description: string): Field<boolean> =>
+  field(z.boolean().default(defaultValue), description, (value, name) => {
+    if (value === undefined) return defaultValue;
     if (value === 'true' || value === 'false') return value === 'true';
     throw badRequest(`${name} must be true or false: correct it, or leave it out`);
   });
 
-export const positiveInteger = (byDefault: number, max: number, description: string): Field<number> => ({
-  schema: z.int().min(1).max(max).default(byDefault).describe(description),
+export const positiveInteger = (defaultValue: number, max: number, description: string): Field<number> => ({
+  schema: z.int().min(1).max(max).default(defaultValue).describe(description),
   parse: (source, name) => {
-    const value = givenIn(source, name);
-    if (value === null) return byDefault;
+    const value = getRawParameter(source, name);
+    if (value === null) return defaultValue;
     if (/^[1-9]\d{0,8}$/.test(value) && Number(value) <= max) return Number(value);
     throw badRequest(`${name} must be a number from 1 to ${max}, not "${value.slice(0, 64)}"`);
   },
 });
 
-/** Null if absent. */
+/** A log index parameter. Its value is null if it is absent. */
 export const optionalLogIndex = (description: string, formatError: (value: unknown) => string) =>
   field(logIndexSchema.optional(), description, (value) =>
     value === undefined ? null : parseLogIndex(value, formatError(value)),
   );
 
-/** For parameters that clients send to a whole family of routes, such as `consistency` from the web UI. */
+/**
+ * A parameter that is accepted but ignored, because clients send it to a whole family of routes, as the web UI does
+ * with `consistency`.
+ */
 export const unused: Field<undefined> = { schema: optionalString, parse: () => undefined, isUnused: true };
 
 export const traceId = field(
@@ -96,7 +99,7 @@ export const traceId = field(
 export const q = field(
   optionalString,
   'A query in the search language, such as `service:checkout error >200ms`. By default, everything matches.',
-  parseQueryText,
+  parseQueryParameter,
 );
 
 export const consistencySchema = z.enum(['linearizable', 'stale']).optional();

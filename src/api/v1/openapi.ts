@@ -121,19 +121,19 @@ function buildRequestBody({ schema, binary }: RequestBody): object {
 
 const binarySchema = { type: 'string', format: 'binary' };
 const formatComponentName = (name: string): string => name.charAt(0).toUpperCase() + name.slice(1);
-const refer = (name: SchemaName): object => ({ $ref: `#/components/schemas/${formatComponentName(name)}` });
+const toSchemaRef = (name: SchemaName): object => ({ $ref: `#/components/schemas/${formatComponentName(name)}` });
 
 function buildResponse({ description, json, eventBatch, lines, events, binary, headers = {} }: RouteResponse): object {
   // OpenAPI 3.1 cannot describe the items of a stream. An extension refers to the schema of one line or event.
-  const stream = (name: SchemaName): object => ({ schema: { type: 'string' }, 'x-item-schema': refer(name) });
+  const stream = (name: SchemaName): object => ({ schema: { type: 'string' }, 'x-item-schema': toSchemaRef(name) });
   return {
     description,
     headers: Object.fromEntries(
       Object.entries(headers).map(([name, text]) => [name, { description: text, schema: { type: 'string' } }]),
     ),
     content: {
-      ...(json !== undefined && { 'application/json': { schema: refer(json) } }),
-      ...(eventBatch !== undefined && { 'application/cloudevents-batch+json': { schema: refer(eventBatch) } }),
+      ...(json !== undefined && { 'application/json': { schema: toSchemaRef(json) } }),
+      ...(eventBatch !== undefined && { 'application/cloudevents-batch+json': { schema: toSchemaRef(eventBatch) } }),
       ...(lines !== undefined && { 'application/x-ndjson': stream(lines) }),
       ...(events !== undefined && { 'text/event-stream': stream(events) }),
       ...(binary !== undefined && { [binary]: { schema: binarySchema } }),
@@ -150,7 +150,7 @@ function buildErrorResponse(status: number): object {
   return {
     description: `${errorDescriptions[status]} Error codes: ${codes.map((code) => `\`${code}\``).join(', ')}.`,
     ...(codes.some((code) => errorCodes[code].retryable) && { headers: { 'Retry-After': retryAfter } }),
-    content: { 'application/json': { schema: refer('errorResponse') } },
+    content: { 'application/json': { schema: toSchemaRef('errorResponse') } },
   };
 }
 

@@ -5,15 +5,22 @@ import { limits } from '../../common/limits.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { PageEnd } from '../../service/lookup.ts';
-import { allIn, givenIn, integerIn, type Parameters, requiredIn, textIn } from '../query/parameters.ts';
-import { parseQueryText } from '../query/query-text.ts';
+import {
+  getRepeatedParameter,
+  getRawParameter,
+  getIntegerParameter,
+  type RawParameters,
+  getRequiredParameter,
+  getStringParameter,
+} from '../query/parameters.ts';
+import { parseQueryParameter } from '../query/query-parameter.ts';
 import { parseTime } from '../query/time-range.ts';
 import {
-  choice,
+  enumField,
   consistency,
   durationRange,
   field,
-  flag,
+  booleanField,
   nodeHeader,
   optionalBoolean,
   optionalLogIndex,
@@ -23,31 +30,31 @@ import {
   q,
   readHeaders,
   searchRange,
-  strictFlag,
-  text,
+  strictBooleanField,
+  stringField,
   timeFormats,
   timeRange,
   timeSeries,
   traceId,
-  trueOnly,
+  trueOnlyField,
   unused,
 } from './fields.ts';
 import type { Route } from './route.ts';
 
-const searchLimitDefault = 20;
-const columnsMax = 8;
-const matchingMax = 1_000;
-const hopsMax = 10;
+const defaultSearchLimit = 20;
+const maxColumns = 8;
+const maxMatchingSpans = 1_000;
+const maxHops = 10;
 
 const read = { method: 'GET', role: 'read', gateway: 'merge' } as const;
-/** A span for a request that follows the log would itself be an event. */
+/** Streams are not traced, because the span of a request that follows the log would itself be an event. */
 const stream = { ...read, audit: { isTraced: false } } as const;
 
 const service = pathSegment('The name of the service.');
-const serviceFilter = text('Include only the spans of this service.');
+const serviceFilter = stringField('Include only the spans of this service.');
 const listLimit = positiveInteger(100, 1_000, 'The maximum number of results.');
-/** `namedPlace` reads it, because the `Last-Event-ID` header takes precedence. */
-const eventCursor = text(
+/** Read by `getEventCursor` instead of the parser, because the `Last-Event-ID` header takes precedence. */
+const eventCursor = stringField(
   'Resume after the event with this ID, or start at the oldest retained entry with `0`. By default, only new spans are reported. The `Last-Event-ID` header takes precedence.',
 );
 
@@ -84,7 +91,7 @@ export const readRoutes = {
     query: {
       q,
       limit: field(
-        z.int().min(1).max(limits.searchResultsMax).default(searchLimitDefault),
+        z.int().min(1).max(limits.searchResultsMax).default(defaultSearchLimit),
         'The maximum number of traces on a page.',
         parseSearchLimit,
       ),
@@ -93,22 +100,22 @@ export const readRoutes = {
         throw badRequest('after must be given once: take it from `next` of the page before');
       }),
       ...durationRange,
-      order: choice(
+      order: enumField(
         ['newest', 'oldest', 'longest'],
         'The sort order. `oldest` and `longest` return a single page, and cannot be combined with `after` or `archive`.',
       ),
       columns: field(
         optionalString,
-        `A comma-separated list of up to ${columnsMax} attributes whose values are added to each trace.`,
+        `A comma-separated list of up to ${maxColumns} attributes whose values are added to each trace.`,
         parseColumns,
       ),
       matching: field(
-        z.int().min(1).max(matchingMax).optional(),
+        z.int().min(1).max(maxMatchingSpans).optional(),
         'Add up to this many matching spans to each trace.',
         parseMatching,
       ),
-      turns: flag('Add a summary of what an AI agent did to each trace.'),
-      archive: strictFlag(false, 'Also search the archive, which takes longer.'),
+      turns: booleanField('Add a summary of what an AI agent did to each trace.'),
+      archive: strictBooleanField(false, 'Also search the archive, which takes longer.'),
       ...searchRange,
     },
     response: {
@@ -133,13 +140,13 @@ export const readRoutes = {
     query: {
       q,
       ...durationRange,
-      slow: trueOnly('Compare the slowest 5% of each operation with other calls of the same operation.'),
-      failed: trueOnly('Compare failed calls with other calls of the same operation.'),
-      alike: trueOnly('Restrict the baseline to traces with the same operations as the selected ones.'),
+      slow: trueOnlyField('Compare the slowest 5% of each operation with other calls of the same operation.'),
+      failed: trueOnlyField('Compare failed calls with other calls of the same operation.'),
+      alike: trueOnlyField('Restrict the baseline to traces with the same operations as the selected ones.'),
       against: field(
         optionalString,
         'A query for the baseline traces. By default, the baseline consists of the traces that were not selected.',
-        (value) => (value === undefined ? null : parseQueryText(value)),
+        (value) => (value === undefined ? null : parseQueryParameter(value)),
       ),
       ...timeRange,
     },
@@ -167,7 +174,8 @@ export const readRoutes = {
           .string()
           .min(1)
           .describe('An attribute, or one of `service`, `version`, `operation`, `to`, `kind` and `status`.'),
-        parse: (source, name) => requiredIn(source, name, 'a field such as service, or an attribute such as tenant.id'),
+        parse: (source, name) =>
+          getRequiredParameter(source, name, 'a field such as service, or an attribute such as tenant.id'),
       },
       q,
       limit: positiveInteger(100, limits.statisticsSeriesMax, 'The maximum number of groups.'),
@@ -197,7 +205,7 @@ export const readRoutes = {
         schema: z.enum(usageKeys).default('model').describe('What to group the calls by.'),
         parse: parseUsageKey,
       },
-      deferTotals: flag(
+      deferTotals: booleanField(
         'Leave out the totals that agents report, and list their traces in `deferredTraces`. Gateways use it to avoid counting tokens twice.',
       ),
       q,
@@ -213,7 +221,7 @@ export const readRoutes = {
       model: {
         schema: z.array(z.string()).min(1).describe('The name of a model. Repeat the parameter for several models.'),
         parse: (source, name) => {
-          const models = allIn(source, name);
+          const models = getRepeatedParameter(source, name);
           if (models.length > 0) return models;
           throw badRequest('the parameter model is missing: give the name of a model, or several');
         },
@@ -231,7 +239,7 @@ export const readRoutes = {
       at: {
         schema: optionalString.describe(`Use the hour around this time instead of \`from\` and \`to\`. ${timeFormats}`),
         parse: (source, name, nowMs) => {
-          const value = givenIn(source, name);
+          const value = getRawParameter(source, name);
           return value === null ? null : parseTime(name, value, nowMs);
         },
       },
@@ -244,7 +252,7 @@ export const readRoutes = {
     path: '/api/v1/services',
     summary: 'List services with their request rate, errors and latency',
     query: {
-      by: choice(['service', 'address'], '`address` returns a series for each service and address that it calls.'),
+      by: enumField(['service', 'address'], '`address` returns a series for each service and address that it calls.'),
       ...timeSeries,
     },
     response: {
@@ -259,7 +267,7 @@ export const readRoutes = {
     summary: 'Get the rate, errors and duration (RED metrics) of a service',
     params: { service },
     query: {
-      by: choice(
+      by: enumField(
         ['operation', 'call', 'service', 'version'],
         'Return a series for each operation, for each operation and called address (`call`), for the whole service, or for each version.',
       ),
@@ -289,7 +297,7 @@ export const readRoutes = {
     params: { key: pathSegment('The name of the attribute.') },
     query: {
       service: serviceFilter,
-      prefix: text('Include only values that start with this string.'),
+      prefix: stringField('Include only values that start with this string.'),
       limit: listLimit,
       ...timeRange,
     },
@@ -300,7 +308,7 @@ export const readRoutes = {
     path: '/api/v1/conditions',
     summary: 'Suggest query conditions for a search term',
     query: {
-      text: text('The term to find among service names, operation names and attribute values.'),
+      text: stringField('The term to find among service names, operation names and attribute values.'),
       limit: listLimit,
       ...timeRange,
     },
@@ -311,9 +319,9 @@ export const readRoutes = {
     path: '/api/v1/map',
     summary: 'Get the service dependency map',
     query: {
-      at: text('Return only the neighborhood of the node with this name.'),
-      hops: positiveInteger(1, hopsMax, 'The radius of the neighborhood of `at`, in calls.'),
-      addresses: strictFlag(
+      at: stringField('Return only the neighborhood of the node with this name.'),
+      hops: positiveInteger(1, maxHops, 'The radius of the neighborhood of `at`, in calls.'),
+      addresses: strictBooleanField(
         true,
         'If false, return only the calls whose callers record no address, and ignore `at` and `hops`. Gateways use this.',
       ),
@@ -374,7 +382,9 @@ export const readRoutes = {
   },
 } as const satisfies Record<string, Route>;
 
-/** A cursor is the last block of the previous page: `42`, or `ORIGIN-42` for a block that is not in the shared log yet. */
+/**
+ * A cursor is the last block of the previous page: `42`, or `ORIGIN-42` for a block that is not in the Raft log yet.
+ */
 function parseTraceCursor(value: unknown): PageEnd | null {
   if (value === undefined) return null;
   const [, origin = null, digits] =
@@ -393,37 +403,37 @@ function parseCount(value: unknown, max: number): number | null {
 }
 
 function parseSearchLimit(value: unknown): number {
-  const limit = value === undefined ? searchLimitDefault : parseCount(value, limits.searchResultsMax);
+  const limit = value === undefined ? defaultSearchLimit : parseCount(value, limits.searchResultsMax);
   if (limit !== null) return limit;
   throw badRequest(`limit must be a number from 1 to ${limits.searchResultsMax}`);
 }
 
 /** Returns 0 if no spans are requested. */
 function parseMatching(value: unknown): number {
-  const count = value === undefined || value === '' ? 0 : parseCount(value, matchingMax);
+  const count = value === undefined || value === '' ? 0 : parseCount(value, maxMatchingSpans);
   if (count !== null) return count;
-  throw badRequest(`matching must be a number of spans from 1 to ${matchingMax}`);
+  throw badRequest(`matching must be a number of spans from 1 to ${maxMatchingSpans}`);
 }
 
 function parseColumns(value: unknown): readonly string[] {
   if (value === undefined || value === '') return [];
   const names = typeof value === 'string' ? value.split(',').filter((name) => name !== '') : [];
-  if (names.length > 0 && names.length <= columnsMax) return names;
-  throw badRequest(`columns must be up to ${columnsMax} attributes, as in columns=tenant.id,http.route`);
+  if (names.length > 0 && names.length <= maxColumns) return names;
+  throw badRequest(`columns must be up to ${maxColumns} attributes, as in columns=tenant.id,http.route`);
 }
 
 /** Returns the number of traces on earlier pages. */
-function parseTurnOffset(source: Parameters, name: string): number {
-  const offset = integerIn(source, name) ?? 0;
+function parseTurnOffset(source: RawParameters, name: string): number {
+  const offset = getIntegerParameter(source, name) ?? 0;
   if (offset >= 0 && offset < limits.searchResultsMax) return offset;
   throw badRequest(
     `after must be \`next\` of the page before, and less than ${limits.searchResultsMax}: for later traces, ask with a later from`,
   );
 }
 
-function parseUsageKey(source: Parameters, name: string): (typeof usageKeys)[number] {
-  const value = textIn(source, name) ?? 'model';
-  const key = usageKeys.find((known) => known === value);
+function parseUsageKey(source: RawParameters, name: string): (typeof usageKeys)[number] {
+  const value = getStringParameter(source, name) ?? 'model';
+  const key = usageKeys.find((candidate) => candidate === value);
   if (key !== undefined) return key;
   throw badRequest(`by must be one of ${usageKeys.join(', ')}: correct it, or leave it out`);
 }

@@ -7,7 +7,7 @@ import type { z } from 'zod';
 import { QuorateError } from '../../common/errors.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
-import type { Parameters } from '../query/parameters.ts';
+import type { RawParameters } from '../query/parameters.ts';
 import type * as schemas from './schemas/index.ts';
 import type { Json } from './schemas/object.ts';
 
@@ -16,7 +16,7 @@ export interface Field<Value = unknown> {
   /** The canonical form of the value. For compatibility, `parse` may accept other spellings too. */
   readonly schema: z.ZodType;
   /** Throws `bad-request`. */
-  readonly parse: (source: Parameters, name: string, nowMs: number) => Value;
+  readonly parse: (source: RawParameters, name: string, nowMs: number) => Value;
   /** The parameter is accepted but has no effect, so it is not documented. */
   readonly isUnused?: true;
 }
@@ -80,7 +80,7 @@ export interface Route {
   /** Exempts a GET route from the check for unknown and misspelled query parameters. */
   readonly skipsParameterCheck?: true;
   readonly body?: RequestBody;
-  readonly bodyBytesMax?: number;
+  readonly maxBodyBytes?: number;
   readonly response: RouteResponse;
 }
 
@@ -100,7 +100,7 @@ export interface RouteInput<Declared extends Route> {
   /** The time that relative times such as `now-1h` refer to. */
   readonly nowMs: number;
   readonly principal: Principal;
-  readonly request: FastifyRequest<{ Params: Parameters; Querystring: Parameters }>;
+  readonly request: FastifyRequest<{ Params: RawParameters; Querystring: RawParameters }>;
 }
 
 export type ResponseBody<Declared extends Route> = Declared['response'] extends { json: infer Name extends SchemaName }
@@ -120,7 +120,7 @@ export function createRouter(server: FastifyInstance, clock: ApiOptions['clock']
       method: route.method,
       url: route.path,
       config: { role: route.role, ...route.audit, declaration: route },
-      ...(route.bodyBytesMax !== undefined && { bodyLimit: route.bodyBytesMax }),
+      ...(route.maxBodyBytes !== undefined && { bodyLimit: route.maxBodyBytes }),
       // A HEAD request for an endless stream would never complete.
       ...(route.response.events !== undefined && { exposeHeadRoute: false }),
       handler: async (request, reply) => {
@@ -143,8 +143,8 @@ export function bindRequest<Declared extends Route>(
   nowMs: number,
 ): RouteInput<Declared> {
   return {
-    params: bindParameters(route.params ?? {}, request.params as Parameters, nowMs),
-    query: bindParameters(route.query ?? {}, request.query as Parameters, nowMs),
+    params: bindParameters(route.params ?? {}, request.params as RawParameters, nowMs),
+    query: bindParameters(route.query ?? {}, request.query as RawParameters, nowMs),
     get body() {
       return route.body?.parse(request.body, nowMs);
     },
@@ -160,7 +160,7 @@ export function bindRequest<Declared extends Route>(
  */
 export function bindParameters<Declared extends Fields>(
   fields: Declared,
-  source: Parameters,
+  source: RawParameters,
   nowMs: number,
 ): Parsed<Declared> {
   const view = {};

@@ -6,11 +6,14 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { findTypoCorrection } from '../../common/nearest-name.ts';
 
-/** Some clients send these everywhere, and none of them says what is asked for. `_=1798552320` keeps caches from answering. */
-const ignored = /^(_.*|lastEventId|(access_?)?token)$/i;
+/**
+ * Generic parameters that some clients add to every request, such as the cache buster `_=1798552320`. None affects the
+ * result.
+ */
+const ignoredPattern = /^(_.*|lastEventId|(access_?)?token)$/i;
 
-/** What other tools call a parameter. */
-const otherNames: Readonly<Record<string, readonly string[]>> = {
+/** The names that other tools use for each parameter. */
+const aliases: Readonly<Record<string, readonly string[]>> = {
   q: ['query', 'search', 'filter', 'querystring', 'traceql', 'where', 'text'],
   text: ['q', 'query', 'search', 'prefix'],
   from: ['start', 'since', 'begin', 'starttime', 'startts', 'fromtime', 'mintime', 'timefrom'],
@@ -23,8 +26,8 @@ const otherNames: Readonly<Record<string, readonly string[]>> = {
   by: ['key', 'groupby', 'group', 'attribute', 'field'],
   timeout: ['wait'],
 };
-/** What belongs into the query. */
-const conditions: Readonly<Record<string, string>> = {
+/** Parameters of other tools that correspond to a condition in `q`. */
+const queryEquivalents: Readonly<Record<string, string>> = {
   service: 'service:',
   servicename: 'service:',
   operation: 'operation:',
@@ -41,11 +44,11 @@ const conditions: Readonly<Record<string, string>> = {
   traceid: 'trace:',
 };
 
-const plain = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '');
+const normalizeName = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '');
 
 /** Shorter names are within one typo of too many others, such as the cache buster `t` of `to`. */
-const misspelledLengthMin = 3;
-const listedNamesMax = 16;
+const minTypoCheckLength = 3;
+const maxListedNames = 16;
 
 /** Applies to all routes that are registered afterwards. */
 export function checkQueryParameters(server: FastifyInstance): void {
@@ -54,29 +57,34 @@ export function checkQueryParameters(server: FastifyInstance): void {
     if (route?.method !== 'GET' || route.skipsParameterCheck === true) return;
     const names = Object.keys(route.query ?? {});
     const unknown = Object.keys(query as object)
-      .filter((name) => !names.includes(name) && !ignored.test(name))
+      .filter((name) => !names.includes(name) && !ignoredPattern.test(name))
       .map((name) => name.slice(0, 64).toWellFormed());
     for (const name of unknown) {
-      const correction = suggestCorrection(plain(name), names);
+      const correction = suggestCorrection(normalizeName(name), names);
       if (correction !== null)
         throw badRequest(`${route.path} has no parameter ${JSON.stringify(name)}: ${correction}`);
     }
     if (unknown.length > 0)
       void reply.header(
         'quorate-ignored-parameters',
-        unknown.slice(0, listedNamesMax).map(encodeURIComponent).join(', '),
+        unknown.slice(0, maxListedNames).map(encodeURIComponent).join(', '),
       );
   });
 }
 
-/** Returns null if `word` resembles none of the route's parameters. */
-function suggestCorrection(word: string, names: readonly string[]): string | null {
-  const meant =
-    names.find((one) => plain(one) === word) ?? names.find((one) => otherNames[one]?.includes(word) === true);
-  if (meant !== undefined) return `write ${meant}`;
-  const condition = names.includes('q') && Object.hasOwn(conditions, word) ? conditions[word] : undefined;
+/** Returns null if the name resembles none of the route's parameters. */
+function suggestCorrection(normalized: string, names: readonly string[]): string | null {
+  const intended =
+    names.find((name) => normalizeName(name) === normalized) ??
+    names.find((name) => aliases[name]?.includes(normalized) === true);
+  if (intended !== undefined) return `write ${intended}`;
+  const condition =
+    names.includes('q') && Object.hasOwn(queryEquivalents, normalized) ? queryEquivalents[normalized] : undefined;
   if (condition !== undefined)
     return `write it into the query, as in q=${condition}${condition.endsWith(':') ? '...' : ''}`;
-  const near = word.length < misspelledLengthMin ? undefined : findTypoCorrection(word, names.map(plain));
-  return near === undefined ? null : `write ${names.find((one) => plain(one) === near)}. It takes ${names.join(', ')}`;
+  const closest =
+    normalized.length < minTypoCheckLength ? undefined : findTypoCorrection(normalized, names.map(normalizeName));
+  return closest === undefined
+    ? null
+    : `write ${names.find((name) => normalizeName(name) === closest)}. It takes ${names.join(', ')}`;
 }

@@ -9,9 +9,9 @@ import type { SpanCondition, StringTest, TraceCondition } from '../../query/lang
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { anySpan, checked } from '../jaeger/search.ts';
-import { findAtOnce, type FoundAtOnce } from '../query/find-at-once.ts';
+import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import type { Listings } from '../query/listings.ts';
-import { type Parameters, positiveIn, textIn } from '../query/parameters.ts';
+import { type RawParameters, getPositiveParameter, getStringParameter } from '../query/parameters.ts';
 import { annotationText } from './show-spans.ts';
 
 export interface ZipkinSearch {
@@ -26,13 +26,13 @@ const latest = 1n << 64n;
 const clocksNs = 60_000n * nsPerMs;
 
 /** `listings` has the names as they are stored: Zipkin's are all in lower case. */
-export async function parseSearch(query: Parameters, nowMs: number, listings: Listings): Promise<ZipkinSearch> {
-  const [minUs, maxUs] = [positiveIn(query, 'minDuration'), positiveIn(query, 'maxDuration')];
+export async function parseSearch(query: RawParameters, nowMs: number, listings: Listings): Promise<ZipkinSearch> {
+  const [minUs, maxUs] = [getPositiveParameter(query, 'minDuration'), getPositiveParameter(query, 'maxDuration')];
   if (maxUs !== null && minUs === null) throw badRequest('maxDuration works only together with minDuration: give both');
   if (minUs !== null && maxUs !== null && maxUs < minUs) throw badRequest('maxDuration must not be below minDuration');
-  const endMs = positiveIn(query, 'endTs') ?? Math.floor(nowMs);
-  const fromMs = Math.max(0, endMs - (positiveIn(query, 'lookback') ?? dayMs));
-  const limit = positiveIn(query, 'limit') ?? limitDefault;
+  const endMs = getPositiveParameter(query, 'endTs') ?? Math.floor(nowMs);
+  const fromMs = Math.max(0, endMs - (getPositiveParameter(query, 'lookback') ?? dayMs));
+  const limit = getPositiveParameter(query, 'limit') ?? limitDefault;
   const duration: SpanCondition[] = [
     ...(minUs === null ? [] : [{ kind: 'duration', compare: '>=', ns: BigInt(minUs) * nsPerUs } as const]),
     ...(maxUs === null ? [] : [{ kind: 'duration', compare: '<=', ns: BigInt(maxUs) * nsPerUs } as const]),
@@ -64,11 +64,11 @@ export async function parseSearch(query: Parameters, nowMs: number, listings: Li
 export function findTraces(
   searches: Pick<TraceReads['searches'], 'within'>,
   search: ZipkinSearch,
-): Promise<FoundAtOnce> {
+): Promise<UnpagedSearchResult> {
   const { fromNs, toNs } = search.time;
   // The clock of a service can be behind, so that its spans start before the root.
   const time = { fromNs: fromNs > clocksNs ? fromNs - clocksNs : 0n, toNs };
-  return findAtOnce(searches, { ...search, time }, function* (_, spans) {
+  return searchUnpaged(searches, { ...search, time }, function* (_, spans) {
     const fields = new SpanFields();
     let [root, first] = [latest, latest];
     for (const [at, { bytes, start, end }] of spans.entries()) {
@@ -83,8 +83,8 @@ export function findTraces(
 }
 
 /** `all` means that nothing is chosen, except for a service: there it is a name like any other. */
-function chosenIn(query: Parameters, name: string): string | null {
-  const text = textIn(query, name)?.toLowerCase() ?? null;
+function chosenIn(query: RawParameters, name: string): string | null {
+  const text = getStringParameter(query, name)?.toLowerCase() ?? null;
   return text === 'all' && name !== 'serviceName' ? null : text;
 }
 
@@ -103,8 +103,8 @@ const inAnyCase = (text: string): Extract<StringTest, { kind: 'pattern' }> => ({
 });
 
 /** `error and http.method=GET`: a word alone is the name of a tag, or an annotation. */
-function tagsIn(query: Parameters): SpanCondition[] {
-  const terms = textIn(query, 'annotationQuery')?.split(' and ') ?? [];
+function tagsIn(query: RawParameters): SpanCondition[] {
+  const terms = getStringParameter(query, 'annotationQuery')?.split(' and ') ?? [];
   return terms
     .map((term) => term.trim())
     .filter((term) => term !== '')

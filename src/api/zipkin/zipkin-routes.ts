@@ -6,10 +6,15 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { describeFound } from '../query/find-at-once.ts';
+import { setSearchHeaders } from '../query/unpaged-search.ts';
 import { Listings } from '../query/listings.ts';
-import { type Asked, parseTraceId, positiveIn, requiredIn } from '../query/parameters.ts';
-import { type NamedTrace, openingFound, openingTraces, WholeTrace } from '../query/whole-trace.ts';
+import {
+  type CompatibilityRequest,
+  parseTraceId,
+  getPositiveParameter,
+  getRequiredParameter,
+} from '../query/parameters.ts';
+import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { findTraces, parseSearch } from './search.ts';
 import { writingSpans } from './show-spans.ts';
 
@@ -42,31 +47,31 @@ export async function zipkinRoutes(
     (await listings.services()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
   server.get('/config.json', { config: { role: 'open' } }, async () => lensSettings);
-  server.get<Asked>('/api/v2/services', read, async ({ principal }, reply) =>
+  server.get<CompatibilityRequest>('/api/v2/services', read, async ({ principal }, reply) =>
     names(await listingsFor(principal, reply).services()),
   );
-  server.get<Asked>('/api/v2/spans', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/spans', read, async ({ query, principal }, reply) => {
     const listings = listingsFor(principal, reply);
-    const stored = await spellings(requiredIn(query, 'serviceName'), listings);
+    const stored = await spellings(getRequiredParameter(query, 'serviceName'), listings);
     const operations = await Promise.all(stored.map((service) => listings.operations(service)));
     return names(operations.flat().map(({ name }) => name));
   });
-  server.get<Asked>('/api/v2/remoteServices', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/remoteServices', read, async ({ query, principal }, reply) => {
     const listings = listingsFor(principal, reply);
-    const stored = await spellings(requiredIn(query, 'serviceName'), listings);
+    const stored = await spellings(getRequiredParameter(query, 'serviceName'), listings);
     return names((await Promise.all(stored.map((service) => listings.remoteServices(service)))).flat());
   });
-  server.get<Asked>('/api/v2/autocompleteKeys', read, async ({ principal }, reply) =>
+  server.get<CompatibilityRequest>('/api/v2/autocompleteKeys', read, async ({ principal }, reply) =>
     listingsFor(principal, reply).attributes(),
   );
-  server.get<Asked>('/api/v2/autocompleteValues', read, async ({ query, principal }, reply) =>
-    (await listingsFor(principal, reply).values(requiredIn(query, 'key'), null)).toSorted(),
+  server.get<CompatibilityRequest>('/api/v2/autocompleteValues', read, async ({ query, principal }, reply) =>
+    (await listingsFor(principal, reply).values(getRequiredParameter(query, 'key'), null)).toSorted(),
   );
 
-  server.get<Asked>('/api/v2/dependencies', read, async ({ query, principal }, reply) => {
-    const toMs = positiveIn(query, 'endTs');
+  server.get<CompatibilityRequest>('/api/v2/dependencies', read, async ({ query, principal }, reply) => {
+    const toMs = getPositiveParameter(query, 'endTs');
     if (toMs === null) throw badRequest('the parameter endTs is missing');
-    const fromMs = toMs - (positiveIn(query, 'lookback') ?? dayMs);
+    const fromMs = toMs - (getPositiveParameter(query, 'lookback') ?? dayMs);
     const found = await listingsFor(principal, reply).dependencies(Math.max(0, fromMs), toMs);
     return found.map(({ parent, child, calls, errors }) => ({
       parent: parent.toLowerCase(),
@@ -76,32 +81,32 @@ export async function zipkinRoutes(
     }));
   });
 
-  server.get<Asked>('/api/v2/trace/:traceId', read, async ({ params, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/trace/:traceId', read, async ({ params, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
-    const trace = await WholeTrace.openComplete(store.readsFor(principal.services), traceId, null);
+    const trace = await FullTraceReader.openComplete(store.readsFor(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
     return sendJsonStream(reply, writingTrace(trace), () => trace.release());
   });
 
-  server.get<Asked>('/api/v2/traceMany', read, async ({ query, principal }, reply) => {
-    const ids = requiredIn(query, 'traceIds').split(',').map(parseTraceId);
+  server.get<CompatibilityRequest>('/api/v2/traceMany', read, async ({ query, principal }, reply) => {
+    const ids = getRequiredParameter(query, 'traceIds').split(',').map(parseTraceId);
     if (ids.length < 2) throw badRequest('traceIds has one id: ask for /api/v2/trace/TRACE_ID');
     if (new Set(ids).size < ids.length) throw badRequest('traceIds has an id twice: give it once');
-    return send(reply, openingTraces(store.readsFor(principal.services), ids, null));
+    return send(reply, openTraces(store.readsFor(principal.services), ids, null));
   });
 
-  server.get<Asked>('/api/v2/traces', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/traces', read, async ({ query, principal }, reply) => {
     const reads = store.readsFor(principal.services);
     const search = await parseSearch(query, clock.nowMs(), new Listings(reads, clock, reply));
     const found = await findTraces(reads.searches, search);
-    describeFound(reply, store.id, found);
-    return send(reply, openingFound(reads, found));
+    setSearchHeaders(reply, store.id, found);
+    return send(reply, openFoundTraces(reads, found));
   });
 
-  const send = (reply: FastifyReply, traces: AsyncGenerator<NamedTrace, void, void>): FastifyReply =>
+  const send = (reply: FastifyReply, traces: AsyncGenerator<OpenedTrace, void, void>): FastifyReply =>
     sendJsonStream(reply, writingTraces(traces), () => void traces.return());
 
-  async function* writingTrace(trace: WholeTrace): AsyncGenerator<string, void, void> {
+  async function* writingTrace(trace: FullTraceReader): AsyncGenerator<string, void, void> {
     let separator = '[';
     const writing = function* (page: Uint8Array): Generator<string, void, void> {
       for (const span of writingSpans(page)) {
@@ -113,7 +118,7 @@ export async function zipkinRoutes(
     yield separator === '[' ? '[]' : ']';
   }
 
-  async function* writingTraces(traces: AsyncIterable<NamedTrace>): AsyncGenerator<string, void, void> {
+  async function* writingTraces(traces: AsyncIterable<OpenedTrace>): AsyncGenerator<string, void, void> {
     let separator = '[';
     for await (const { trace } of traces) {
       if (trace === null) continue;

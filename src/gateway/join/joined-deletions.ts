@@ -7,7 +7,7 @@
  * A cell knows only its own spans, so a condition must be about single spans. Otherwise a trace could match in one cell but not as a whole.
  */
 import type { Readable } from 'node:stream';
-import type { Deleting, FoundToDelete } from '../../api/deletion/deleting.ts';
+import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
 import { createGap, readGaps } from '../../api/deletion/gaps.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
@@ -48,7 +48,7 @@ const path = '/api/v1/deletions';
 /** Times have 17 digits or more. */
 const timeText = (ns: bigint): string => String(ns).padStart(17, '0');
 
-export function joinedDeleting({ cells, clock, executor, token }: JoinedDeletingOptions): Deleting {
+export function joinedDeleting({ cells, clock, executor, token }: JoinedDeletingOptions): DeletionBackend {
   const connect = (client: Principal): CellAdmin => new CellAdmin(cells, credentialsOf(client, token));
 
   return {
@@ -65,7 +65,7 @@ export function joinedDeleting({ cells, clock, executor, token }: JoinedDeleting
       const uncopied = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(where);
       const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findHeldRemainders())];
-      const createPart = (added: Pick<FoundToDelete, 'traceIds' | 'spans' | 'matching'>): FoundToDelete => ({
+      const createPart = (added: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
         ...added,
         searchedToNs: null,
         uncopied: [...uncopied],
@@ -91,7 +91,7 @@ export function joinedDeleting({ cells, clock, executor, token }: JoinedDeleting
       yield { ...createPart({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinished(found) };
     },
 
-    async erase(requested, client) {
+    async deleteTraces(requested, client) {
       const admin = connect(client);
       const plan = await DeletionPlan.load(admin, executor);
       const order = plan.resolveOrder(requested);
@@ -116,7 +116,7 @@ export function joinedDeleting({ cells, clock, executor, token }: JoinedDeleting
       };
     },
 
-    async all(client) {
+    async list(client) {
       const lists = await connect(client).require('the list of deletions is incomplete', (cell) =>
         cell.json<{ readonly deletions: readonly Deletion[] }>({ path }),
       );

@@ -3,19 +3,19 @@
  * its own come once it is back: the id of each event says how far the listener is in every cell.
  */
 import { isUpgrade } from '../../api/http/web-sockets.ts';
-import { eventBatch, pathAfter } from '../../api/query/event-routes.ts';
+import { eventBatchContentType, buildNextPath } from '../../api/query/event-routes.ts';
 import {
-  eventStream,
-  lastAnswer,
-  namedPlace,
-  retryMs,
-  sendEventText,
-  sendToSocket,
-  streamText,
-  type Update,
-  wantsStream,
+  eventStreamContentType,
+  connectionCloseHeader,
+  getEventCursor,
+  reconnectDelayMs,
+  sendEventStream,
+  sendOverWebSocket,
+  formatServerSentEvents,
+  type StreamUpdate,
+  wantsEventStream,
 } from '../../api/query/event-stream.ts';
-import { traceBody } from '../../api/query/search-routes.ts';
+import { toFoundTrace } from '../../api/query/search-routes.ts';
 import { createRouter } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
@@ -69,10 +69,12 @@ export async function joinedEventRoutes(server: FastifyInstance, options: Omit<J
       signal: AbortSignal.any([clientSignal(reply), stopping.signal]),
       translate: async (json: string) => json,
     };
-    if (wantsStream(request) || isUpgrade(request.raw)) return follow(request, reply, cells, wanted);
+    if (wantsEventStream(request) || isUpgrade(request.raw)) return follow(request, reply, cells, wanted);
     const { events, places } = await nextEvents(cells, await placesOf(request, cells), wanted, timeoutMs);
-    if (stopping.signal.aborted) void reply.headers(lastAnswer);
-    void reply.type(eventBatch).header('link', `<${pathAfter(textOf(places), request.query)}>; rel="next"`);
+    if (stopping.signal.aborted) void reply.headers(connectionCloseHeader);
+    void reply
+      .type(eventBatchContentType)
+      .header('link', `<${buildNextPath(textOf(places), request.query)}>; rel="next"`);
     return reply.send(`[${events.join(',\n')}]`);
   });
 
@@ -106,8 +108,8 @@ export async function joinedEventRoutes(server: FastifyInstance, options: Omit<J
       following(cells.names[at] as string, stream instanceof QuorateError ? null : stream, places),
     );
     const news = joining(merged(sources), places, wanted.translate);
-    if (isUpgrade(request.raw)) return sendToSocket(reply, () => news);
-    return sendEventText(reply, streamText(textOf(places), news));
+    if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => news);
+    return sendEventStream(reply, formatServerSentEvents(textOf(places), news));
 
     async function* following(
       cell: string,
@@ -129,14 +131,14 @@ export async function joinedEventRoutes(server: FastifyInstance, options: Omit<J
           if (!wanted.signal.aborted) passing(error);
         }
         if (wanted.signal.aborted) return;
-        await new Sleeper(options.clock).sleep(retryMs);
+        await new Sleeper(options.clock).sleep(reconnectDelayMs);
       }
     }
   }
 }
 
 async function placesOf(request: FastifyRequest, cells: AskedCells): Promise<Places> {
-  const places = placesIn(namedPlace(request), cells.names);
+  const places = placesIn(getEventCursor(request), cells.names);
   if (places !== null) return places;
   const now = await cells.all('/api/v1/events', () => ({}));
   return new Map(now.map(({ cell, headers: said }) => [cell, nextIn(said)]));
@@ -147,7 +149,7 @@ const nextIn = (headers: IncomingHttpHeaders): string => /[?&]after=([\w-]+)/.ex
 
 const opened = async (cell: string, cells: AskedCells, after: string, wanted: Wanted): Promise<Readable> => {
   const { path, parameters, signal } = wanted;
-  return (await cells.open(cell, path, { ...parameters, after }, { accept: eventStream, signal })).body;
+  return (await cells.open(cell, path, { ...parameters, after }, { accept: eventStreamContentType, signal })).body;
 };
 
 /** The stream of a cell, or why it has to wait. Rejects if the cell refuses. */
@@ -214,7 +216,7 @@ async function* joining(
   told: AsyncIterable<CellEvent>,
   places: Map<string, string>,
   translate: Wanted['translate'],
-): AsyncGenerator<Update, void, void> {
+): AsyncGenerator<StreamUpdate, void, void> {
   for await (const { cell, id, data } of told) {
     const json = data === null ? null : await translate(data);
     places.set(cell, id);
@@ -247,7 +249,7 @@ function checkedTail(
       } finally {
         cells.release();
       }
-      if (checker.rank !== null) found.push(traceBody(checker.summarize(traceId)));
+      if (checker.rank !== null) found.push(toFoundTrace(checker.summarize(traceId)));
     }
     if (found.length === 0 && skipped === 0 && truncated === undefined) return null;
     return JSON.stringify({ traces: found, skipped, ...(truncated === undefined ? {} : { truncated }) });

@@ -43,7 +43,7 @@ beforeEach(async () => {
   await server.register(deletionRoutes, {
     clock,
     authorizer: { authorize: (_request, role) => (principal.name === 'ada' || role === 'read' ? principal : refuse()) },
-    deleting: {
+    deletionBackend: {
       async *find({ query }: ToDelete, _client, signal) {
         asked.push(formatQuery(query));
         if (asked.at(-1) === 'user.id=slow') {
@@ -57,7 +57,7 @@ beforeEach(async () => {
         for (const id of asked.at(-1) === 'user.id=0' ? [] : ids)
           yield { traceIds: [id], spans: 5, matching: 2, searchedToNs: null, uncopied: ['n2'], gaps: [] };
       },
-      erase: async (order) => {
+      deleteTraces: async (order) => {
         orders.push(order);
         const { ticket, by, spans } = order;
         return {
@@ -71,7 +71,7 @@ beforeEach(async () => {
           archive: null,
         };
       },
-      all: async () => [],
+      list: async () => [],
     },
   });
   url = await server.listen({ host: '127.0.0.1', port: 0 });

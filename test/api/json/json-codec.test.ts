@@ -274,7 +274,7 @@ test('what a text was made of is freed when it is over, not when somebody collec
   say({ kind: 'encode', requestId: 1, streamId: 1, traces }, [traces.buffer]);
   await once(worker, 'message');
   const before = await external();
-  say({ kind: 'forget', streamId: 1 });
+  say({ kind: 'cancel', streamId: 1 });
   // It takes one after the other: with the answer to this it has forgotten.
   say({ kind: 'decode', requestId: 2, body: Buffer.from('{}'), limits });
   await once(worker, 'message');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { closeReason } from '../../../src/api/query/event-stream.ts';
+import { truncateCloseReason } from '../../../src/api/query/event-stream.ts';
 
 test.each([
   ['short', 'short'],
@@ -7,5 +7,5 @@ test.each([
   [`a${'😀'.repeat(40)}`, `a${'😀'.repeat(30)}`],
   ['x'.repeat(130), 'x'.repeat(123)],
 ])('the reason of a close has at most 123 bytes, and no half characters: %s', (text, expected) => {
-  expect(closeReason(text)).toBe(expected);
+  expect(truncateCloseReason(text)).toBe(expected);
 });

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import {
-  type AskedRange,
+  type RequestedRange,
   parseDuration,
   parseRange,
   parseStep,
   resolveSteps,
-  stepsMax,
+  maxSteps,
 } from '../../../src/api/query/time-range.ts';
 import { timeSeries } from '../../../src/api/v1/fields.ts';
 import { bindParameters } from '../../../src/api/v1/route.ts';
@@ -83,7 +83,7 @@ describe('a step', () => {
   test('is so long that an answer has not too many steps', () => {
     const stepMs = parseStep('60000', year);
     expect(stepMs % minute).toBe(0);
-    expect((365 * 86_400_000) / stepMs).toBeLessThanOrEqual(stepsMax - 1);
+    expect((365 * 86_400_000) / stepMs).toBeLessThanOrEqual(maxSteps - 1);
   });
 
   test.each(['0', '-1', '1x', '', '0.5ms'])('%j is refused', (step) => {
@@ -92,7 +92,7 @@ describe('a step', () => {
 });
 
 describe('steps', () => {
-  const parseSteps = (query: Record<string, string>, range: AskedRange) =>
+  const parseSteps = (query: Record<string, string>, range: RequestedRange) =>
     resolveSteps(bindParameters(timeSeries, query, now), range);
   const fromNs = ns('2026-12-14T13:52:30Z') + 7n;
   const week = { fromNs, toNs: ns('2026-12-21T13:52:30Z') + 7n };

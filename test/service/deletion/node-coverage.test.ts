@@ -1,14 +1,14 @@
 /** Deletions in a cluster whose nodes are down, behind or cut off, in both modes: each node is either searched or named. */
 import { expect, test } from 'vitest';
 import {
-  deletableParts,
-  lastOf,
+  accumulateMatches,
+  collectTotals,
   parseDeletionRequest,
   resolveDeletion,
   parseDeletionCondition,
 } from '../../../src/api/deletion/deletion-request.ts';
-import type { Deleting } from '../../../src/api/deletion/deleting.ts';
-import { nodeDeleting } from '../../../src/api/deletion/node-deleting.ts';
+import type { DeletionBackend } from '../../../src/api/deletion/deletion-backend.ts';
+import { createNodeDeletionBackend } from '../../../src/api/deletion/node-deletion-backend.ts';
 import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import type { DeletionPreview, DeletionGap, DeletionResult } from '../../../src/common/api-types.ts';
 import type { Mode } from '../../../src/raft/types.ts';
@@ -29,18 +29,24 @@ async function startCluster(mode: Mode): Promise<Stage> {
   return { cluster, leader, followers: cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode] };
 }
 
-const deletingOn = ({ opened: store }: ClusterNode): Deleting =>
-  nodeDeleting({ store, archive: store.archive, cluster: store.cluster, deletions: store.deletions, redaction: null });
+const deletingOn = ({ opened: store }: ClusterNode): DeletionBackend =>
+  createNodeDeletionBackend({
+    store,
+    archive: store.archive,
+    cluster: store.cluster,
+    deletions: store.deletions,
+    redaction: null,
+  });
 
 /** Searches for the span of trace 1. */
 function find({ cluster }: Stage, node: ClusterNode): Promise<DeletionPreview> {
   const wanted = parseDeletionCondition({ where: 'operation:"span of 1"' }, 0);
-  return cluster.scheduler.complete(lastOf(deletableParts(deletingOn(node).find(wanted, admin, signal))));
+  return cluster.scheduler.complete(collectTotals(accumulateMatches(deletingOn(node).find(wanted, admin, signal))));
 }
 
 function erase({ cluster }: Stage, node: ClusterNode): Promise<DeletionResult> {
   const order = { traceIds: traceIdOf(1), spans: 1, ticket: null, by: null };
-  return cluster.scheduler.complete(deletingOn(node).erase(order, admin));
+  return cluster.scheduler.complete(deletingOn(node).deleteTraces(order, admin));
 }
 
 const write = ({ cluster }: Stage, node: ClusterNode, trace = 1): Promise<unknown> =>

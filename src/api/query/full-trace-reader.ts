@@ -1,4 +1,4 @@
-/** A trace for clients whose protocol has no pages: all pages of a lookup, one after the other. */
+/** Reads all pages of a trace lookup in sequence, for protocols that have no pagination. */
 import { ArchiveFileError, describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
@@ -9,13 +9,13 @@ export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =
     ? 'The archive does not answer, and may have more of this trace.'
     : `A part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
-export class WholeTrace {
+export class FullTraceReader {
   readonly #reads: Pick<TraceReads, 'read'>;
   readonly #traceId: Uint8Array;
   #page: TraceRead;
-  /** A part of the trace has expired, as far as it has been read. */
+  /** Whether any page read so far reported that part of the trace has expired. */
   hasExpired: boolean;
-  /** The archive may have more of it, but did not answer. */
+  /** Whether the archive may contain more spans, but could not be read. */
   readonly lacksArchive: boolean;
   readonly skippedFiles: readonly FileFault[];
 
@@ -28,36 +28,36 @@ export class WholeTrace {
     this.skippedFiles = first.skippedFiles ?? [];
   }
 
-  /** Reads the first page. null: no span of the trace is stored. Rejects like `TraceStore.read`. */
+  /** Reads the first page. Returns null if no span of the trace is stored. Rejects like `TraceStore.read`. */
   static async open(
     reads: Pick<TraceReads, 'read'>,
     traceId: string,
-    asked: Consistency | null,
-  ): Promise<WholeTrace | null> {
+    consistency: Consistency | null,
+  ): Promise<FullTraceReader | null> {
     const id = Buffer.from(traceId, 'hex');
-    const first = await reads.read(id, asked);
-    return first.trace === null ? null : new WholeTrace(reads, id, first);
+    const first = await reads.read(id, consistency);
+    return first.trace === null ? null : new FullTraceReader(reads, id, first);
   }
 
   /** Like `open`, for protocols that cannot mark a trace as partial: rejects if an archive file was skipped. */
   static async openComplete(
     reads: Pick<TraceReads, 'read'>,
     traceId: string,
-    asked: Consistency | null,
-  ): Promise<WholeTrace | null> {
-    const trace = await WholeTrace.open(reads, traceId, asked);
+    consistency: Consistency | null,
+  ): Promise<FullTraceReader | null> {
+    const trace = await FullTraceReader.open(reads, traceId, consistency);
     if (trace === null || trace.skippedFiles.length === 0) return trace;
     trace.release();
     throw new ArchiveFileError(trace.skippedFiles, 'a part of this trace may be missing: ');
   }
 
-  /** The page that comes next is the last one. */
+  /** Whether the current page is the last one. */
   get isLastPage(): boolean {
     return this.#page.next === null;
   }
 
-  /** A sentence that says what is missing; null: nothing is. */
-  get missing(): string | null {
+  /** A message that explains what is missing from the trace, or null if it is complete. */
+  get gapMessage(): string | null {
     if (this.lacksArchive) return describeArchiveGap(this.skippedFiles);
     return this.hasExpired ? 'A part of this trace has expired.' : null;
   }
@@ -66,7 +66,10 @@ export class WholeTrace {
     return this.#page;
   }
 
-  /** TracesData bytes of each page, each to be used before the next one is taken. A span that was sent twice can be on two pages. */
+  /**
+   * Yields each page as TracesData bytes, which are valid until the next page is requested. A resent span can appear on
+   * two pages.
+   */
   async *pages(): AsyncGenerator<Uint8Array, void, void> {
     try {
       for (;;) {
@@ -82,27 +85,29 @@ export class WholeTrace {
     }
   }
 
-  /** To be called when nobody wants the trace any more, also if `pages` never began. Until then, a large trace keeps others waiting. */
+  /**
+   * Releases the large-lookup permit. Call it once the trace is no longer needed, even if `pages` was never iterated.
+   */
   release(): void {
     this.#page.release();
   }
 }
 
-export interface NamedTrace {
+export interface OpenedTrace {
   readonly traceId: string;
-  /** null: no span of it is stored. */
-  readonly trace: WholeTrace | null;
+  /** Null if no span of the trace is stored. */
+  readonly trace: FullTraceReader | null;
 }
 
-/** The traces with these ids, each to be read before the next one is taken. */
-export async function* openingTraces(
+/** Opens the traces one at a time. Each is released when the next one is requested. */
+export async function* openTraces(
   reads: Pick<TraceReads, 'read'>,
   ids: readonly string[],
-  asked: Consistency | null,
+  consistency: Consistency | null,
   open: 'open' | 'openComplete' = 'openComplete',
-): AsyncGenerator<NamedTrace, void, void> {
+): AsyncGenerator<OpenedTrace, void, void> {
   for (const traceId of ids) {
-    const trace = await WholeTrace[open](reads, traceId, asked);
+    const trace = await FullTraceReader[open](reads, traceId, consistency);
     try {
       yield { traceId, trace };
     } finally {
@@ -111,12 +116,15 @@ export async function* openingTraces(
   }
 }
 
-/** The traces that a search has found. This node has all of them, so it need not ask the leader again, and one archive file does not fail the whole list. */
-export const openingFound = (
+/**
+ * Opens the traces that a search has found. A stale read suffices, because this node has just found them. An unreadable
+ * archive file does not fail the whole list.
+ */
+export const openFoundTraces = (
   reads: Pick<TraceReads, 'read'>,
   { traces }: { readonly traces: readonly { readonly traceId: string }[] },
-): AsyncGenerator<NamedTrace, void, void> =>
-  openingTraces(
+): AsyncGenerator<OpenedTrace, void, void> =>
+  openTraces(
     reads,
     traces.map(({ traceId }) => traceId),
     'stale',

@@ -1,7 +1,7 @@
 /** Answers that hold all spans of a trace: each span once, and only some large traces at a time. */
 import { expect, test } from 'vitest';
-import { SpanReaders } from '../../../src/api/query/read-spans.ts';
-import { WholeTrace } from '../../../src/api/query/whole-trace.ts';
+import { SpanReaderFactory } from '../../../src/api/query/span-reader.ts';
+import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { runToCompletion } from '../../../src/platform/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
@@ -11,10 +11,10 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const clock = new ManualClock();
-const readers = new SpanReaders({ clock, executor: { run: async (job) => runToCompletion(job) } });
+const readers = new SpanReaderFactory({ clock, executor: { run: async (job) => runToCompletion(job) } });
 
 /** A trace with one of these turns on each page. */
-async function traceOf(pages: readonly Uint8Array[]): Promise<WholeTrace> {
+async function traceOf(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
   const reads: Pick<TraceReads, 'read'> = {
     async read(_id, _asked, { after = null } = {}) {
       const at = after?.index ?? 0;
@@ -25,7 +25,7 @@ async function traceOf(pages: readonly Uint8Array[]): Promise<WholeTrace> {
       };
     },
   };
-  return (await WholeTrace.open(reads, '00', null)) as WholeTrace;
+  return (await FullTraceReader.open(reads, '00', null)) as FullTraceReader;
 }
 
 const turnsOf = (document?: string): Uint8Array[] =>
@@ -41,7 +41,7 @@ test('a span that is on two pages counts once', async () => {
   const once = await readers.open().read(await traceOf([first, second]));
   const twice = await readers.open().read(await traceOf([first, second, first]));
   expect(twice.spans.map(({ spanId }) => spanId)).toEqual(once.spans.map(({ spanId }) => spanId));
-  expect(twice.isCut).toBe(false);
+  expect(twice.isTruncated).toBe(false);
 });
 
 test('a third answer with a large trace waits, and one with a small trace does not', async () => {

@@ -1,10 +1,10 @@
-/** The parameter `q` of requests: a query in the language of docs/search.md. */
+/** Parses the `q` parameter: a query in the language of docs/search.md. */
 import { badRequest } from '../../common/errors.ts';
 import { parseQuery, QueryError } from '../../query/language/parse-query.ts';
 import type { Query } from '../../query/language/query.ts';
 
-/** Without `q`, everything matches. Throws `bad-request`, which says where the mistake is and what was probably meant. */
-export function parseQueryText(q: unknown): Query {
+/** Without `q`, everything matches. Throws `bad-request` with the position of the error and a suggested correction. */
+export function parseQueryParameter(q: unknown): Query {
   if (q !== undefined && typeof q !== 'string') throw badRequest('q must be given once');
   try {
     return parseQuery(q ?? '');

@@ -1,4 +1,7 @@
-/** The answer of `GET /api/v1/groups`: spans by the values of a field or an attribute, each group with a query for its spans. */
+/**
+ * Computes the response of `GET /api/v1/groups`: spans grouped by a field or an attribute, with a query for the spans
+ * of each group.
+ */
 import { computeQuantileNs } from '../../common/duration-histogram.ts';
 import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -28,7 +31,7 @@ import { sumCounts } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import { countedBetween } from './counted-between.ts';
+import { computeSampleAccuracy } from './sample-accuracy.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
@@ -41,17 +44,17 @@ export async function findGroups(
   consistency: Consistency | null,
 ): Promise<StatisticsRead<GroupsResponse>> {
   const key = parseGroupKey(query.by);
-  const asked = query.q;
-  const took = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
-  const traces = took === null ? asked.traces : narrowQuery(asked.traces, took);
-  const steps = resolveSteps(query, resolveRange(query, nowMs, asked.lastMs));
-  const grouped = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };
+  const parsed = query.q;
+  const durationCondition = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
+  const traces = durationCondition === null ? parsed.traces : narrowQuery(parsed.traces, durationCondition);
+  const steps = resolveSteps(query, resolveRange(query, nowMs, parsed.lastMs));
+  const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };
   const { answer, ...freshness } = hasOnlySpanConditions(traces)
-    ? await reads.statistics.groups(consistency, grouped, traces)
-    : await groupsInTraces(reads, grouped, traces, consistency);
+    ? await reads.statistics.groups(consistency, groupRequest, traces)
+    : await groupSampledTraces(reads, groupRequest, traces, consistency);
   const { groups, others, without, ...rest } = answer;
-  const groupOf = (series: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
-    query: condition === null ? null : queryFor(traces, condition),
+  const toGroup = (series: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
+    query: condition === null ? null : formatGroupQuery(traces, condition),
     ...withQuantiles(series),
   });
   const values = groups.map(({ value }) => value);
@@ -59,25 +62,28 @@ export async function findGroups(
     answer: {
       fromMs: steps.fromMs,
       stepMs: steps.stepMs,
-      groups: groups.map(({ value, ...series }) => ({ value, ...groupOf(series, buildGroupCondition(key, value)) })),
-      others: others === null ? null : groupOf(others, buildOtherGroupsCondition(key, values)),
-      without: without === null ? null : groupOf(without, buildMissingKeyCondition(key)),
+      groups: groups.map(({ value, ...series }) => ({ value, ...toGroup(series, buildGroupCondition(key, value)) })),
+      others: others === null ? null : toGroup(others, buildOtherGroupsCondition(key, values)),
+      without: without === null ? null : toGroup(without, buildMissingKeyCondition(key)),
       ...rest,
     },
     ...freshness,
   };
 }
 
-/** The spans that the first group of the query is about, in traces that meet all of it. Of many traces, a sample counts. */
-async function groupsInTraces(
+/**
+ * Groups the spans that match the query's first span condition, in traces that match the whole query. Samples the
+ * traces if there are many.
+ */
+async function groupSampledTraces(
   { searches, statistics }: TraceReads,
-  grouped: GroupRequest,
+  groupRequest: GroupRequest,
   traces: TraceCondition,
   consistency: Consistency | null,
 ): Promise<StatisticsRead<SpanGroupsResult>> {
-  const { steps } = grouped;
+  const { steps } = groupRequest;
   const { found, isAll, ...freshness } = await searches.within(limits.sampleMs, consistency, async (options) => {
-    const sums = new GroupAggregator(grouped);
+    const sums = new GroupAggregator(groupRequest);
     const spans = new TraceSpanFeeder(traces, steps.time, sums);
 
     const sample = await sampleTraces(
@@ -89,13 +95,13 @@ async function groupsInTraces(
   const { hasMore, ...groups } = found;
   const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
   if (isAll) return { answer: { ...groups, counted: 'all', ...rest }, ...freshness };
-  // No more spans than these, whatever the rest of their traces is like.
+  // Ignoring the trace-level conditions gives an upper bound.
   const { answer } = await statistics.histogram(consistency, steps, {
     kind: 'some',
     spans: getPrimarySpanCondition(traces),
   });
-  const all = [...groups.groups, groups.others, groups.without].map((one) => sumCounts(one?.calls ?? []));
-  return { answer: { ...groups, counted: countedBetween(sumCounts(all), answer), ...rest }, ...freshness };
+  const totals = [...groups.groups, groups.others, groups.without].map((group) => sumCounts(group?.calls ?? []));
+  return { answer: { ...groups, counted: computeSampleAccuracy(sumCounts(totals), answer), ...rest }, ...freshness };
 }
 
 const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStatistics, 'query'> => ({
@@ -106,13 +112,16 @@ const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStat
   fineDurations,
 });
 
-/** The query, about the spans of one group. It has no brackets that it can do without: people read it. */
-function queryFor(traces: TraceCondition, group: SpanCondition): string | null {
-  const partsOf = (spans: SpanCondition): readonly SpanCondition[] => (spans.kind === 'and' ? spans.of : [spans]);
-  const fewer: TraceCondition =
+/**
+ * Returns the query narrowed to one group, or null if it is too long. Users read it, so redundant parentheses are
+ * avoided.
+ */
+function formatGroupQuery(traces: TraceCondition, group: SpanCondition): string | null {
+  const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] => (spans.kind === 'and' ? spans.of : [spans]);
+  const groupCondition: TraceCondition =
     traces.kind === 'some'
-      ? { kind: 'some', spans: { kind: 'and', of: [...partsOf(traces.spans), ...partsOf(group)] } }
+      ? { kind: 'some', spans: { kind: 'and', of: [...flattenAnd(traces.spans), ...flattenAnd(group)] } }
       : narrowQuery(traces, group);
-  const text = formatQuery({ traces: fewer, lastMs: null });
+  const text = formatQuery({ traces: groupCondition, lastMs: null });
   return text.length > limits.queryCharactersMax ? null : text;
 }

@@ -1,6 +1,6 @@
 /**
- * How a node deletes traces: it finds them in its log and in the archive, and the log hides them from all. Whatever either step could
- * not reach is reported as a gap (docs/deletion.md).
+ * Deletion on a node: finds the traces in the log and the archive, and commits a tombstone that hides them on every
+ * node. Whatever either step could not reach is reported as a gap (docs/deletion.md).
  */
 import type { FileFault } from '../../common/archive-faults.ts';
 import { bug, QuorateError } from '../../common/errors.ts';
@@ -10,7 +10,7 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../../service/searches.ts';
 import { tracesToDelete } from '../../service/deletion/traces-to-delete.ts';
 import type { ApiOptions } from '../api-options.ts';
-import type { Deleting } from './deleting.ts';
+import type { DeletionBackend } from './deletion-backend.ts';
 import {
   backupsGap,
   findArchiveGaps,
@@ -23,8 +23,8 @@ import { SearchPlan } from './search-plan.ts';
 
 type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction' | 'store'>;
 
-export function nodeDeleting({ archive, cluster, store, deletions, redaction }: Options): Deleting {
-  const all = (): Deletion[] =>
+export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
+  const listDeletions = (): Deletion[] =>
     deletions.all
       .map(({ index, ...deletion }) => ({
         ...deletion,
@@ -32,7 +32,7 @@ export function nodeDeleting({ archive, cluster, store, deletions, redaction }: 
         archive: archive.getPurgeProgress(index),
       }))
       .toReversed();
-  /** A search reads only the files whose entries have expired, but the others have to be rewritten, too. */
+  /** A search reads only the files whose log entries have expired, but the other files have to be rewritten too. */
   const listUnsearchedFaults = (): readonly FileFault[] => {
     const { trimmedTo } = cluster.status.retention;
     const unsearched = archive.files.filter(({ first }) => first > trimmedTo);
@@ -42,7 +42,7 @@ export function nodeDeleting({ archive, cluster, store, deletions, redaction }: 
     async *find({ query, time }, _client, signal) {
       const { searches } = store.readsFor(null);
       const barrier = await deletions.prepareSearch();
-      // Until then, the status may count only a part of the files.
+      // Until the file list is fully loaded, the status may count only some of the files.
       await archive.whole();
       const { hasArchive } = await searches.reach(time);
       const { files = 0, holdsBack = false } = archive.status ?? {};
@@ -69,26 +69,29 @@ export function nodeDeleting({ archive, cluster, store, deletions, redaction }: 
           gaps: [...plan.gaps, ...gaps, ...findFileGaps(skippedFiles), ...findTimeGaps(time, hasExpired), backupsGap],
         };
     },
-    erase: async (order) => {
-      const number = await deletions.erase(order);
+    deleteTraces: async (request) => {
+      const number = await deletions.erase(request);
       const index = deletions.all.find(({ deletion }) => deletion === number)?.index;
-      const found = all().find(({ deletion }) => deletion === number);
-      if (found === undefined || index === undefined) throw bug(`deletion ${number} is not in the log`);
-      // The operator may just have restored a file, and be repeating the deletion as its result advised.
+      const recorded = listDeletions().find(({ deletion }) => deletion === number);
+      if (recorded === undefined || index === undefined) throw bug(`deletion ${number} is not in the log`);
+      // The operator may have just restored a file, and be repeating the deletion as its result advised.
       await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [
-        ...findNodeGaps(found.nodes, deletions.nodesBehind(index)),
+        ...findNodeGaps(recorded.nodes, deletions.nodesBehind(index)),
         ...findArchiveGaps(archive.status),
         ...findFileGaps(listUnsearchedFaults()),
         backupsGap,
       ];
-      return { ...found, gaps };
+      return { ...recorded, gaps };
     },
-    all: async () => all(),
+    list: async () => listDeletions(),
   };
 }
 
-/** Searches one page of the newest spans in the log: the flags of other nodes and of earlier runs are not recorded anywhere. */
+/**
+ * Looks for hashed values in one page of the newest spans, because the redaction flags of other nodes and earlier runs
+ * are not recorded.
+ */
 async function probeForeignHashes(
   { foreignHashProbe: probe }: SearchPlan,
   time: TimeRangeNs,

@@ -1,0 +1,14 @@
+/** Describes the accuracy of a span count that is based on a sample of whole traces. */
+import type { CountAccuracy } from '../../common/api-types.ts';
+import { sumCounts } from '../../query/counts.ts';
+
+/** `atLeast` is the count in the sample. `upperBound` counts the same spans without the trace-level conditions. */
+export function computeSampleAccuracy(
+  atLeast: number,
+  upperBound: { readonly counts: readonly number[]; readonly counted: CountAccuracy },
+): CountAccuracy {
+  const atMost = sumCounts(upperBound.counts);
+  // An estimate is not a valid upper bound.
+  const isEstimate = typeof upperBound.counted === 'object' && 'share' in upperBound.counted;
+  return isEstimate ? { share: Math.min(1, atLeast / Math.max(1, atMost)) } : { atLeast, atMost };
+}

@@ -1,0 +1,111 @@
+/**
+ * Decodes the spans of a trace into objects, for responses that need all of them at once. Very large traces are
+ * truncated. A semaphore limits the number of concurrent responses with large traces, which bounds their memory.
+ */
+import { limits } from '../../common/limits.ts';
+import { iterateSpans, type DecodedSpan } from '../../otlp/read-trace.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Executor } from '../../platform/executor.ts';
+import type { Semaphore } from '../../platform/semaphore.ts';
+import type { FullTraceReader } from './full-trace-reader.ts';
+import { createLargeLookupSemaphore } from '../../service/lookup.ts';
+
+/** Building a tree from this many spans blocks the event loop for about 50 ms. */
+const maxSpans = 5_000;
+/** Generous, because each call to an AI model repeats a long history. */
+export const maxReadBytes = 32 * 1024 * 1024;
+
+export interface DecodedSpans {
+  readonly spans: readonly DecodedSpan[];
+  readonly bytes: number;
+  /** Whether the trace has more spans. */
+  readonly isTruncated: boolean;
+}
+
+interface Options {
+  readonly clock: Clock;
+  readonly executor: Pick<Executor, 'run'>;
+}
+
+/** Creates the readers of a server, which share one semaphore. */
+export class SpanReaderFactory {
+  readonly #options: Options;
+  readonly #semaphore: Semaphore;
+
+  constructor(options: Options) {
+    this.#options = options;
+    this.#semaphore = createLargeLookupSemaphore(options.clock);
+  }
+
+  /** Returns a reader for one response. */
+  open(): SpanReader {
+    return new SpanReader(this.#options, this.#semaphore);
+  }
+}
+
+export class SpanReader {
+  readonly #options: Options;
+  readonly #semaphore: Semaphore;
+  #releasePermit: (() => void) | null = null;
+  #isReleased = false;
+
+  constructor(options: Options, semaphore: Semaphore) {
+    this.#options = options;
+    this.#semaphore = semaphore;
+  }
+
+  /** Calls `acquire` if the trace is large. */
+  async read(trace: FullTraceReader): Promise<DecodedSpans> {
+    const spans: DecodedSpan[] = [];
+    const seenKeys = new Set<string>();
+    let bytes = 0;
+    let isTruncated = false;
+    for await (const page of trace.pages()) {
+      const previousCount = spans.length;
+      bytes += page.length;
+      await this.#options.executor.run(appendSpans(page, spans, seenKeys));
+      if (bytes > limits.largeLookupBytes) {
+        // Release the lookup's permit first, so that other lookups do not wait while this one does.
+        trace.release();
+        await this.acquire();
+      }
+      isTruncated = spans.length >= maxSpans || (bytes >= maxReadBytes && !trace.isLastPage);
+      if (isTruncated || trace.isLastPage) break;
+      for (const span of spans.slice(previousCount)) seenKeys.add(getSpanKey(span));
+    }
+    return { spans, bytes, isTruncated };
+  }
+
+  /** Call this once the spans are no longer needed. */
+  release(): void {
+    this.#isReleased = true;
+    this.#releasePermit?.();
+  }
+
+  /** Waits for a permit to hold large traces. Rejects with `unavailable` on timeout. */
+  async acquire(): Promise<void> {
+    if (this.#releasePermit !== null) return;
+    const { clock } = this.#options;
+    this.#releasePermit = await this.#semaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    // The client disconnected during the wait.
+    if (this.#isReleased) this.#releasePermit();
+  }
+}
+
+/** Appends the spans of a page, up to `maxSpans` in total. Yields after each span. */
+function* appendSpans(
+  page: Uint8Array,
+  spans: DecodedSpan[],
+  seenKeys: ReadonlySet<string>,
+): Generator<void, void, void> {
+  for (const span of iterateSpans(page)) {
+    if (spans.length >= maxSpans) return;
+    // A resent span can appear on two pages.
+    if (seenKeys.size === 0 || !seenKeys.has(getSpanKey(span))) spans.push(span);
+    yield;
+  }
+}
+
+/** The span ID alone is not unique, because a client span and a server span can share one. */
+const getSpanKey = ({ spanId, kind, name, startTimeUnixNano, resource }: DecodedSpan): string =>
+  JSON.stringify([spanId, kind, name, String(startTimeUnixNano), resource.serviceName]);

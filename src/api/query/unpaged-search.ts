@@ -1,0 +1,47 @@
+/** Searches for compatibility APIs that have no pagination, and return all results in one response. */
+import type { FastifyReply } from 'fastify';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { NodeId } from '../../raft/types.ts';
+import { type RankedSummary, search, type SearchOptions, type SearchRequest } from '../../query/search/search.ts';
+import type { Freshness } from '../../service/consistency.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
+import { buildFreshnessHeaders } from './freshness.ts';
+import { markPartial } from './partial-list.ts';
+
+export interface UnpagedSearchResult extends Freshness {
+  /** Newest first. */
+  readonly traces: readonly RankedSummary[];
+  /** Whether the search timed out, so that more traces may match. */
+  readonly isTruncated: boolean;
+}
+
+/** See `SearchOptions` for `visit`. Rejects with `unavailable` if the search times out without finding any trace. */
+export async function searchUnpaged(
+  searches: Pick<TraceReads['searches'], 'within'>,
+  { limit, ...criteria }: Omit<SearchRequest, 'after'>,
+  visit: NonNullable<SearchOptions['visit']>,
+): Promise<UnpagedSearchResult> {
+  const result = await searches.within(limits.searchStreamMs, null, async (view) => {
+    const request = { ...criteria, limit: Math.min(limit, limits.searchResultsMax), after: null };
+    const results = search(request, { ...view, visit });
+    const traces: RankedSummary[] = [];
+    for (;;) {
+      const step = await results.next();
+      if (step.done === true) return { traces, isTruncated: step.value.isCut };
+      traces.push(step.value);
+    }
+  });
+  if (result.isTruncated && result.traces.length === 0)
+    throw new QuorateError(
+      'unavailable',
+      'the search took too long and has found nothing so far: choose a shorter time, a service or an operation',
+    );
+  return result;
+}
+
+/** Sets the headers that report the freshness of the result, and whether it is partial. */
+export function setSearchHeaders(reply: FastifyReply, node: NodeId, result: UnpagedSearchResult): void {
+  void reply.headers(buildFreshnessHeaders(node, result));
+  if (result.isTruncated) markPartial(reply, 'search');
+}
