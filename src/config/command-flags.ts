@@ -254,7 +254,7 @@ export const verifySettings = registerTable({
 
 /** Settings of `quorate reindex`. */
 export const reindexSettings = registerTable({
-  data: { ...maintenanceSettings.data, needed: 'DIR, the data directory of a stopped node' },
+  data: { ...maintenanceSettings.data, requiredHint: 'DIR, the data directory of a stopped node' },
 });
 
 /** Settings of `quorate export`. */
@@ -300,7 +300,7 @@ export const recoverSettings = registerTable({
         ? new InvalidValue('is not a list of directories. Use DIR or DIR,DIR,...')
         : directories.map((path) => resolve(path));
     },
-    needed: 'DIR, the data directory of a stopped node',
+    requiredHint: 'DIR, the data directory of a stopped node',
   },
   keep: {
     placeholder: 'ID',
@@ -369,7 +369,7 @@ export const archiveAcceptSettings = registerTable({
   ticket: {
     ...ticketSetting,
     description: 'Why the file is accepted, for example "case 12". It is written to the audit log.',
-    needed: 'TICKET, why the file is accepted',
+    requiredHint: 'TICKET, why the file is accepted',
   },
   lost: {
     placeholder: '',
@@ -385,7 +385,7 @@ export const holdSettings = registerTable({
   ticket: {
     ...ticketSetting,
     description: 'Why the trace is held, for example "case 12".',
-    needed: 'TICKET, why the trace is held',
+    requiredHint: 'TICKET, why the trace is held',
   },
   ...connectionSettings,
 });
@@ -412,7 +412,7 @@ export const proofSettings = registerTable({
     placeholder: 'FILE',
     description: 'Lines that `quorate checkpoint` has printed. The auditor keeps them.',
     parse: parseFile,
-    needed: 'FILE, with the checkpoints of the auditor',
+    requiredHint: 'FILE, with the checkpoints of the auditor',
   },
 });
 
@@ -422,7 +422,7 @@ export const backupSettings = registerTable({
     placeholder: 'DIR',
     description: 'Directory of the backup. If it holds an earlier backup, only new data is added.',
     parse: parseDirectory,
-    needed: 'DIR, the directory of the backup',
+    requiredHint: 'DIR, the directory of the backup',
   },
   ...connectionSettings,
 });
@@ -433,7 +433,7 @@ export const archiveWriteSettings = registerTable({
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description: 'Place of the archive. If it has earlier files, only new spans are added.',
     parse: parseArchiveLocation,
-    needed: 'DIR or s3://BUCKET/PREFIX, the place of the archive',
+    requiredHint: 'DIR or s3://BUCKET/PREFIX, the place of the archive',
   },
   ...connectionSettings,
 });
@@ -444,12 +444,12 @@ export const restoreSettings = registerTable({
     placeholder: 'DIR',
     description: 'Directory of the backup.',
     parse: parseDirectory,
-    needed: 'DIR, the directory of the backup',
+    requiredHint: 'DIR, the directory of the backup',
   },
   data: {
     ...nodeSettings.data,
     description: 'New data directory. It must be empty, or not exist yet.',
-    needed: 'DIR, the data directory that is made',
+    requiredHint: 'DIR, the data directory that is made',
   },
   id: {
     placeholder: 'ID',
@@ -499,7 +499,7 @@ export const tokenSettings = registerTable({
         ? validRoles
         : new InvalidValue(`is not ROLE,ROLE,... Use some of ${allRoles.join(', ')}`);
     },
-    needed: `ROLE,... with some of ${allRoles.join(', ')}`,
+    requiredHint: `ROLE,... with some of ${allRoles.join(', ')}`,
   },
 });
 
@@ -510,7 +510,7 @@ export const certificateSettings = registerTable({
     description:
       'Directory of the authority (CA), which signs all certificates. It is made if it does not exist. Each node and client gets a directory in it.',
     parse: parseDirectory,
-    needed: 'DIR, the directory of the authority. It is made if it does not exist',
+    requiredHint: 'DIR, the directory of the authority. It is made if it does not exist',
   },
   node: {
     placeholder: 'ID=HOST,...',
@@ -551,7 +551,7 @@ export const listVariableWarnings = (environment: SettingSources['environment'])
 export type ResolvedSettings<Table extends Settings> = {
   readonly [Name in keyof Table]:
     | NonNullable<SettingValues<Table>[Name]>
-    | (Table[Name] extends { readonly needed: string }
+    | (Table[Name] extends { readonly requiredHint: string }
         ? never
         : Table[Name] extends { readonly default: `<${string}` }
           ? null

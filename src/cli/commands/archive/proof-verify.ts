@@ -12,7 +12,7 @@ import { decodeTextFile } from '../../../platform/text-file.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { mergeTraceSync } from '../../../otlp/trace-merge.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { counted } from '../trace/deletions.ts';
+import { pluralize } from '../trace/deletions.ts';
 import { formatZonedTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { shouldUseColor } from '../../output/terminal-text.ts';
@@ -49,7 +49,7 @@ export const proofVerify = defineCommand({
     const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
     const lines = proven.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
       const spans = scopes.reduce((sum, { spans: scopeSpans }) => sum + scopeSpans.length, 0);
-      return `${counted(spans, 'span')}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
+      return `${pluralize(spans, 'span')}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
     });
     const trace = proven.flatMap(({ scopes }) =>
       scopes.map(({ resource, scope, spans }) =>
@@ -59,7 +59,7 @@ export const proofVerify = defineCommand({
     const width = process.stdout.columns ?? defaultWidth;
     const tree = renderTrace(mergeTraceSync(trace, proofs[0]?.traceId ?? new Uint8Array(0)), {
       width,
-      colour: shouldUseColor(process.stdout),
+      color: shouldUseColor(process.stdout),
     });
     await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(proven, checkpoints)}\n`]);
     if (proven.length === parts.length) return;
@@ -75,7 +75,7 @@ function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly 
     new Set(proven.flatMap(({ epoch, checkpointEpochs }) => [epoch, ...checkpointEpochs])),
   );
   return [
-    `This proves that the archive held exactly these bytes for ${counted(distinct, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
+    `This proves that the archive held exactly these bytes for ${pluralize(distinct, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
     ...(listed > distinct ? ['A span that was stored in several files is counted and shown once.'] : []),
     ...proofCaveats,
     ...(absent.size > 0

@@ -1,12 +1,11 @@
-/** `quorate cluster add`, `replace` and `remove`: change the members while the cluster works. */
+/** `quorate cluster add`, `replace` and `remove`: change the membership of a running cluster. */
 import { removeMemberSettings, connectionSettings } from '../../../config/command-flags.ts';
 import { requestCluster } from '../../client/cluster-api.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
-import { uncopiedText } from './uncopied.ts';
+import { formatUnreplicated } from './unreplicated.ts';
 
-/** The answer to a change. */
-interface Members {
+interface MembershipResponse {
   readonly voters: readonly string[];
   readonly learners: readonly string[];
 }
@@ -23,7 +22,7 @@ export const clusterAdd = defineCommand({
     '$0 start --id n4 --data ./data/n4 --join 10.0.0.1:4319 --peer 10.0.0.4:4319': '',
     '$0 cluster add n4': '',
   },
-  run: ({ url }, { id }) => change(url, membersPath, { body: { id } }, `${String(id)} was added`),
+  run: ({ url }, { id }) => changeMembership(url, membersPath, { body: { id } }, `${String(id)} was added`),
 });
 
 export const clusterReplace = defineCommand({
@@ -32,9 +31,9 @@ export const clusterReplace = defineCommand({
   args: { id: 'Id of the member to remove', by: 'Id of the node that takes its place' },
   settings: removeMemberSettings,
   run: async ({ url, force }, { id, by }) => {
-    if (force) await tellLoss(url, String(id));
+    if (force) await warnOfUnreplicatedSpans(url, String(id));
     const body = { id: by, replaces: id, ...(force && { force }) };
-    await change(url, membersPath, { body }, `${String(by)} was added and will replace ${String(id)}`);
+    await changeMembership(url, membersPath, { body }, `${String(by)} was added and will replace ${String(id)}`);
   },
 });
 
@@ -45,23 +44,28 @@ export const clusterRemove = defineCommand({
   settings: removeMemberSettings,
   run: async ({ url, force }, argv) => {
     const id = String(argv['id']);
-    if (force) await tellLoss(url, id);
+    if (force) await warnOfUnreplicatedSpans(url, id);
     const path = `${membersPath}/${encodeURIComponent(id)}${force ? '?force=true' : ''}`;
-    await change(url, path, { method: 'DELETE' }, `${id} was removed`);
+    await changeMembership(url, path, { method: 'DELETE' }, `${id} was removed`);
   },
 });
 
-async function change(url: string, path: string, request: FetchOptions, done: string): Promise<void> {
-  const { voters, learners } = (await fetchJson(url, path, request)) as Members;
-  const waiting = learners.length === 0 ? '' : `, catching up: ${learners.join(', ')}`;
-  process.stdout.write(`${done}; voters: ${voters.join(', ')}${waiting}\n`);
+async function changeMembership(
+  url: string,
+  path: string,
+  request: FetchOptions,
+  successMessage: string,
+): Promise<void> {
+  const { voters, learners } = (await fetchJson(url, path, request)) as MembershipResponse;
+  const learnerSuffix = learners.length === 0 ? '' : `, catching up: ${learners.join(', ')}`;
+  process.stdout.write(`${successMessage}; voters: ${voters.join(', ')}${learnerSuffix}\n`);
 }
 
-/** Names what is given up with a member that leaves before it has copied everything. */
-async function tellLoss(url: string, leaving: string): Promise<void> {
+/** Reports the spans that the cluster loses if this member is removed before it has replicated them. */
+async function warnOfUnreplicatedSpans(url: string, memberId: string): Promise<void> {
   const { members } = await requestCluster(url);
-  const { uncopied } = members.find(({ id }) => id === leaving) ?? {};
-  const text = uncopiedText(leaving, uncopied);
+  const { uncopied } = members.find(({ id }) => id === memberId) ?? {};
+  const text = formatUnreplicated(memberId, uncopied);
   if (text !== null)
     process.stdout.write(
       `${text}, ${uncopied?.spans} spans. Keep its --data: \`quorate export\` sends them to the cluster.\n`,

@@ -1,19 +1,19 @@
-/** `quorate cluster mode`: switches what an acknowledged export means, while the cluster works. */
+/** `quorate cluster mode`: switches a running cluster between CP and AP mode. */
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
 import { requestCluster, type ClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
-import { uncopiedText } from './uncopied.ts';
+import { formatUnreplicated } from './unreplicated.ts';
 import { manualPage } from '../../../common/program-files.ts';
 
-const meanings: Readonly<Record<Mode, string>> = {
+const modeDescriptions: Readonly<Record<Mode, string>> = {
   cp: 'an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it',
   ap: 'an acknowledged export is on the disk of the node that took it, and the others get it soon',
 };
 const pollIntervalMs = 250;
-/** A line about what is left is worth reading only if it takes this long. */
-const timeoutMs = 1_000;
+/** Progress is printed only if the switch takes longer than this. */
+const progressDelayMs = 1_000;
 
 export const clusterMode = defineCommand({
   command: 'mode <mode>',
@@ -22,7 +22,7 @@ export const clusterMode = defineCommand({
   settings: connectionSettings,
   epilogue: `${manualPage('modes')} says what each mode promises, and when to choose it.`,
   run: async ({ url }, argv) => {
-    const mode = modes.find((one) => one === argv['mode']);
+    const mode = modes.find((candidate) => candidate === argv['mode']);
     if (mode === undefined)
       throw new CommandError(`${JSON.stringify(argv['mode'])} is not a mode. Use ${modes.join(' or ')}.`);
     const { modeEpoch } = await requestCluster(url).catch((error: unknown) => {
@@ -32,39 +32,44 @@ export const clusterMode = defineCommand({
     });
     const request = { body: { mode, modeEpoch } };
     const switched = (await fetchJson(url, '/api/v1/cluster/mode', request)) as Pick<ClusterStatus, 'modeEpoch'>;
-    const already = switched.modeEpoch === modeEpoch ? ' already' : ' now';
-    process.stdout.write(`The cluster is in mode ${mode}${already}: ${meanings[mode]}.\n`);
-    process.stdout.write(`${endOf(await whenFollowed(url, switched.modeEpoch), mode)}\n`);
+    const adverb = switched.modeEpoch === modeEpoch ? ' already' : ' now';
+    process.stdout.write(`The cluster is in mode ${mode}${adverb}: ${modeDescriptions[mode]}.\n`);
+    process.stdout.write(`${formatSwitchOutcome(await waitForModeSwitch(url, switched.modeEpoch), mode)}\n`);
   },
 });
 
-/** Nodes that were removed may still be connected, and follow no switch. */
-const votersOf = ({ members }: ClusterStatus): ClusterStatus['members'] => members.filter(({ voter }) => voter);
+/** Removed nodes may still be connected, but never apply the switch. */
+const listVoterStatuses = ({ members }: ClusterStatus): ClusterStatus['members'] =>
+  members.filter(({ voter }) => voter);
 
-/** Waits until every connected member has followed, and in CP until it has copied what it took in AP. */
-async function whenFollowed(url: string, epoch: number): Promise<ClusterStatus> {
-  const sinceMs = performance.now();
-  let told = '';
+/**
+ * Waits until every connected voter has applied the switch and, for CP, has replicated the spans that it accepted in AP
+ * mode.
+ */
+async function waitForModeSwitch(url: string, epoch: number): Promise<ClusterStatus> {
+  const startMs = performance.now();
+  let lastLine = '';
   for (;;) {
     const status = await requestCluster(url);
-    const left = votersOf(status).filter(
+    const pending = listVoterStatuses(status).filter(
       ({ id, connected, modeEpoch }) => connected && ((modeEpoch ?? 0) < epoch || status.unsettled?.includes(id)),
     );
-    if (left.length === 0 || status.modeEpoch > epoch) return status;
-    const line = left.map(({ id, uncopied }) => uncopiedText(id, uncopied) ?? `${id} follows`).join('; ');
-    if (performance.now() - sinceMs > timeoutMs && line !== told) process.stdout.write(`${(told = line)}\n`);
+    if (pending.length === 0 || status.modeEpoch > epoch) return status;
+    const line = pending.map(({ id, uncopied }) => formatUnreplicated(id, uncopied) ?? `${id} follows`).join('; ');
+    if (performance.now() - startMs > progressDelayMs && line !== lastLine)
+      process.stdout.write(`${(lastLine = line)}\n`);
     await new Promise((resolve) => {
       setTimeout(resolve, pollIntervalMs);
     });
   }
 }
 
-/** What is left to say once all connected members have followed. */
-function endOf(status: ClusterStatus, mode: Mode): string {
+/** Reports the members that are unreachable, or whose `--mode` flag is now outdated. */
+function formatSwitchOutcome(status: ClusterStatus, mode: Mode): string {
   const { unsettled = [] } = status;
-  const members = votersOf(status);
-  const away = members.filter(({ connected }) => !connected).map(({ id }) => id);
-  const behind = away.filter((id) => mode === 'ap' || unsettled.includes(id));
+  const members = listVoterStatuses(status);
+  const disconnected = members.filter(({ connected }) => !connected).map(({ id }) => id);
+  const behind = disconnected.filter((id) => mode === 'ap' || unsettled.includes(id));
   const outdated = members.filter(({ askedMode }) => askedMode !== null && askedMode !== mode).map(({ id }) => id);
   return [
     behind.length === 0

@@ -1,13 +1,13 @@
 /**
- * `quorate cluster ok-to-stop`: waits until a node may stop. Supervisors run it before they stop a node, so that a cluster
- * keeps its majority however many nodes are to be restarted.
+ * `quorate cluster ok-to-stop`: waits until it is safe to stop a node. Supervisors run it before stopping a node, so
+ * that the cluster keeps its quorum however many nodes are due for a restart.
  */
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { okToStopSettings } from '../../../config/command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
-const askEveryMs = 500;
+const pollIntervalMs = 500;
 
 export const clusterOkToStop = defineCommand({
   command: 'ok-to-stop',
@@ -17,36 +17,38 @@ export const clusterOkToStop = defineCommand({
     'The exit code is 0 if the node may stop. After its restart, the next node may stop as soon as it is ready.',
   run: async ({ url, wait: waitMs, all }) => {
     if (all) {
-      const { nodes, forMs } = (await ask(url, { all })) as Answer & { readonly nodes: readonly string[] };
-      process.stdout.write(`All nodes may stop within ${seconds(forMs)}. Told: ${nodes.join(', ')}\n`);
+      const { nodes, forMs } = (await requestOkToStop(url, { all })) as OkToStopResponse & {
+        readonly nodes: readonly string[];
+      };
+      process.stdout.write(`All nodes may stop within ${formatGracePeriod(forMs)}. Told: ${nodes.join(', ')}\n`);
       return;
     }
     const deadlineMs = performance.now() + waitMs;
-    let told = '';
+    let lastReason = '';
     for (;;) {
-      const { id, okToStop, reason, forMs } = await ask(url, {});
+      const { id, okToStop, reason, forMs } = await requestOkToStop(url, {});
       if (okToStop) {
-        process.stdout.write(`${id} may stop within ${seconds(forMs)}: ${reason}\n`);
+        process.stdout.write(`${id} may stop within ${formatGracePeriod(forMs)}: ${reason}\n`);
         return;
       }
-      if (performance.now() + askEveryMs > deadlineMs)
+      if (performance.now() + pollIntervalMs > deadlineMs)
         throw new CommandError(
           `${id} should not stop now: ${reason}. To shut down the whole cluster, run \`quorate cluster ok-to-stop --all\`.`,
         );
-      if (reason !== told) process.stdout.write(`${id} waits: ${(told = reason)}\n`);
-      await pause(askEveryMs);
+      if (reason !== lastReason) process.stdout.write(`${id} waits: ${(lastReason = reason)}\n`);
+      await sleep(pollIntervalMs);
     }
   },
 });
 
-interface Answer {
+interface OkToStopResponse {
   readonly id: string;
   readonly okToStop: boolean;
   readonly reason: string;
   readonly forMs: number;
 }
 
-const ask = async (url: string, body: object): Promise<Answer> =>
-  (await fetchJson(url, '/api/v1/cluster/ok-to-stop', { body })) as Answer;
+const requestOkToStop = async (url: string, body: object): Promise<OkToStopResponse> =>
+  (await fetchJson(url, '/api/v1/cluster/ok-to-stop', { body })) as OkToStopResponse;
 
-const seconds = (ms: number): string => `the next ${ms / 1_000} s`;
+const formatGracePeriod = (ms: number): string => `the next ${ms / 1_000} s`;

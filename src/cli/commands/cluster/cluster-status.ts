@@ -1,4 +1,4 @@
-/** `quorate cluster status`: the nodes, the leader, and how far each node is. */
+/** `quorate cluster status`: shows the nodes, the leader, and each node's replication progress and health. */
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { formatAge, formatBytes } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
@@ -9,10 +9,10 @@ import { defineCommand } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
 import { formatTable } from '../../output/table.ts';
-import { uncopiedText } from './uncopied.ts';
+import { formatUnreplicated } from './unreplicated.ts';
 import { manualPage } from '../../../common/program-files.ts';
 
-const columnsExplained = `What the columns say of a node:
+const columnLegend = `What the columns say of a node:
   APPLIED   the last log entry that can be looked up there
   MATCH     the last log entry on its disk
   LAG       how long ago it had everything that is committed
@@ -26,36 +26,36 @@ export const clusterStatus = defineCommand({
   command: 'status',
   describe: 'Show the nodes of the cluster, the leader, and the health of each node',
   settings: connectionSettings,
-  epilogue: columnsExplained,
+  epilogue: columnLegend,
   run: async ({ url }) => {
     const status = await requestCluster(url);
-    const { told, silent, isWrong } = await askMembers(status);
-    const faults = silent.map((message) => `\n\n${message}`).join('');
-    process.stdout.write(`${renderStatus(withMatches(status, told), told)}${faults}\n`);
-    if (status.leader === null || isWrong) process.exitCode = 1;
+    const { reports, errors, hasWrongNode } = await collectMemberReports(status);
+    const errorLines = errors.map((message) => `\n\n${message}`).join('');
+    process.stdout.write(`${renderStatus(withLeaderProgress(status, reports), reports)}${errorLines}\n`);
+    if (status.leader === null || hasWrongNode) process.exitCode = 1;
   },
 });
 
-interface Answers {
-  readonly told: ReadonlyMap<string, ClusterStatus>;
-  /** A sentence for each member that did not answer although it is connected. */
-  readonly silent: readonly string[];
-  /** Another node answered at the address of a member. */
-  readonly isWrong: boolean;
+interface MemberReports {
+  readonly reports: ReadonlyMap<string, ClusterStatus>;
+  /** A message for each member that is connected but did not respond. */
+  readonly errors: readonly string[];
+  /** Whether a different node responded at the address of a member. */
+  readonly hasWrongNode: boolean;
 }
 
-/** Asks all members: each node reports its own health, and only the leader knows how far the others are. */
-async function askMembers(status: ClusterStatus): Promise<Answers> {
-  const told = new Map([[status.id, status]]);
-  const silent: string[] = [];
-  let isWrong = false;
-  const ask = async ({ id, http, connected }: MemberStatus): Promise<void> => {
+/** Queries all members, because each node reports its own health, and only the leader tracks replication progress. */
+async function collectMemberReports(status: ClusterStatus): Promise<MemberReports> {
+  const reports = new Map([[status.id, status]]);
+  const errors: string[] = [];
+  let hasWrongNode = false;
+  const collect = async ({ id, http, connected }: MemberStatus): Promise<void> => {
     if (id === status.id || !connected || http === null) return;
     try {
-      told.set(id, await requestMemberStatus({ id, http }, status.clusterId));
+      reports.set(id, await requestMemberStatus({ id, http }, status.clusterId));
     } catch (error) {
-      isWrong ||= error instanceof WrongNodeError;
-      silent.push(
+      hasWrongNode ||= error instanceof WrongNodeError;
+      errors.push(
         error instanceof WrongNodeError
           ? error.message
           : error instanceof ApiRequestError && wasSessionWithheld(http)
@@ -64,28 +64,28 @@ async function askMembers(status: ClusterStatus): Promise<Answers> {
       );
     }
   };
-  await Promise.all(status.members.map(ask));
-  return { told, silent, isWrong };
+  await Promise.all(status.members.map(collect));
+  return { reports, errors, hasWrongNode };
 }
 
-function withMatches(status: ClusterStatus, told: ReadonlyMap<string, ClusterStatus>): ClusterStatus {
-  const leader = told.get(status.leader ?? '');
+function withLeaderProgress(status: ClusterStatus, reports: ReadonlyMap<string, ClusterStatus>): ClusterStatus {
+  const leader = reports.get(status.leader ?? '');
   if (leader === undefined) return status;
-  const known = new Map(leader.members.map((member) => [member.id, member]));
+  const leaderView = new Map(leader.members.map((member) => [member.id, member]));
   const members = status.members.map((member) => {
-    const { matchIndex, lagMs } = known.get(member.id) ?? member;
+    const { matchIndex, lagMs } = leaderView.get(member.id) ?? member;
     return { ...member, matchIndex, lagMs };
   });
   return { ...status, members };
 }
 
-function stateOf({ connected, ready, recovering }: MemberStatus): string {
+function formatState({ connected, ready, recovering }: MemberStatus): string {
   if (!connected) return 'not connected';
   if (recovering === true) return 'recovering';
   return ready === true ? 'ready' : 'not ready';
 }
 
-function voterText({ voter, learner, replaces, matchIndex }: MemberStatus, commit: number): string {
+function formatVoterRole({ voter, learner, replaces, matchIndex }: MemberStatus, commit: number): string {
   if (voter) return 'yes';
   if (!learner) return 'no';
   const progress =
@@ -93,16 +93,16 @@ function voterText({ voter, learner, replaces, matchIndex }: MemberStatus, commi
   return `${replaces === null ? 'learner' : `learner for ${replaces}`}${progress}`;
 }
 
-/** The versions of the nodes, as far as they are known. During an upgrade they differ. */
-function versionsText(members: readonly MemberStatus[]): string {
-  const known = members.flatMap(({ id, version }) => (version == null ? [] : [`${id} ${version}`]));
-  return known.length === 0 ? '' : `\n\nversions: ${known.join(', ')}`;
+/** Lists the known versions of the nodes, which differ during an upgrade. */
+function formatVersions(members: readonly MemberStatus[]): string {
+  const versions = members.flatMap(({ id, version }) => (version == null ? [] : [`${id} ${version}`]));
+  return versions.length === 0 ? '' : `\n\nversions: ${versions.join(', ')}`;
 }
 
-/** What would be lost with a disk at the moment. A node that is not connected may have more than it said last. */
-function renderUncopied({ mode, members, unsettled = [] }: ClusterStatus): string {
+/** Lists the spans that exist on only one disk. A disconnected node may have more than it last reported. */
+function renderUnreplicated({ mode, members, unsettled = [] }: ClusterStatus): string {
   const lines = members.flatMap(({ id, voter, connected, uncopied }) => {
-    const text = uncopiedText(id, uncopied);
+    const text = formatUnreplicated(id, uncopied);
     if (text !== null) return [connected ? text : `${text}, when it was last heard`];
     return !connected && voter && (mode === 'ap' || unsettled.includes(id))
       ? [`${id} may have spans that the others lack: they come in by themselves once it is connected`]
@@ -111,7 +111,7 @@ function renderUncopied({ mode, members, unsettled = [] }: ClusterStatus): strin
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }
 
-function renderStatus(status: ClusterStatus, told: ReadonlyMap<string, ClusterStatus>): string {
+function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, ClusterStatus>): string {
   const leader = status.leader === null ? 'no leader' : `leader ${status.leader}`;
   const level = status.formatLevel === null ? '' : `, format level ${status.formatLevel}`;
   const head = `mode ${status.mode}, ${leader}, term ${status.term}, commit ${status.commitIndex}${level}`;
@@ -119,98 +119,100 @@ function renderStatus(status: ClusterStatus, told: ReadonlyMap<string, ClusterSt
   const rows = status.members.map((member) => [
     member.id,
     member.role ?? '-',
-    stateOf(member),
-    voterText(member, status.commitIndex),
+    formatState(member),
+    formatVoterRole(member, status.commitIndex),
     member.peer,
     member.appliedIndex === null ? '-' : String(member.appliedIndex),
     member.matchIndex === null ? '-' : String(member.matchIndex),
     member.lagMs === null ? '-' : `${member.lagMs} ms`,
   ]);
   const joint = status.joint ? '; the members are being changed' : '';
-  const waiting = status.applicants.map(
+  const applicants = status.applicants.map(
     ({ id, peer }) => `\n${id} at ${peer} waits to be added: quorate cluster add ${id}`,
   );
   const table = formatTable(['ID', 'ROLE', 'STATE', 'VOTER', 'PEER', 'APPLIED', 'MATCH', 'LAG'], rows);
-  const last = status.lastHandOver ?? null;
-  const handOver =
-    last === null
+  const lastTransfer = status.lastHandOver ?? null;
+  const transfer =
+    lastTransfer === null
       ? ''
-      : `\n\nlast hand-over: ${last.from} to ${last.to}, ${new Date(last.atMs).toISOString()} (${last.why})`;
-  const health = renderHealth(status.members, told);
-  const uncopied = renderUncopied(status);
-  const kept = renderRetention(status.id, told);
-  const archive = mergeArchiveStatus(status, [...told.values()]);
+      : `\n\nlast hand-over: ${lastTransfer.from} to ${lastTransfer.to}, ${new Date(lastTransfer.atMs).toISOString()} (${lastTransfer.why})`;
+  const health = renderHealth(status.members, reports);
+  const unreplicated = renderUnreplicated(status);
+  const retention = renderRetention(status.id, reports);
+  const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archived =
-    archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(told)}`;
-  const below = `${uncopied}${versionsText(status.members)}${kept}${archived}${handOver}${waiting.join('')}`;
-  return `${head}, ${view}${joint}\n\n${table}\n\n${health}${below}`;
+    archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
+  const details = `${unreplicated}${formatVersions(status.members)}${retention}${archived}${transfer}${applicants.join('')}`;
+  return `${head}, ${view}${joint}\n\n${table}\n\n${health}${details}`;
 }
 
-const header = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];
+const healthHeader = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];
 
-/** @param told the reports of the nodes that answered */
-function renderHealth(members: ClusterStatus['members'], told: ReadonlyMap<string, ClusterStatus>): string {
+/** `reports` holds the status of each node that responded, by node ID. */
+function renderHealth(members: ClusterStatus['members'], reports: ReadonlyMap<string, ClusterStatus>): string {
   const rows = members.map(({ id, http }) => {
-    const { term, disk, logWrites, queues, eventLoopDelayP99Ms: loopMs } = told.get(id) ?? {};
+    const { term, disk, logWrites, queues, eventLoopDelayP99Ms: loopMs } = reports.get(id) ?? {};
     return [
       id,
       http ?? '-',
-      shown(term),
-      milliseconds(logWrites?.syncP50Ms),
-      milliseconds(logWrites?.queueP50Ms),
-      disk === undefined ? '-' : spaceText(disk),
-      milliseconds(loopMs),
-      shown(queues?.exports),
-      shown(queues?.blocks),
+      formatOptional(term),
+      formatMs(logWrites?.syncP50Ms),
+      formatMs(logWrites?.queueP50Ms),
+      disk === undefined ? '-' : formatFreeSpace(disk),
+      formatMs(loopMs),
+      formatOptional(queues?.exports),
+      formatOptional(queues?.blocks),
     ];
   });
-  return formatTable(header, rows);
+  return formatTable(healthHeader, rows);
 }
 
-const shown = (value: number | undefined): string => (value === undefined ? '-' : String(value));
+const formatOptional = (value: number | undefined): string => (value === undefined ? '-' : String(value));
 
-function milliseconds(value: number | undefined): string {
+function formatMs(value: number | undefined): string {
   return value === undefined ? '-' : `${value < 10 ? value.toFixed(1) : value.toFixed(0)} ms`;
 }
 
-function spaceText({ freeBytes, totalBytes, level }: Required<ClusterStatus>['disk']): string {
+function formatFreeSpace({ freeBytes, totalBytes, level }: Required<ClusterStatus>['disk']): string {
   if (totalBytes === 0) return '-';
-  const gibi = freeBytes / 2 ** 30;
-  const size = gibi < 1 ? `${(1_024 * gibi).toFixed(0)} MiB` : `${gibi.toFixed(gibi < 100 ? 1 : 0)} GiB`;
+  const freeGiB = freeBytes / 2 ** 30;
+  const size = freeGiB < 1 ? `${(1_024 * freeGiB).toFixed(0)} MiB` : `${freeGiB.toFixed(freeGiB < 100 ? 1 : 0)} GiB`;
   const mark = { ample: '', low: ' low', reserve: ' full' }[level] ?? '';
   return `${size} ${Math.floor((100 * freeBytes) / totalBytes)} %${mark}`;
 }
 
 /**
- * The lines, or '' when there is nothing to say.
- * @param by the node that was asked
- * @param told the reports of the nodes that answered
+ * Returns the lines about retention and clock alarms, or '' if there are none.
+ * @param queriedId the node at `--url`
+ * @param reports the status of each node that responded, by node ID
  */
-function renderRetention(by: string, told: ReadonlyMap<string, ClusterStatus>): string {
-  const settings = [...told].flatMap(([id, { retention }]) => (retention === undefined ? [] : [{ id, ...retention }]));
-  const texts = settings.map((one) => ({ id: one.id, text: settingText(one) }));
-  const [first] = texts;
-  const isOne = texts.every(({ text }) => text === first?.text);
-  const trimmed = told.get(by)?.retention;
+function renderRetention(queriedId: string, reports: ReadonlyMap<string, ClusterStatus>): string {
+  const settings = [...reports].flatMap(([id, { retention }]) =>
+    retention === undefined ? [] : [{ id, ...retention }],
+  );
+  const descriptions = settings.map((setting) => ({ id: setting.id, text: formatRetention(setting) }));
+  const [first] = descriptions;
+  const areEqual = descriptions.every(({ text }) => text === first?.text);
+  const trimmed = reports.get(queriedId)?.retention;
   const lines: string[] = [];
-  if (first !== undefined && (!isOne || first.text !== forEver || (trimmed?.trimmedTo ?? 0) > 0)) {
-    const kept = isOne
+  if (first !== undefined && (!areEqual || first.text !== unlimitedRetention || (trimmed?.trimmedTo ?? 0) > 0)) {
+    const description = areEqual
       ? first.text
-      : `${texts.map(({ id, text }) => `${id} ${text}`).join('; ')} (give all nodes the same value: the value of the leader counts)`;
-    lines.push(`retention: ${kept}${trimmed === undefined ? '' : trimmedText(trimmed)}`);
+      : `${descriptions.map(({ id, text }) => `${id} ${text}`).join('; ')} (give all nodes the same value: the value of the leader counts)`;
+    lines.push(`retention: ${description}${trimmed === undefined ? '' : formatExpiry(trimmed)}`);
   }
-  for (const [id, { clockAlarm }] of told) if (clockAlarm != null) lines.push(`clock alarm on ${id}: ${clockAlarm}`);
+  for (const [id, { clockAlarm }] of reports) if (clockAlarm != null) lines.push(`clock alarm on ${id}: ${clockAlarm}`);
   return lines.map((line) => `\n\n${line}`).join('');
 }
 
-const forEver = 'for ever';
+const unlimitedRetention = 'for ever';
 
-function settingText({ ageMs, bytes }: RetentionStatus): string {
+function formatRetention({ ageMs, bytes }: RetentionStatus): string {
   const parts = [...(ageMs === null ? [] : [formatAge(ageMs)]), ...(bytes === null ? [] : [formatBytes(bytes)])];
-  return parts.length === 0 ? forEver : parts.join(', ');
+  return parts.length === 0 ? unlimitedRetention : parts.join(', ');
 }
 
-function trimmedText({ trimmedTo, trimmedToMs }: RetentionStatus): string {
+function formatExpiry({ trimmedTo, trimmedToMs }: RetentionStatus): string {
   if (trimmedTo === 0 || trimmedToMs === null) return '; nothing has expired';
   return `; spans stored up to ${new Date(trimmedToMs).toISOString()} have expired (log entry ${trimmedTo})`;
 }

@@ -1,4 +1,4 @@
-/** `quorate cluster transfer`: makes another node the leader, without waiting for an election timeout. */
+/** `quorate cluster transfer`: transfers leadership to another node, without waiting for an election timeout. */
 import { transferSettings } from '../../../config/command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
@@ -9,7 +9,7 @@ export const clusterTransfer = defineCommand({
   settings: transferSettings,
   run: async ({ url, to }) => {
     const body = to === null ? {} : { to };
-    const { leader, term } = (await fetchJson(url, '/api/v1/cluster/leader', { body })) as Leader;
+    const { leader, term } = (await fetchJson(url, '/api/v1/cluster/leader', { body })) as LeaderResponse;
     if (to !== null && leader !== to)
       throw new CommandError(
         `${to} did not become the leader; ${leader} is the leader now (term ${term}). Run the command again.`,
@@ -18,7 +18,7 @@ export const clusterTransfer = defineCommand({
   },
 });
 
-interface Leader {
+interface LeaderResponse {
   readonly leader: string;
   readonly term: number;
 }

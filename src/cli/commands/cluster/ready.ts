@@ -1,4 +1,4 @@
-/** `quorate ready`: says whether a node is ready, also by its exit code. The container image checks its health with it. */
+/** `quorate ready`: exits with code 0 if a node is ready. The container image uses it as its health check. */
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';

@@ -1,6 +1,6 @@
 /**
- * The file `archive` of a backup: the list of archived files and the legal holds. The log drops these entries when it is trimmed, so the
- * other files of a backup may lack them.
+ * The `archive` file of a backup, which lists the archived files and the legal holds. Trimming drops these entries from
+ * the log, so the other files of a backup may lack them.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * The directory of a backup. A new file is written as `partial`, read back, and gets its name only then. So a file with a
- * name was intact. `partial` also keeps a second `quorate backup` out.
+ * Manages the directory of a backup. A new file is written as `partial`, read back, and only then renamed, so every
+ * named file was intact when it was written. `partial` also serves as a lock against a concurrent `quorate backup`.
  */
 import { createReadStream, rmSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -12,12 +12,12 @@ import { toDiskError } from '../../../platform/real/system-error.ts';
 import { CommandError } from '../../command.ts';
 import { clientTimeoutMs } from '../../client/fetch-json.ts';
 
-const readBytes = MiB;
-/** A command that still runs has written to its file since. */
-const abandonedMs = 4 * clientTimeoutMs;
+const readChunkBytes = MiB;
+/** A `partial` file that has not been modified for this long belongs to a command that is no longer running. */
+const abandonedAfterMs = 4 * clientTimeoutMs;
 
-/** The files of the backup, in order. Throws CommandError. */
-export async function filesOf(directory: string): Promise<readonly BackupFile[]> {
+/** Returns the files of the backup in log order. Throws CommandError. */
+export async function listBackupFiles(directory: string): Promise<readonly BackupFile[]> {
   const names = await readdir(directory).catch((error: unknown) => {
     throw new CommandError(
       `${directory} cannot be read (${(error as Error).message}). Give the directory of a backup.`,
@@ -25,30 +25,30 @@ export async function filesOf(directory: string): Promise<readonly BackupFile[]>
   });
   const files = names.flatMap((name) => {
     const range = rangeOfFile(name);
-    return range === null ? [] : [fileAt(directory, name, range)];
+    return range === null ? [] : [toBackupFile(directory, name, range)];
   });
   return inOrder(files);
 }
 
-/** The same. Throws CommandError if there is none. */
-export async function someFilesOf(directory: string): Promise<readonly BackupFile[]> {
-  const files = await filesOf(directory);
+/** Like `listBackupFiles`, but throws CommandError if there are none. */
+export async function requireBackupFiles(directory: string): Promise<readonly BackupFile[]> {
+  const files = await listBackupFiles(directory);
   if (files.length === 0)
     throw new CommandError(`${directory} holds no backup. Give the directory that \`quorate backup --to\` had.`);
   return files;
 }
 
-const fileAt = (directory: string, name: string, range: FileRange): BackupFile => ({
+const toBackupFile = (directory: string, name: string, range: FileRange): BackupFile => ({
   ...range,
   name,
-  read: () => createReadStream(join(directory, name), { highWaterMark: readBytes }),
+  read: () => createReadStream(join(directory, name), { highWaterMark: readChunkBytes }),
 });
 
 /**
- * Adds a file to a backup. `write` writes it, and `check` reads it back and says what it holds; null: nothing, and no file
- * is added. Throws CommandError while another command adds one.
+ * Adds a file to a backup. `write` produces it. `check` reads it back and returns its range, or null to discard an
+ * empty file. Throws CommandError if another command is adding a file.
  */
-export async function addFile(
+export async function addBackupFile(
   directory: string,
   {
     write,
@@ -59,12 +59,12 @@ export async function addFile(
   },
 ): Promise<void> {
   const partial = join(directory, 'partial');
-  const file = await begin(directory, partial);
-  const interrupted = (): never => {
+  const file = await createPartialFile(directory, partial);
+  const onSignal = (): never => {
     rmSync(partial, { force: true });
     process.exit(130);
   };
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, interrupted);
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, onSignal);
   try {
     try {
       await write(file);
@@ -72,23 +72,23 @@ export async function addFile(
     } finally {
       await file.close();
     }
-    const range = await check(() => createReadStream(partial, { highWaterMark: readBytes }));
+    const range = await check(() => createReadStream(partial, { highWaterMark: readChunkBytes }));
     if (range === null) return;
     await rename(partial, join(directory, nameOfFile(range)));
     await syncDirectory(directory);
   } catch (error) {
     throw error instanceof Error && 'syscall' in error ? toDiskError(error, directory, '--to') : error;
   } finally {
-    for (const signal of ['SIGINT', 'SIGTERM']) process.off(signal, interrupted);
+    for (const signal of ['SIGINT', 'SIGTERM']) process.off(signal, onSignal);
     await rm(partial, { force: true });
   }
 }
 
-async function begin(directory: string, partial: string): Promise<FileHandle> {
+async function createPartialFile(directory: string, partial: string): Promise<FileHandle> {
   try {
     await mkdir(directory, { recursive: true });
-    const found = await stat(partial).catch(() => null);
-    if (found !== null && Date.now() - found.mtimeMs > abandonedMs) await rm(partial, { force: true });
+    const existing = await stat(partial).catch(() => null);
+    if (existing !== null && Date.now() - existing.mtimeMs > abandonedAfterMs) await rm(partial, { force: true });
   } catch (error) {
     throw toDiskError(error, directory, '--to');
   }

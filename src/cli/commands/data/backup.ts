@@ -1,6 +1,6 @@
 /**
- * `quorate backup`: copies the committed log of a running node into files, and adds only what the files do not have yet.
- * `quorate backup verify` reads such files without a node.
+ * `quorate backup`: incrementally copies the committed log of a running node into files. `quorate backup verify` checks
+ * these files without a node.
  */
 import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -11,21 +11,21 @@ import { CorruptionError } from '../../../store/storage-errors.ts';
 import { getPosition } from '../../../store/log/entry.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
 import { backUpJournal, readBackupJournal } from './backup-archive.ts';
-import { addFile, filesOf, someFilesOf } from './backup-directory.ts';
-import { beginChanges, cleanBackup, cleanEndedBackup, deletionsOf } from './backup-deletions.ts';
+import { addBackupFile, listBackupFiles, requireBackupFiles } from './backup-directory.ts';
+import { markBackupDirty, purgeBackup, purgeDiscontinuedBackup, readBackupDeletions } from './backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchChunks, ApiRequestError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-const syncBytes = 8 * MiB;
+const syncIntervalBytes = 8 * MiB;
 
-const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
-const timeText = (ms: number): string => new Date(ms).toISOString();
+const formatMegabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
+const formatTime = (ms: number): string => new Date(ms).toISOString();
 
 /** The cluster's log does not continue the backup: the next entries have expired, or the log has diverged. */
 class GapError extends CommandError {}
 
-function tellCleaned(files: number): void {
+function reportPurgedFiles(files: number): void {
   if (files === 0) return;
   process.stdout.write(
     `Deleted traces were taken out of ${files === 1 ? 'a file' : `${files} files`}. Copies of this backup still have them.\n`,
@@ -39,25 +39,25 @@ const backupVerify = defineCommand({
   settings: {},
   run: async (_, argv) => {
     const directory = resolve(String(argv['dir']));
-    const files = await someFilesOf(directory);
+    const files = await requireBackupFiles(directory);
     const bar = new ProgressBar();
-    let [entries, bytes, endTimeMs, damaged] = [0, 0, 0, 0];
-    for (const [at, file] of files.entries()) {
-      bar.show('files', at, files.length);
+    let [entries, bytes, endTimeMs, corruptFiles] = [0, 0, 0, 0];
+    for (const [index, file] of files.entries()) {
+      bar.show('files', index, files.length);
       try {
-        const checked = await checkFile(file, files[at - 1] ?? null);
+        const checked = await checkFile(file, files[index - 1] ?? null);
         entries += checked.entries;
         bytes += checked.bytes;
         ({ endTimeMs } = checked);
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
-        damaged += 1;
+        corruptFiles += 1;
         bar.clear();
         process.stdout.write(`${error.message}\n`);
       }
     }
     bar.clear();
-    const isListIntact = await Promise.all([deletionsOf(directory), readBackupJournal(directory)]).then(
+    const isListIntact = await Promise.all([readBackupDeletions(directory), readBackupJournal(directory)]).then(
       () => true,
       (error: unknown) => {
         if (!(error instanceof CommandError)) throw error;
@@ -65,15 +65,15 @@ const backupVerify = defineCommand({
         return false;
       },
     );
-    if (damaged > 0 || !isListIntact) process.exitCode = 1;
+    if (corruptFiles > 0 || !isListIntact) process.exitCode = 1;
     const [first, last] = [files[0]?.first, files.at(-1)?.last];
-    if (damaged > 0)
+    if (corruptFiles > 0)
       process.stdout.write(
-        `${damaged} of ${files.length} files are damaged. While the cluster runs, begin another backup in an empty directory.\n`,
+        `${corruptFiles} of ${files.length} files are damaged. While the cluster runs, begin another backup in an empty directory.\n`,
       );
     else if (isListIntact)
       process.stdout.write(
-        `The backup is intact: entries ${first} to ${last}, written until ${timeText(endTimeMs)}, ${files.length} files, ${megabytes(bytes)}.\n`,
+        `The backup is intact: entries ${first} to ${last}, written until ${formatTime(endTimeMs)}, ${files.length} files, ${formatMegabytes(bytes)}.\n`,
       );
   },
 });
@@ -86,38 +86,39 @@ export const backup = defineCommand({
   run: async ({ url, to }) => {
     const bar = new ProgressBar();
     let [files, bytes, endTimeMs, mode] = [0, 0, 0, ''];
-    const progress = (done: number, of: number): void => bar.show('files', done, of);
-    const cleaning = { url, cleanTo: await beginChanges(to), progress };
-    // People keep such a backup, so deleted traces must leave it, too.
-    const cleanAtGap = async (failure: unknown): Promise<never> => {
-      if (failure instanceof GapError) tellCleaned(await cleanEndedBackup(to, cleaning).finally(() => bar.clear()));
+    const progress = (done: number, total: number): void => bar.show('files', done, total);
+    const purgeOptions = { url, purgedTo: await markBackupDirty(to), progress };
+    // Operators keep a discontinued backup, so deleted traces must be purged from it, too.
+    const purgeOnGap = async (failure: unknown): Promise<never> => {
+      if (failure instanceof GapError)
+        reportPurgedFiles(await purgeDiscontinuedBackup(to, purgeOptions).finally(() => bar.clear()));
       throw failure;
     };
-    for (let goal = Number.POSITIVE_INFINITY; ;) {
-      const added = await addPiece(url, to, (written) => bar.showStatus(`${megabytes(bytes + written)} written`)).catch(
-        cleanAtGap,
-      );
-      // What is committed later comes with the next backup.
-      goal = Math.min(goal, added.commit);
+    for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
+      const added = await downloadNextFile(url, to, (written) =>
+        bar.showStatus(`${formatMegabytes(bytes + written)} written`),
+      ).catch(purgeOnGap);
+      // Entries that are committed during this run are left for the next backup.
+      targetIndex = Math.min(targetIndex, added.commit);
       ({ mode } = added);
       if (added.range === null) break;
       files += 1;
       bytes += added.bytes;
       ({ endTimeMs } = added);
-      if (added.range.last >= goal) break;
+      if (added.range.last >= targetIndex) break;
     }
-    const cleaned = await cleanBackup(to, cleaning).finally(() => bar.clear());
+    const purgedFiles = await purgeBackup(to, purgeOptions).finally(() => bar.clear());
     await backUpJournal(url, to);
-    const all = await filesOf(to);
-    const range = `entries ${all[0]?.first} to ${all.at(-1)?.last}`;
+    const allFiles = await listBackupFiles(to);
+    const range = `entries ${allFiles[0]?.first} to ${allFiles.at(-1)?.last}`;
     process.stdout.write(
-      all.length === 0
+      allFiles.length === 0
         ? `${url} has nothing to back up yet.\n`
         : files === 0
           ? `${url} has nothing new. ${to} has ${range}.\n`
-          : `${megabytes(bytes)} were added to ${to} and read back. It has ${range}, written until ${timeText(endTimeMs)}.\n`,
+          : `${formatMegabytes(bytes)} were added to ${to} and read back. It has ${range}, written until ${formatTime(endTimeMs)}.\n`,
     );
-    tellCleaned(cleaned);
+    reportPurgedFiles(purgedFiles);
     if (mode === 'ap')
       process.stdout.write(
         'In mode ap, spans that only one node had until now are not in this backup. The next one has them.\n',
@@ -125,24 +126,24 @@ export const backup = defineCommand({
   },
 });
 
-interface Added {
-  /** null: the node has nothing new. */
+interface AddedFile {
+  /** Null if the node has no new entries. */
   readonly range: FileRange | null;
   readonly bytes: number;
   readonly endTimeMs: number;
-  /** The last entry that the node knew to be committed. */
+  /** The node's commit index. */
   readonly commit: number;
   readonly mode: string;
 }
 
-/** Adds a file with what comes next. */
-async function addPiece(url: string, to: string, progress: (bytes: number) => void): Promise<Added> {
-  let added: Added = { range: null, bytes: 0, endTimeMs: 0, commit: 0, mode: '' };
-  let before: FileRange | null = null;
-  await addFile(to, {
+/** Adds a file with the entries that follow the end of the backup. */
+async function downloadNextFile(url: string, to: string, progress: (bytes: number) => void): Promise<AddedFile> {
+  let added: AddedFile = { range: null, bytes: 0, endTimeMs: 0, commit: 0, mode: '' };
+  let previous: FileRange | null = null;
+  await addBackupFile(to, {
     write: async (file) => {
-      before = (await filesOf(to)).at(-1) ?? null;
-      const { headers, bytes } = await download(url, { after: before?.last ?? null, file, progress, to });
+      previous = (await listBackupFiles(to)).at(-1) ?? null;
+      const { headers, bytes } = await download(url, { after: previous?.last ?? null, file, progress, to });
       added = {
         ...added,
         bytes,
@@ -152,9 +153,9 @@ async function addPiece(url: string, to: string, progress: (bytes: number) => vo
     },
     check: async (read) => {
       const { base, entries } = await readSegment(read());
-      if (before !== null && base.position.hash !== before.hash)
+      if (previous !== null && base.position.hash !== previous.hash)
         throw new GapError(
-          `The node at ${url} has another entry ${before.last} than the backup in ${to}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
+          `The node at ${url} has another entry ${previous.last} than the backup in ${to}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
         );
       let end = base.position;
       for await (const entry of entries) {
@@ -170,26 +171,27 @@ async function addPiece(url: string, to: string, progress: (bytes: number) => vo
   return added;
 }
 
-interface Download {
+interface DownloadOptions {
   readonly after: number | null;
   readonly file: FileHandle;
   readonly progress: (bytes: number) => void;
   readonly to: string;
 }
 
-/** Writes the answer of the node to `file`. */
+/** Streams the log entries that follow `after` into `file`. */
 async function download(
   url: string,
-  { after, file, progress, to }: Download,
+  { after, file, progress, to }: DownloadOptions,
 ): Promise<{ headers: Headers; bytes: number }> {
   const path = `/api/v1/log${after === null ? '' : `?after=${after}`}`;
   let [headers, bytes] = [new Headers(), 0];
   try {
-    for await (const piece of fetchChunks(url, path, 'application/octet-stream', (given) => (headers = given))) {
-      await file.writeFile(piece);
-      // One large sync at the end would hold up a node that uses the same disk.
-      if (Math.floor((bytes + piece.length) / syncBytes) > Math.floor(bytes / syncBytes)) await file.datasync();
-      bytes += piece.length;
+    for await (const chunk of fetchChunks(url, path, 'application/octet-stream', (received) => (headers = received))) {
+      await file.writeFile(chunk);
+      // Sync periodically, because one large sync at the end would stall a node on the same disk.
+      if (Math.floor((bytes + chunk.length) / syncIntervalBytes) > Math.floor(bytes / syncIntervalBytes))
+        await file.datasync();
+      bytes += chunk.length;
       progress(bytes);
     }
     return { headers, bytes };

@@ -1,6 +1,6 @@
 /**
- * `quorate export`: sends a cluster the spans that a stopped node acknowledged in mode ap and had not copied yet. It is for
- * the disk of a node that will not come back. Every other node copies them by itself once it runs.
+ * `quorate export`: sends a cluster the spans that a stopped node acknowledged in AP mode but had not replicated. It is
+ * meant for the disk of a node that will not return. A node that restarts replicates them automatically.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { exportSettings } from '../../../config/command-flags.ts';
@@ -11,8 +11,8 @@ import { getAuthHeaders } from '../../client/credentials.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-const attemptsMax = 10;
-const retryMs = 1_000;
+const maxAttempts = 10;
+const retryDelayMs = 1_000;
 const timeoutMs = 30_000;
 
 export const exportSpans = defineCommand({
@@ -29,7 +29,7 @@ export const exportSpans = defineCommand({
         progress: (index, last) => bar.show('blocks', index, last),
       }),
     ).finally(() => bar.clear());
-    for (const what of damaged) process.stderr.write(`Not sent: ${what}.\n`);
+    for (const problem of damaged) process.stderr.write(`Not sent: ${problem}.\n`);
     process.stdout.write(
       blocks + damaged.length === 0
         ? `Nothing was sent: the other nodes have all spans that ${data} acknowledged.\n`
@@ -39,25 +39,25 @@ export const exportSpans = defineCommand({
   },
 });
 
-/** Sends a request until it is acknowledged. */
+/** Sends a request, and retries transient failures up to `maxAttempts` times. Throws CommandError. */
 async function send(url: string, request: Uint8Array): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    const answer = await fetch(`${url}/v1/traces`, {
+    const response = await fetch(`${url}/v1/traces`, {
       method: 'POST',
       headers: { ...(await getAuthHeaders(url)), 'content-type': 'application/x-protobuf', accept: 'application/json' },
       body: Buffer.from(request),
       signal: AbortSignal.timeout(timeoutMs),
     }).catch((error: unknown) => error);
-    if (answer instanceof Response) {
-      await answer.arrayBuffer();
-      if (answer.status === 200) return;
+    if (response instanceof Response) {
+      await response.arrayBuffer();
+      if (response.status === 200) return;
     }
-    const isPassing = !(answer instanceof Response) || [429, 502, 503, 504].includes(answer.status);
-    const why = answer instanceof Response ? `it answered ${answer.status}` : 'it did not answer';
-    if (!isPassing || attempt === attemptsMax)
+    const isTransient = !(response instanceof Response) || [429, 502, 503, 504].includes(response.status);
+    const reason = response instanceof Response ? `it answered ${response.status}` : 'it did not answer';
+    if (!isTransient || attempt === maxAttempts)
       throw new CommandError(
-        `The node at ${url} did not take the spans: ${why}. Run this command again; spans that are sent twice appear once.`,
+        `The node at ${url} did not take the spans: ${reason}. Run this command again; spans that are sent twice appear once.`,
       );
-    await delay(retryMs);
+    await delay(retryDelayMs);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * `quorate import`: sends a cluster the traces in files of other programs, or those that a running Jaeger, Tempo, Zipkin or
- * Quorate still has.
+ * `quorate import`: imports traces into a cluster, from the files of other programs or from a running Jaeger, Tempo,
+ * Zipkin or Quorate.
  */
 import { globSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -22,14 +22,14 @@ export const importTraces = defineCommand({
     '$0 import --from http://jaeger:16686 --url http://10.0.0.2:4318': '',
   },
   run: async ({ url, from, 'from-headers': fromHeaders, last: lastMs }, argv) => {
-    const given = getArgumentValues(argv, 'file', 1);
-    if (given.length === 0 && from === null)
+    const paths = getArgumentValues(argv, 'file', 1);
+    if (paths.length === 0 && from === null)
       throw new CommandError('A file is missing. Run `quorate import FILE...`, or `quorate import --from URL`.');
-    if (given.length > 0 && from !== null)
+    if (paths.length > 0 && from !== null)
       throw new CommandError('Traces come either from files or from --from URL. Run the command once for each.');
-    const files = [...new Map(given.flatMap(filesAt).map((file) => [resolve(file.path), file])).values()];
+    const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = headersIn(fromHeaders);
-    const run = new ImportRun(url, await clusterIdOf(url));
+    const run = new ImportRun(url, await fetchClusterId(url));
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => run.stop());
     try {
       if (from === null) await run.files(files);
@@ -42,22 +42,22 @@ export const importTraces = defineCommand({
   },
 });
 
-/** The file at this path, or all files in this directory. Throws CommandError. */
-function filesAt(path: string): readonly File[] {
+/** Returns the file at `path`, or all files under it if it is a directory. Throws CommandError. */
+function listInputFiles(path: string): readonly File[] {
   if (path === '-') return [{ path, bytes: 0, changedAtMs: 0, isFile: false }];
   try {
-    const status = statSync(path);
-    if (status.isDirectory()) {
-      // A hidden file belongs to another program, and a link can lead nowhere.
-      const within = globSync('**/*', { cwd: path })
+    const stats = statSync(path);
+    if (stats.isDirectory()) {
+      // Skip hidden files, which belong to other programs, and dangling symbolic links.
+      const nested = globSync('**/*', { cwd: path })
         .toSorted()
         .filter((name) => !/(^|\/)\./.test(name))
         .map((name) => join(path, name))
         .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() === true);
-      if (within.length === 0) throw new CommandError(`The directory ${path} has no files. Nothing was sent.`);
-      return within.flatMap(filesAt);
+      if (nested.length === 0) throw new CommandError(`The directory ${path} has no files. Nothing was sent.`);
+      return nested.flatMap(listInputFiles);
     }
-    return [{ path, bytes: status.size, changedAtMs: status.mtimeMs, isFile: status.isFile() }];
+    return [{ path, bytes: stats.size, changedAtMs: stats.mtimeMs, isFile: stats.isFile() }];
   } catch (error) {
     if (error instanceof CommandError) throw error;
     const { code, message } = error as NodeJS.ErrnoException;
@@ -69,8 +69,11 @@ function filesAt(path: string): readonly File[] {
   }
 }
 
-/** null if this client may not ask for it, or if a gateway has several clusters. Throws CommandError if no node answers. */
-async function clusterIdOf(url: string): Promise<string | null> {
+/**
+ * Returns null if the client lacks permission, or if a gateway serves several clusters. Throws CommandError if no node
+ * responds.
+ */
+async function fetchClusterId(url: string): Promise<string | null> {
   try {
     return (await requestCluster(url)).clusterId ?? null;
   } catch (error) {

@@ -5,8 +5,8 @@ export const formatCount = (count: number, noun: string): string =>
   `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
 
 /** Returns no lines if there are neither deletions nor an archive. */
-export function describeKeptState(archive: InheritedArchive | null, deletions: number): readonly string[] {
-  const kept = [
+export function describePreservedState(archive: InheritedArchive | null, deletions: number): readonly string[] {
+  const preserved = [
     ...(deletions === 0 ? [] : [formatCount(deletions, 'deletion')]),
     ...(archive === null
       ? []
@@ -15,7 +15,7 @@ export function describeKeptState(archive: InheritedArchive | null, deletions: n
           formatCount(listInheritedFiles(archive).length, 'archived file'),
         ]),
   ];
-  return kept.length === 0 ? [] : [`preserved: ${kept.join(', ')}`];
+  return preserved.length === 0 ? [] : [`preserved: ${preserved.join(', ')}`];
 }
 
 export const takeOverSteps = `

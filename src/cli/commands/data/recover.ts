@@ -1,7 +1,7 @@
 /**
- * `quorate recover`: for a cluster that lost its quorum. It shows in one table what data is left. With --yes it makes a
- * cluster of one node from the longest log. It reads copies of the directories, and refuses to work while anything
- * answers at the address of a voter. docs/recover.md is the runbook.
+ * `quorate recover`: recovers a cluster that has lost its quorum. It shows a table of the remaining data, and with
+ * `--yes` creates a single-node cluster from the longest log. It reads copies of the directories, and refuses to run
+ * while anything accepts connections at a voter's address. docs/recover.md is the runbook.
  */
 import { type ResolvedSettings, recoverSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
@@ -15,12 +15,15 @@ import { recoverDirectory } from '../../offline/recover-directory.ts';
 import { planRecovery, type RecoveryPlan } from '../../offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../offline/recovery-source.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { describeKeptState, takeOverSteps } from './inherited-state.ts';
+import { describePreservedState, takeOverSteps } from './inherited-state.ts';
 import { formatTable } from '../../output/table.ts';
 import { manualPage } from '../../../common/program-files.ts';
 
-/** A voter that does not answer within this time counts as stopped. docs/recover.md asks the operator to make sure. */
-const answerMs = 3_000;
+/**
+ * A voter that accepts no connection within this time counts as stopped. docs/recover.md requires the operator to
+ * confirm that.
+ */
+const connectTimeoutMs = 3_000;
 
 type RecoverSettings = ResolvedSettings<typeof recoverSettings>;
 type Source = Awaited<ReturnType<typeof readRecoverySource>>;
@@ -32,7 +35,7 @@ export const recover = defineCommand({
   epilogue: `This command can lose acknowledged spans. Read ${manualPage('recover')} first: it says when to use it, step by step.`,
   run: async (settings) => {
     // yargs would take the last --data only, and silently ignore the others.
-    if (process.argv.filter((word) => /^--data(=|$)/.test(word)).length > 1)
+    if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)
       throw new CommandError('--data is given more than once. Give it once, with commas between the directories.');
     const { keep, 'accept-loss': acceptLoss } = settings;
     if (acceptLoss && keep === null)
@@ -41,18 +44,18 @@ export const recover = defineCommand({
     for (const directory of settings.data) sources.push(await readCopy(directory));
     const plan = planRecovery(sources, { keep: keep === null ? null : asNodeId(keep), acceptLoss });
     const carried = planCarryOver(sources, plan.chosen);
-    process.stdout.write(`${report(sources, plan, carried)}\n\n`);
+    process.stdout.write(`${formatReport(sources, plan, carried)}\n\n`);
     if (plan.refusal !== null) throw new CommandError(`Nothing was changed: ${plan.refusal}.`);
-    if (plan.chosen.unfinished === null) await assertNobodyAnswers(plan, settings);
-    if (settings.yes) await carryOut(plan.chosen, carried);
+    if (plan.chosen.unfinished === null) await assertVotersStopped(plan, settings);
+    if (settings.yes) await executeRecovery(plan.chosen, carried);
     else
       process.stdout.write(
-        `Nothing was changed yet. To recover the cluster with the data of ${nameOf(plan.chosen)}, run:\n\n  ${commandOf(settings)} --yes\n`,
+        `Nothing was changed yet. To recover the cluster with the data of ${getNodeName(plan.chosen)}, run:\n\n  ${formatCommandLine(settings)} --yes\n`,
       );
   },
 });
 
-/** Reads a copy, because opening a damaged log changes it. A directory in use is refused. */
+/** Reads a copy, because opening a corrupt log modifies it. Rejects if the directory is in use. */
 function readCopy(directory: string): Promise<Source> {
   return withDirectoryCopy(directory, async (path) => {
     const { disk } = await openRealPlatform({ dataDir: path });
@@ -60,23 +63,23 @@ function readCopy(directory: string): Promise<Source> {
   });
 }
 
-const positionText = ({ term, index }: LogPosition): string => `${term}/${index}`;
-const nameOf = ({ replica }: RecoverySource): string => (replica === null ? '?' : toNodeId(replica));
+const formatPosition = ({ term, index }: LogPosition): string => `${term}/${index}`;
+const getNodeName = ({ replica }: RecoverySource): string => (replica === null ? '?' : toNodeId(replica));
 
-function report(
+function formatReport(
   sources: readonly RecoverySource[],
   { chosen, longest, voters, losses }: RecoveryPlan,
   carried: CarryOver,
 ): string {
   const rows = sources.map((source) => {
     const { state, end, endTimeMs, holdsPromise, where } = source;
-    const missing = state === null ? 'its hard state' : holdsPromise ? '-' : `up to ${positionText(state.promised)}`;
+    const missing = state === null ? 'its hard state' : holdsPromise ? '-' : `up to ${formatPosition(state.promised)}`;
     return [
-      nameOf(source),
+      getNodeName(source),
       state?.incarnation.slice(0, 8) ?? '?',
       String(state?.term ?? '?'),
-      state === null ? '?' : positionText(state.promised),
-      positionText(end),
+      state === null ? '?' : formatPosition(state.promised),
+      formatPosition(end),
       new Date(endTimeMs).toISOString(),
       String(state?.commit ?? '?'),
       missing,
@@ -84,22 +87,22 @@ function report(
     ];
   });
   const header = ['NODE', 'INCARNATION', 'TERM', 'PROMISED', 'LOG END', 'WRITTEN AT', 'COMMIT', 'MISSING', 'DIRECTORY'];
-  const given = new Set(sources.map(({ replica }) => replica));
-  const members = voters.map((voter) => `${toNodeId(voter)}${given.has(voter) ? '' : ' (not given)'}`);
+  const providedReplicas = new Set(sources.map(({ replica }) => replica));
+  const members = voters.map((voter) => `${toNodeId(voter)}${providedReplicas.has(voter) ? '' : ' (not given)'}`);
   const lines = [
     `cluster ${chosen.clusterId}; PROMISED is the last log entry that a node confirmed to the others, LOG END the last one on its disk, both as term/index`,
     '',
     formatTable(header, rows),
     '',
     `voters: ${members.join(', ')}`,
-    `longest log: ${nameOf(longest)}, ${positionText(longest.end)}${chosen === longest ? '' : `; kept: ${nameOf(chosen)}`}`,
-    ...describeKeptState(carried.archive, carried.deletionCount),
+    `longest log: ${getNodeName(longest)}, ${formatPosition(longest.end)}${chosen === longest ? '' : `; kept: ${getNodeName(chosen)}`}`,
+    ...describePreservedState(carried.archive, carried.deletionCount),
     ...[...losses, ...(losses.length === 0 ? [] : [describeLaterChanges(carried)]), ...carried.losses].map(
       (loss) => `may be lost: ${loss}`,
     ),
     ...(chosen.unfinished === null
       ? []
-      : [`${nameOf(chosen)}: an earlier recovery of this directory was interrupted, and will be completed`]),
+      : [`${getNodeName(chosen)}: an earlier recovery of this directory was interrupted, and will be completed`]),
   ];
   return lines.join('\n');
 }
@@ -110,10 +113,10 @@ const describeLaterChanges = ({ archive }: CarryOver): string =>
     : 'deletions and legal holds that no given directory has: `quorate archive take-over` adds those that are recorded in the archive';
 
 /**
- * Checks every voter, even one whose directory was given, because that may be a copy. Any accepted connection counts as
- * a running node, because a paused node accepts connections, too.
+ * Probes every voter, even one whose directory was provided, because that directory may be a copy. Any accepted
+ * connection counts as a running node, because a paused node accepts connections but does not respond.
  */
-async function assertNobodyAnswers(plan: RecoveryPlan, { cluster }: RecoverSettings): Promise<void> {
+async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSettings): Promise<void> {
   const nodes = [...new Set(plan.voters.map(toNodeId))];
   const addresses = nodes.map((node) => {
     const address = cluster?.get(node) ?? addressIn(plan.addresses[node] ?? '');
@@ -127,7 +130,7 @@ async function assertNobodyAnswers(plan: RecoveryPlan, { cluster }: RecoverSetti
   const network = new RealPipeNetwork();
   await Promise.all(
     addresses.map(async ({ node, address }) => {
-      const pipe = await network.connect(address, { timeoutMs: answerMs }).catch(() => null);
+      const pipe = await network.connect(address, { timeoutMs: connectTimeoutMs }).catch(() => null);
       if (pipe === null) return;
       pipe.close();
       throw new CommandError(
@@ -137,18 +140,18 @@ async function assertNobodyAnswers(plan: RecoveryPlan, { cluster }: RecoverSetti
   );
 }
 
-async function carryOut(chosen: RecoverySource, carried: CarryOver): Promise<void> {
+async function executeRecovery(chosen: RecoverySource, carried: CarryOver): Promise<void> {
   const platform = await openRealPlatform({ dataDir: chosen.where });
   const { clusterId, replica, kept } = await recoverDirectory(platform, chosen, carried);
   const node = toNodeId(replica);
   process.stdout.write(
-    `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${kept.index}. ${nextSteps(node, chosen.where)}`,
+    `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${kept.index}. ${formatNextSteps(node, chosen.where)}`,
   );
   if (carried.archive !== null) process.stdout.write(takeOverSteps);
 }
 
-/** What to do with the only node of a new cluster. */
-export const nextSteps = (node: string, data: string): string =>
+/** Instructions for starting and growing a new single-node cluster. */
+export const formatNextSteps = (node: string, data: string): string =>
   `Start it, then add other nodes with empty data directories:
 
   quorate start --id ${node} --data ${data} --cluster ${node}=HOST:PORT ...
@@ -156,7 +159,7 @@ export const nextSteps = (node: string, data: string): string =>
   quorate cluster add ID
 `;
 
-function commandOf({ data: directories, keep, cluster, 'accept-loss': acceptLoss }: RecoverSettings): string {
+function formatCommandLine({ data: directories, keep, cluster, 'accept-loss': acceptLoss }: RecoverSettings): string {
   const members = [...(cluster ?? [])].map(([id, address]) => `${id}=${formatAddress(address)}`).join(',');
   return [
     `quorate recover --data ${directories.join(',')}`,

@@ -1,4 +1,4 @@
-/** `quorate reindex`: rebuilds the index of a stopped node from its log. After Ctrl-C the finished part is kept. */
+/** `quorate reindex`: rebuilds the index of a stopped node from its log. Progress is kept after Ctrl-C. */
 import { reindexSettings } from '../../../config/command-flags.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { reindexDirectory } from '../../offline/reindex-directory.ts';
@@ -13,13 +13,13 @@ export const reindex = defineCommand({
   examples: { '$0 reindex --data ./data/n1': '' },
   run: async ({ data: dataDir }) => {
     await assertDataDirectory(dataDir);
-    let stopped = false;
-    for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => (stopped = true));
+    let isInterrupted = false;
+    for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => (isInterrupted = true));
     const bar = new ProgressBar();
     const { indexedTo, last } = await reindexDirectory({
       platform: await openRealPlatform({ dataDir }),
       progress: (index, end) => bar.show('entries', index, end),
-      stopped: () => stopped,
+      stopped: () => isInterrupted,
     }).finally(() => bar.clear());
     if (indexedTo < last) {
       process.stdout.write(

@@ -1,4 +1,4 @@
-/** `quorate restore`: makes the data directory of the first node of a new cluster from a backup. */
+/** `quorate restore`: creates the data directory for the first node of a new cluster from a backup. */
 import { restoreSettings } from '../../../config/command-flags.ts';
 import { restoreBackup } from '../../offline/restore-backup.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
@@ -7,24 +7,24 @@ import { asNodeId } from '../../../raft/types.ts';
 import { mergeDeletionLists } from '../../../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
 import { readBackupJournal } from './backup-archive.ts';
-import { someFilesOf } from './backup-directory.ts';
-import { deletionsOf, readDeletions } from './backup-deletions.ts';
+import { requireBackupFiles } from './backup-directory.ts';
+import { readBackupDeletions, readDeletions } from './backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { describeKeptState, takeOverSteps } from './inherited-state.ts';
+import { describePreservedState, takeOverSteps } from './inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { nextSteps } from './recover.ts';
+import { formatNextSteps } from './recover.ts';
 
 export const restore = defineCommand({
   command: 'restore',
   describe: 'Begin a new cluster with the data of a backup',
   settings: restoreSettings,
   run: async ({ from, data, id, until, deletions: file, 'accept-loss': acceptLoss }) => {
-    const files = await someFilesOf(from);
-    const given = file === null ? null : await readDeletions(file);
-    if (file !== null && given === null)
+    const files = await requireBackupFiles(from);
+    const providedDeletions = file === null ? null : await readDeletions(file);
+    if (file !== null && providedDeletions === null)
       throw new CommandError(`${file} does not exist. \`quorate deletions --export FILE\` writes such a file.`);
-    const known = [await deletionsOf(from), given].filter((list) => list !== null);
-    const deletions = mergeDeletionLists(known);
+    const deletionLists = [await readBackupDeletions(from), providedDeletions].filter((list) => list !== null);
+    const deletions = mergeDeletionLists(deletionLists);
     const journal = await readBackupJournal(from);
     const bar = new ProgressBar();
     const restored = await withNewDirectory(data, async (path) =>
@@ -41,18 +41,18 @@ export const restore = defineCommand({
     ).finally(() => bar.clear());
     const { clusterId, first, kept, endTimeMs, archive, losses } = restored;
     const summary = [
-      ...describeKeptState(archive, groupCompleteDeletions(restored.deletions ?? []).length),
+      ...describePreservedState(archive, groupCompleteDeletions(restored.deletions ?? []).length),
       ...losses.map((loss) => `may be lost: ${loss}`),
     ];
     if (summary.length > 0) process.stdout.write(`${summary.join('\n')}\n\n`);
     process.stdout.write(
-      `${data} has entries ${first} to ${kept.index}, written until ${new Date(endTimeMs).toISOString()}. ${id} is the only node of the new cluster ${clusterId}. ${nextSteps(id, data)}`,
+      `${data} has entries ${first} to ${kept.index}, written until ${new Date(endTimeMs).toISOString()}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, data)}`,
     );
     if (archive !== null)
       process.stdout.write(
         `${takeOverSteps}\nHolds and deletions made after the last backup are not in force until then. The take-over adds those that the previous cluster recorded in the archive.\n`,
       );
-    if (given === null)
+    if (providedDeletions === null)
       process.stdout.write(
         `If traces were deleted after ${new Date(deletions?.atMs ?? endTimeMs).toISOString()}, they are back: this backup does not know of it. Then delete ${data}, and restore with --deletions FILE. \`quorate deletions --export FILE\` writes that file.\n`,
       );

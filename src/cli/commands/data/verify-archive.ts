@@ -1,4 +1,4 @@
-/** The part of `quorate verify --url` that has a node download every archive file and compare it with the log. */
+/** The part of `quorate verify --url` in which a node downloads every archive file and compares it with the log. */
 import type { FileFault } from '../../../common/archive-faults.ts';
 import type { VerificationPage } from '../../../archive/archive-integrity.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
@@ -8,7 +8,7 @@ import { CommandError } from '../../command.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTable } from '../../output/table.ts';
-import { count } from '../trace/trace-tree.ts';
+import { formatNonzeroCount } from '../trace/trace-tree.ts';
 
 export interface ArchiveVerdict {
   /** The files that were checked, and their size including filters. */
@@ -17,13 +17,13 @@ export interface ArchiveVerdict {
   readonly faults: readonly FileFault[];
   /** Why some files were not checked, or null if all were. */
   readonly incomplete: string | null;
-  /** An archive that was stopped, and that no node serves any more, is not checked and does not count as a finding. */
+  /** Whether verification passed. A stopped archive that no node serves any longer is skipped, and passes. */
   readonly sound: boolean;
 }
 
-const nothing = { files: 0, bytes: 0, faults: [] };
+const emptyTotals = { files: 0, bytes: 0, faults: [] };
 
-/** Returns null if the cluster has no archive files. Throws CommandError if the cluster cannot be asked at all. */
+/** Returns null if the cluster has no archive files. Throws CommandError if the cluster is unreachable. */
 export async function verifyArchive(url: string): Promise<ArchiveVerdict | null> {
   const status = await requestCluster(url);
   const { archive = null } = status;
@@ -31,39 +31,39 @@ export async function verifyArchive(url: string): Promise<ArchiveVerdict | null>
   const reports = await fetchMemberReports(url, status);
   const readers = reports.filter((report) => report.status.archive?.place != null);
   const reader = readers.find((report) => report.status.archive?.faults !== undefined);
-  if (reader !== undefined) return verifyAt(reader.url, archive.bytes);
+  if (reader !== undefined) return verifyOnNode(reader.url, archive.bytes);
   if (readers.length > 0)
-    return { ...nothing, incomplete: 'this needs a node with version 0.7.0 or newer', sound: false };
-  if (archive.holdsBack) return { ...nothing, incomplete: 'no reachable node runs with --archive', sound: false };
-  return { ...nothing, incomplete: 'it was stopped, and no reachable node runs with --archive', sound: true };
+    return { ...emptyTotals, incomplete: 'this needs a node with version 0.7.0 or newer', sound: false };
+  if (archive.holdsBack) return { ...emptyTotals, incomplete: 'no reachable node runs with --archive', sound: false };
+  return { ...emptyTotals, incomplete: 'it was stopped, and no reachable node runs with --archive', sound: true };
 }
 
-async function verifyAt(url: string, totalBytes: number): Promise<ArchiveVerdict> {
+async function verifyOnNode(url: string, totalBytes: number): Promise<ArchiveVerdict> {
   const bar = new ProgressBar();
-  const found = { files: 0, bytes: 0, faults: [] as FileFault[] };
+  const totals = { files: 0, bytes: 0, faults: [] as FileFault[] };
   try {
     let after: string | null = null;
     do {
       const path = `/api/v1/cluster/archive/verification${after === null ? '' : `?after=${after}`}`;
       const page = (await fetchJson(url, path, { idleTimeoutMs: acceptTimeoutMs })) as VerificationPage;
-      found.files += page.files;
-      found.bytes += page.bytes;
-      found.faults.push(...page.faults);
-      bar.show('archive', Math.min(found.bytes, totalBytes), totalBytes);
+      totals.files += page.files;
+      totals.bytes += page.bytes;
+      totals.faults.push(...page.faults);
+      bar.show('archive', Math.min(totals.bytes, totalBytes), totalBytes);
       after = page.next;
     } while (after !== null);
-    return { ...found, incomplete: null, sound: found.faults.length === 0 };
+    return { ...totals, incomplete: null, sound: totals.faults.length === 0 };
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    return { ...found, incomplete: error.message.replace(/\.$/, ''), sound: false };
+    return { ...totals, incomplete: error.message.replace(/\.$/, ''), sound: false };
   } finally {
     bar.clear();
   }
 }
 
 export function renderArchiveVerdict({ files, bytes, faults, incomplete }: ArchiveVerdict): string {
-  const extent = `${count(files, 'file')}, ${bytes} bytes`;
-  const result = faults.length === 0 ? 'sound' : count(faults.length, 'finding');
+  const extent = `${formatNonzeroCount(files, 'file')}, ${bytes} bytes`;
+  const result = faults.length === 0 ? 'sound' : formatNonzeroCount(faults.length, 'finding');
   const head =
     incomplete === null
       ? `Archive: ${extent}: ${result}.`

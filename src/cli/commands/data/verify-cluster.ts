@@ -1,4 +1,4 @@
-/** Compares the data of the nodes of a running cluster at one log index, by digests that each node computes. */
+/** Compares the nodes of a running cluster at one log index, using digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { requestCluster, requestMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
@@ -7,70 +7,84 @@ import { fetchJson } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
 
 interface Digest {
+  /** The index up to which the node's log is trimmed. */
   readonly begins: number;
   readonly logHash: string;
   readonly indexDigest: string;
-  /** A number for how spans are counted, a dash, and the digest. null or absent: not counted. */
+  /**
+   * The version of the rollup format, a dash, and the digest of the rollups. Null or absent if there is no such digest.
+   */
   readonly rowsDigest?: string | null;
   readonly references: number;
 }
-interface Compared {
+interface NodeComparison {
   readonly id: string;
   readonly digest: Digest | null;
-  /** Why this node is not equal to the others; null when it is. */
+  /** Why this node differs or could not be compared, or null if it matches the others. */
   readonly fault: string | null;
 }
-type Answer = MemberStatus & { readonly digest: Digest | null; readonly fault: string | null };
+type MemberDigest = MemberStatus & { readonly digest: Digest | null; readonly fault: string | null };
 export interface ClusterVerdict {
   readonly index: number;
-  readonly nodes: readonly Compared[];
+  readonly nodes: readonly NodeComparison[];
   readonly sound: boolean;
 }
 
-/** A node that is behind the others or busy has this long to answer. */
-const defaultPatienceMs = 20_000;
-const retryMs = 500;
+/** Allows time for a node that is lagging or busy. */
+const defaultTimeoutMs = 20_000;
+const retryDelayMs = 500;
 
-/** Throws CommandError when the cluster cannot be asked at all. */
-export async function compareCluster(url: string, timeoutMs = defaultPatienceMs): Promise<ClusterVerdict> {
+/** Throws CommandError if the cluster is unreachable. */
+export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs): Promise<ClusterVerdict> {
   const status = await requestCluster(url);
   const { appliedIndex: index, clusterId } = status;
-  // A node that is only named in --cluster, and is no member, has no data.
+  // A node that is listed in `--cluster` but is not a member has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
   const deadlineMs = performance.now() + timeoutMs;
-  const askAll = (): Promise<Answer[]> =>
+  const fetchAll = (): Promise<MemberDigest[]> =>
     Promise.all(
-      members.map(async (member) => ({ ...member, ...(await ask(member, { index, clusterId, deadlineMs })) })),
+      members.map(async (member) => ({ ...member, ...(await fetchDigest(member, { index, clusterId, deadlineMs })) })),
     );
-  let answers = await askAll();
-  // The nodes apply a trim one after the other, so wait until all logs begin at the same entry.
-  while (beginningsOf(answers) > 1 && performance.now() < deadlineMs) {
-    await delay(retryMs);
-    answers = await askAll();
+  let responses = await fetchAll();
+  // Nodes apply a trim at different times, so wait until all logs start at the same entry.
+  while (countDistinctLogStarts(responses) > 1 && performance.now() < deadlineMs) {
+    await delay(retryDelayMs);
+    responses = await fetchAll();
   }
-  answers = withComparableRows(answers);
-  // The answer of most nodes counts as right; among equals, the first one.
+  responses = dropIncomparableRollups(responses);
+  // The most common digest is the reference. A tie goes to the first one.
   const votes = Map.groupBy(
-    answers.filter(({ digest }) => digest !== null),
+    responses.filter(({ digest }) => digest !== null),
     ({ digest }) => JSON.stringify(digest),
   );
-  const [most = []] = [...votes.values()].sort((a, b) => b.length - a.length);
-  const model = most[0];
-  const nodes = answers.map(({ id, digest, fault }) => ({ id, digest, fault: fault ?? differenceOf(digest, model) }));
+  const [plurality = []] = [...votes.values()].sort((a, b) => b.length - a.length);
+  const reference = plurality[0];
+  const nodes = responses.map(({ id, digest, fault }) => ({
+    id,
+    digest,
+    fault: fault ?? describeDifference(digest, reference),
+  }));
   return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault }) => fault === null) };
 }
 
-/** Without the digests of rows, unless all nodes have one and count alike: they may have different versions. */
-function withComparableRows(answers: readonly Answer[]): Answer[] {
-  const ways = answers.flatMap(({ digest }) => (digest === null ? [] : [digest.rowsDigest?.split('-')[0] ?? null]));
-  if (new Set(ways).size <= 1) return [...answers];
-  return answers.map((one) => ({ ...one, digest: one.digest && { ...one.digest, rowsDigest: null } }));
+/**
+ * Drops the rollup digests unless all nodes have one in the same format, because the nodes may run different versions.
+ */
+function dropIncomparableRollups(responses: readonly MemberDigest[]): MemberDigest[] {
+  const versions = responses.flatMap(({ digest }) =>
+    digest === null ? [] : [digest.rowsDigest?.split('-')[0] ?? null],
+  );
+  if (new Set(versions).size <= 1) return [...responses];
+  return responses.map((response) => ({
+    ...response,
+    digest: response.digest && { ...response.digest, rowsDigest: null },
+  }));
 }
 
-const beginningsOf = (answers: readonly Answer[]): number =>
-  new Set(answers.flatMap(({ digest }) => digest?.begins ?? [])).size;
+const countDistinctLogStarts = (responses: readonly MemberDigest[]): number =>
+  new Set(responses.flatMap(({ digest }) => digest?.begins ?? [])).size;
 
-async function ask(
+async function fetchDigest(
   { id, http }: MemberStatus,
   {
     index,
@@ -93,21 +107,21 @@ async function ask(
       if (performance.now() > deadlineMs || error.message.startsWith('No node answers'))
         return { digest: null, fault: `${id} could not be compared: ${error.message}` };
     }
-    await delay(retryMs);
+    await delay(retryDelayMs);
   }
 }
 
-function differenceOf(
+function describeDifference(
   digest: Digest | null,
-  model: { readonly id: string; readonly digest: Digest | null } | undefined,
+  reference: { readonly id: string; readonly digest: Digest | null } | undefined,
 ) {
-  if (digest === null || model === undefined || model.digest === null) return null;
-  const { id } = model;
-  if (digest.begins !== model.digest.begins)
-    return `it could not be compared: its entries have expired up to ${digest.begins}, those of ${id} up to ${model.digest.begins}. Run this command again later`;
-  if (digest.logHash !== model.digest.logHash)
+  if (digest === null || reference === undefined || reference.digest === null) return null;
+  const { id } = reference;
+  if (digest.begins !== reference.digest.begins)
+    return `it could not be compared: its entries have expired up to ${digest.begins}, those of ${id} up to ${reference.digest.begins}. Run this command again later`;
+  if (digest.logHash !== reference.digest.logHash)
     return `its log differs from that of ${id}. Stop it and run \`quorate verify --data DIR\` on its data directory`;
-  const { indexDigest, references, rowsDigest } = model.digest;
+  const { indexDigest, references, rowsDigest } = reference.digest;
   if (digest.indexDigest !== indexDigest || digest.references !== references || digest.rowsDigest !== rowsDigest)
     return `its index differs from that of ${id}. To rebuild it, stop the node, run \`quorate reindex --data DIR\` on its data directory, and start it again`;
   return null;
@@ -121,9 +135,9 @@ export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
     digest === null ? '-' : String(digest.references),
     fault ?? 'equal',
   ]);
-  const silent = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
+  const unreachable = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
   const isDifferent = nodes.some(({ digest, fault }) => digest !== null && fault !== null);
-  const result = sound ? 'equal' : isDifferent ? 'not equal' : `${silent.join(' and ')} could not be compared`;
+  const result = sound ? 'equal' : isDifferent ? 'not equal' : `${unreachable.join(' and ')} could not be compared`;
   const head = `${nodes.length} nodes at entry ${index}: ${result}.`;
   return `${head}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
 }

@@ -1,4 +1,7 @@
-/** The process in which `quorate verify` reads a copied directory. If damage crashes it, its parent reports that. */
+/**
+ * The child process in which `quorate verify` reads a copy of a data directory. If corruption crashes it, the parent
+ * reports the crash.
+ */
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import type { LogIndex } from '../../../raft/types.ts';
 import type { Finding } from '../../../store/finding.ts';
@@ -7,11 +10,11 @@ import { type VerifiedDirectory, verifyDirectory } from '../../offline/verify-di
 export type WorkerMessage =
   | { readonly kind: 'finding'; readonly finding: Finding }
   | { readonly kind: 'progress'; readonly index: LogIndex; readonly last: LogIndex }
-  | { readonly kind: 'failed'; readonly sentence: string }
+  | { readonly kind: 'failed'; readonly error: string }
   | { readonly kind: 'verified'; readonly verified: VerifiedDirectory };
 
-const progressEvery = 256;
-const tell = (message: WorkerMessage): void => void process.send?.(message);
+const entriesPerProgressMessage = 256;
+const sendToParent = (message: WorkerMessage): void => void process.send?.(message);
 
 const [, , dataDir = ''] = process.argv;
 try {
@@ -19,13 +22,13 @@ try {
   const verified = await verifyDirectory({
     disk,
     codec,
-    found: (finding) => tell({ kind: 'finding', finding }),
+    found: (finding) => sendToParent({ kind: 'finding', finding }),
     progress: (index, last) => {
-      if (index % progressEvery === 0) tell({ kind: 'progress', index, last });
+      if (index % entriesPerProgressMessage === 0) sendToParent({ kind: 'progress', index, last });
     },
   });
-  tell({ kind: 'verified', verified });
+  sendToParent({ kind: 'verified', verified });
 } catch (error) {
-  tell({ kind: 'failed', sentence: error instanceof Error ? error.message : String(error) });
+  sendToParent({ kind: 'failed', error: error instanceof Error ? error.message : String(error) });
 }
 process.disconnect?.();

@@ -1,6 +1,6 @@
 /**
- * `quorate verify`: checks whether the data of a stopped node is intact, or whether the nodes of a running cluster have
- * the same data and its archive is intact. It prints one table. The exit code is 1 if there are findings.
+ * `quorate verify`: checks that the data of a stopped node is intact, or that the nodes of a running cluster have
+ * identical data and an intact archive. It exits with code 1 if there are findings.
  */
 import { fork } from 'node:child_process';
 import { verifySettings } from '../../../config/command-flags.ts';
@@ -32,7 +32,7 @@ export const verify = defineCommand({
       throw new ConfigError(
         '--data and --url are both given. Give --data alone to check a directory, or --url alone to compare the nodes of a cluster.',
       );
-    // A flag wins over the environment, also when one gives --data and the other --url.
+    // A flag overrides the environment, even when one sets `--data` and the other `--url`.
     if (url !== null && argv['data'] === undefined && (data === null || argv['url'] !== undefined))
       await verifyCluster(url, { json, skipsArchive });
     else if (data !== null) await verifyData(data, json);
@@ -48,7 +48,7 @@ async function verifyCluster(
   { json, skipsArchive }: { readonly json: boolean; readonly skipsArchive: boolean },
 ): Promise<void> {
   const verdict = await compareCluster(url);
-  // The archive can take hours.
+  // Print this now, because verifying the archive can take hours.
   if (!json) process.stdout.write(`${renderVerdict(verdict)}\n`);
   const archive = skipsArchive ? null : await verifyArchive(url);
   const sound = verdict.sound && archive?.sound !== false;
@@ -60,10 +60,13 @@ async function verifyCluster(
 async function verifyData(data: string, json: boolean): Promise<void> {
   const bar = new ProgressBar();
   const { findings, verified } = await withDirectoryCopy(data, async (path) => {
-    const inFiles = await checkFiles(path, bar);
+    const fileFindings = await checkFiles(path, bar);
     const contents = await checkContents(path, bar);
-    const inContents = contents.findings.map(({ what, ...rest }) => ({ ...rest, what: what.replaceAll(path, data) }));
-    return { findings: [...inFiles, ...inContents], verified: contents.verified };
+    const contentFindings = contents.findings.map(({ what, ...rest }) => ({
+      ...rest,
+      what: what.replaceAll(path, data),
+    }));
+    return { findings: [...fileFindings, ...contentFindings], verified: contents.verified };
   })
     .catch((error: unknown) => {
       if (!(error instanceof DiskError) || error.code !== 'locked') throw error;
@@ -73,11 +76,11 @@ async function verifyData(data: string, json: boolean): Promise<void> {
     })
     .finally(() => bar.clear());
   if (json) process.stdout.write(`${JSON.stringify({ sound: findings.length === 0, data, ...verified, findings })}\n`);
-  else process.stdout.write(`${report(data, findings, verified)}\n`);
+  else process.stdout.write(`${formatReport(data, findings, verified)}\n`);
   if (findings.length > 0) process.exitCode = 1;
 }
 
-/** Checks all checksums in the files of LevelDB, before LevelDB opens them. */
+/** Verifies all checksums in the LevelDB files before LevelDB opens them. */
 async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
   for (const store of ['log', 'index', localStores.log]) {
@@ -90,7 +93,7 @@ async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   return findings;
 }
 
-/** Reads the data in a process of its own, because some damage crashes LevelDB and its process. */
+/** Reads the data in a child process, because some corruption crashes LevelDB. */
 async function checkContents(
   path: string,
   bar: ProgressBar,
@@ -101,27 +104,27 @@ async function checkContents(
   const child = fork(verifyWorker, [path], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   });
-  let said = '';
-  child.stderr?.setEncoding('utf8').on('data', (text: string) => (said += text));
+  let stderr = '';
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => (stderr += text));
   child.on('message', (message: WorkerMessage) => {
     if (message.kind === 'finding') findings.push(message.finding);
     else if (message.kind === 'progress') bar.show('entries', message.index, message.last);
-    else if (message.kind === 'failed') failure = message.sentence;
+    else if (message.kind === 'failed') failure = message.error;
     else ({ verified } = message);
   });
-  const end = await new Promise<string>((resolve) => {
+  const exitStatus = await new Promise<string>((resolve) => {
     child.once('close', (code, signal) => resolve(signal ?? `exit code ${code}`));
   });
   if (failure !== null) throw new Error(failure);
   if (verified === null) {
-    const assertion = /Assertion.*failed/.exec(said)?.[0] ?? said.trim().split('\n').at(-1) ?? '';
-    const what = `reading it crashes LevelDB (${end}: ${assertion}), so the data after it was not checked`;
+    const assertion = /Assertion.*failed/.exec(stderr)?.[0] ?? stderr.trim().split('\n').at(-1) ?? '';
+    const what = `reading it crashes LevelDB (${exitStatus}: ${assertion}), so the data after it was not checked`;
     findings.push({ part: 'files', where: 'a damaged table', what });
   }
   return { findings, verified };
 }
 
-function deletedText({ deletedTraces, uncleanBlocks, lacksDeletions }: VerifiedDirectory): string {
+function formatDeletionStatus({ deletedTraces, uncleanBlocks, lacksDeletions }: VerifiedDirectory): string {
   if (lacksDeletions)
     return '\nThe list of deleted traces is incomplete, so blocks may still hold such traces. The node fetches it from the other nodes when it runs.';
   if (deletedTraces === 0) return '';
@@ -131,10 +134,10 @@ function deletedText({ deletedTraces, uncleanBlocks, lacksDeletions }: VerifiedD
     : `\n${uncleanBlocks} blocks still have spans of the ${traces}. The node removes them when it runs.`;
 }
 
-const advice =
+const repairAdvice =
   'Start this node while the other nodes run: it repairs damage with their help, or says what else to do. Nothing was changed.';
 
-function report(data: string, findings: readonly Finding[], verified: VerifiedDirectory | null): string {
+function formatReport(data: string, findings: readonly Finding[], verified: VerifiedDirectory | null): string {
   const extent =
     verified === null
       ? `${data}: checked in part`
@@ -142,12 +145,14 @@ function report(data: string, findings: readonly Finding[], verified: VerifiedDi
         ? `${data}: no entries`
         : `${data}: entries ${verified.firstIndex} to ${verified.lastIndex}, ${verified.blocks} blocks, ` +
           `${verified.bytes} bytes; index up to ${verified.indexedTo}`;
-  const own = verified?.ownBlocks ?? 0;
-  const alone =
-    own === 0 ? '' : `\n${own} blocks of spans may be on this disk alone. The node copies them when it runs.`;
-  const deleted = verified === null ? '' : deletedText(verified);
-  if (findings.length === 0) return `${extent}: sound.${alone}${deleted}`;
+  const localBlocks = verified?.ownBlocks ?? 0;
+  const unreplicated =
+    localBlocks === 0
+      ? ''
+      : `\n${localBlocks} blocks of spans may be on this disk alone. The node copies them when it runs.`;
+  const deleted = verified === null ? '' : formatDeletionStatus(verified);
+  if (findings.length === 0) return `${extent}: sound.${unreplicated}${deleted}`;
   const rows = findings.map(({ part, where, what }) => [part, where, what]);
   const count = `${findings.length} ${findings.length === 1 ? 'finding' : 'findings'}`;
-  return `${extent}: ${count}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${advice}`;
+  return `${extent}: ${count}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${repairAdvice}`;
 }

@@ -1,4 +1,4 @@
-/** `quorate dev`: a first look. It runs local nodes until Ctrl-C, and says where the web UI is. */
+/** `quorate dev`: runs a local trial cluster until Ctrl-C, and prints the address of the web UI. */
 import type { CommandModule } from 'yargs';
 import { devSettings, readDevConfig } from '../../../config/dev-flags.ts';
 import { extractFlags, toYargsOptions } from '../../command.ts';
@@ -15,7 +15,7 @@ export const dev: CommandModule = {
       ),
   handler: async (argv) => {
     const config = readDevConfig({ flags: extractFlags(argv), environment: process.env });
-    // Other commands do not wait for these modules.
+    // Loaded on demand, so that other commands start faster.
     const { runDev } = await import('../../../../cluster/dev.ts');
     await runDev(config);
   },

@@ -28,14 +28,14 @@ export const gateway: CommandModule = {
       environment: process.env,
       readFile: (path) => decodeTextFile(readFileSync(path)),
     });
-    // These modules are loaded late, so that errors in the settings do not wait for them.
+    // Loaded on demand, so that invalid settings are reported without delay.
     const { createLogger } = await import('../../log.ts');
     const log = createLogger({ id: 'gateway', level: config.logLevel });
     let running: RunningGateway | null = null;
-    const rereads = config.auth !== null || config.cells !== null || config.tls !== null;
-    const signalled = waitForStopSignal('this gateway', log, rereads ? () => void running?.reread() : null);
+    const hasReloadableFiles = config.auth !== null || config.cells !== null || config.tls !== null;
+    const stopSignal = waitForStopSignal('this gateway', log, hasReloadableFiles ? () => void running?.reread() : null);
     const { startGateway } = await import('../../../gateway.ts');
     running = await startGateway(config, log);
-    await stopAndExit('this gateway', { running, signal: await signalled, log });
+    await stopAndExit('this gateway', { running, signal: await stopSignal, log });
   },
 };

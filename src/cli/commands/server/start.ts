@@ -35,7 +35,7 @@ export const start: CommandModule = {
       readFile: (path) => decodeTextFile(readFileSync(path)),
       exists: existsSync,
     });
-    // These modules are loaded late, so that other commands and errors in the settings do not wait for them.
+    // Loaded on demand, so that other commands start faster and invalid settings are reported without delay.
     const { createLogger } = await import('../../log.ts');
     const log = createLogger({ id: config.id, level: config.logLevel });
     for (const warning of warnings) log.warn(warning);
@@ -47,10 +47,10 @@ export const start: CommandModule = {
       process.exit(1);
     });
     let running: RunningNode | null = null;
-    const rereads = [config.auth, config.audit, config.tls, config.peerTls].some((files) => files !== null);
-    const signalled = waitForStopSignal('this node', log, rereads ? () => void running?.reread() : null);
+    const hasReloadableFiles = [config.auth, config.audit, config.tls, config.peerTls].some((files) => files !== null);
+    const stopSignal = waitForStopSignal('this node', log, hasReloadableFiles ? () => void running?.reread() : null);
     const stopping = new AbortController();
-    void signalled.then(() => stopping.abort());
+    void stopSignal.then(() => stopping.abort());
     const { startNode } = await import('../../../node.ts');
     const node = await startNode(config, log, stopping.signal).catch((error: unknown) => {
       if (error !== stopping.signal.reason) throw error;
@@ -58,7 +58,7 @@ export const start: CommandModule = {
       process.exit(0);
     });
     running = node;
-    void signalled.then((signal) => stopAndExit('this node', { running: node, signal, log }));
+    void stopSignal.then((signal) => stopAndExit('this node', { running: node, signal, log }));
     void node.failed.then((error) => {
       log.fatal(error, 'this node stopped, because it could not go on safely: its error says why, and what to do');
       process.stderr.write(`${error.message}\n`);

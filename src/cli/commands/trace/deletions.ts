@@ -1,4 +1,4 @@
-/** `quorate deletions`: what was deleted by whom, and which disks still have it. */
+/** `quorate deletions`: shows who deleted what, and which disks still hold the data. */
 import { deletionsSettings } from '../../../config/command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
 import { exportDeletions } from '../data/backup-deletions.ts';
@@ -8,16 +8,16 @@ import { formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitize, formatJsonLine } from '../../output/terminal-text.ts';
 
-/** What only people can do. */
-const notReached =
+/** Lists the copies that operators must delete themselves. */
+const uncoveredCopiesNote =
   'Not reached: backups (run `quorate backup` again for each), older lines of --audit, and what NATS, webhooks and people have copied.';
 
-export const counted = (number: number, noun: string): string =>
+export const pluralize = (number: number, noun: string): string =>
   `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;
 
-/** `312 traces with 4,870 spans` */
-export const tracesText = (traces: number, spans: number | null = null): string =>
-  `${counted(traces, 'trace')}${spans === null ? '' : ` with ${counted(spans, 'span')}`}`;
+/** Returns a phrase such as `312 traces with 4,870 spans`. */
+export const formatTraceCount = (traces: number, spans: number | null = null): string =>
+  `${pluralize(traces, 'trace')}${spans === null ? '' : ` with ${pluralize(spans, 'span')}`}`;
 
 export const deletions = defineCommand({
   command: 'deletions [number]',
@@ -36,24 +36,26 @@ export const deletions = defineCommand({
       );
     const path = `/api/v1/deletions${number === null ? '' : `/${number}`}`;
     const notFound = `There is no deletion ${number}. \`quorate deletions\` lists them.`;
-    const answer = (await fetchJson(url, path, { notFound })) as Deletion | { readonly deletions: readonly Deletion[] };
-    const text = 'deletions' in answer ? listText(answer.deletions) : deletionText(answer);
-    process.stdout.write(json ? formatJsonLine(answer) : `${text}\n`);
+    const response = (await fetchJson(url, path, { notFound })) as
+      | Deletion
+      | { readonly deletions: readonly Deletion[] };
+    const text = 'deletions' in response ? formatDeletionList(response.deletions) : formatDeletion(response);
+    process.stdout.write(json ? formatJsonLine(response) : `${text}\n`);
   },
 });
 
-function listText(all: readonly Deletion[]): string {
-  if (all.length === 0) return 'Nothing was deleted.';
-  const hasCells = all.some(({ cell }) => cell !== undefined);
-  const rows = all.map((one) => [
-    ...(hasCells ? [sanitize(one.cell ?? '')] : []),
-    String(one.deletion),
-    formatLocalTime(one.atMs).slice(0, 16),
-    String(one.traces),
-    String(one.spans),
-    sanitize(one.by ?? ''),
-    sanitize(one.ticket ?? ''),
-    leftText(one),
+function formatDeletionList(records: readonly Deletion[]): string {
+  if (records.length === 0) return 'Nothing was deleted.';
+  const hasCells = records.some(({ cell }) => cell !== undefined);
+  const rows = records.map((record) => [
+    ...(hasCells ? [sanitize(record.cell ?? '')] : []),
+    String(record.deletion),
+    formatLocalTime(record.atMs).slice(0, 16),
+    String(record.traces),
+    String(record.spans),
+    sanitize(record.by ?? ''),
+    sanitize(record.ticket ?? ''),
+    formatUnpurgedLocations(record),
   ]);
   return formatTable(
     [...(hasCells ? ['CELL'] : []), 'NUMBER', 'TIME', 'TRACES', 'SPANS', 'BY', 'TICKET', 'STILL ON DISK'],
@@ -61,46 +63,46 @@ function listText(all: readonly Deletion[]): string {
   );
 }
 
-/** The places that still have the traces. */
-function leftText({ nodes, archive }: Deletion): string {
-  const left = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
-  if (archive?.sinceMs === null) left.push('archive');
-  return left.length === 0 ? 'nowhere' : left.join(', ');
+/** Lists the nodes, and the archive, that still hold the traces. */
+function formatUnpurgedLocations({ nodes, archive }: Deletion): string {
+  const unpurged = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
+  if (archive?.sinceMs === null) unpurged.push('archive');
+  return unpurged.length === 0 ? 'nowhere' : unpurged.join(', ');
 }
 
-function deletionText(deletion: Deletion): string {
+function formatDeletion(deletion: Deletion): string {
   const { traces, spans, by, ticket, atMs, nodes, archive } = deletion;
-  const who = `${by === null ? '' : ` by ${sanitize(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitize(ticket)})`}`;
-  const places = byState(nodes);
-  if (archive !== null) places.push(['archive', archiveText(archive)]);
-  const width = Math.max(0, ...places.map(([name]) => name.length));
+  const attribution = `${by === null ? '' : ` by ${sanitize(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitize(ticket)})`}`;
+  const locations = groupByPurgeState(nodes);
+  if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
+  const width = Math.max(0, ...locations.map(([name]) => name.length));
   return [
-    `${tracesText(traces, spans)}, deleted${who}. Nobody can read ${traces === 1 ? 'it' : 'them'} since then.`,
-    ...places.map(([name, text]) => `${name.padEnd(width)}  ${text}`),
-    notReached,
+    `${formatTraceCount(traces, spans)}, deleted${attribution}. Nobody can read ${traces === 1 ? 'it' : 'them'} since then.`,
+    ...locations.map(([name, text]) => `${name.padEnd(width)}  ${text}`),
+    uncoveredCopiesNote,
   ].join('\n');
 }
 
-const states = {
+const stateFormatters = {
   clean: (since: string) => `clean${since}`,
   cleaning: () => 'still being cleaned',
   away: (since: string) => `down${since}: it still has them on its disk`,
 } as const;
 
-/** A line for all nodes of which the same is true. */
-function byState(nodes: readonly NodePurgeStatus[]): [names: string, text: string][] {
-  const names = new Map<string, string[]>();
+/** Returns one line for each group of nodes with the same purge status. */
+function groupByPurgeState(nodes: readonly NodePurgeStatus[]): [names: string, text: string][] {
+  const idsByText = new Map<string, string[]>();
   for (const { id, state, sinceMs } of nodes) {
-    const text = states[state](sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`);
-    names.set(text, [...(names.get(text) ?? []), id]);
+    const text = stateFormatters[state](sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`);
+    idsByText.set(text, [...(idsByText.get(text) ?? []), id]);
   }
-  return [...names].map(([text, ids]) => [ids.join(', '), text]);
+  return [...idsByText].map(([text, ids]) => [ids.join(', '), text]);
 }
 
-function archiveText({ files, left, sinceMs, failure }: ArchivePurgeStatus): string {
-  const why = failure === null ? '' : `. The last try failed, and is repeated: ${sanitize(failure)}`;
-  if (left > 0) return `${counted(left, 'file')} still to be written again${why}`;
+function formatArchivePurge({ files, left, sinceMs, failure }: ArchivePurgeStatus): string {
+  const failureNote = failure === null ? '' : `. The last try failed, and is repeated: ${sanitize(failure)}`;
+  if (left > 0) return `${pluralize(left, 'file')} still to be written again${failureNote}`;
   return sinceMs === null
-    ? `still being cleaned${why}`
-    : `${files === 0 ? '' : `${counted(files, 'file')}, `}clean since ${formatShortTime(sinceMs)}`;
+    ? `still being cleaned${failureNote}`
+    : `${files === 0 ? '' : `${pluralize(files, 'file')}, `}clean since ${formatShortTime(sinceMs)}`;
 }

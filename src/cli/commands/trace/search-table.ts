@@ -1,6 +1,6 @@
 /**
- * The table of `quorate trace search`. Each row is printed when its trace is found, so the widths of the columns depend
- * on the terminal alone.
+ * The result table of `quorate trace search`. Rows are printed as their traces are found, so column widths depend only
+ * on the terminal's width.
  */
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { formatDuration } from '../../../common/format.ts';
@@ -8,126 +8,131 @@ import { nsPerMs } from '../../../common/units.ts';
 import { formatLocalDate, formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { renderSparkline, downsample, sumNumbers } from '../../output/sparkline.ts';
 import { sanitize, getDisplayWidth, truncateToWidth, createPainter } from '../../output/terminal-text.ts';
-import { count } from './trace-tree.ts';
+import { formatNonzeroCount } from './trace-tree.ts';
 
 export interface SearchTableOptions {
   readonly width: number;
-  readonly colour: boolean;
+  readonly color: boolean;
   /**
-   * Rows leave out the day and most of the trace id. For people who can open a trace by its number: otherwise each row
-   * has all that another program needs.
+   * Omits the date and most of the trace ID from each row. This suits interactive use, where a trace is opened by its
+   * row number. Otherwise each row has everything that another program needs.
    */
-  readonly isShort: boolean;
+  readonly isCompact: boolean;
 }
 
-const rootColumnsMin = 12;
-/** With less room than this, the other services are left out. */
-const detailColumnsMin = 50;
+const minRootColumns = 12;
+/** The column of other services is omitted if less width than this remains. */
+const minDetailColumns = 50;
 
-/** The last digits, because some systems begin all ids of a day alike. */
-export const shortId = (traceId: string): string => `…${traceId.slice(-8)}`;
+/** Keeps the last digits, because some systems start trace IDs with a timestamp. */
+export const abbreviateTraceId = (traceId: string): string => `…${traceId.slice(-8)}`;
 
 export class SearchTable {
   readonly #options: SearchTableOptions;
   readonly #paint: ReturnType<typeof createPainter>;
-  /** Columns for the root span, and for the other services. */
-  readonly #root: number;
-  readonly #others: number;
+  /** The widths of the columns for the root span and for the other services. */
+  readonly #rootWidth: number;
+  readonly #servicesWidth: number;
   #day = formatLocalDate(Date.now());
 
   constructor(options: SearchTableOptions) {
     this.#options = options;
-    this.#paint = createPainter(options.colour);
-    const room = options.width - getDisplayWidth(this.#cells('', '', '', '', '', '').join('  ')) - 2;
-    this.#root = room < detailColumnsMin ? Math.max(rootColumnsMin, room) : Math.floor(room * 0.6);
-    this.#others = Math.max(0, room - this.#root - 2);
+    this.#paint = createPainter(options.color);
+    const available = options.width - getDisplayWidth(this.#padCells('', '', '', '', '', '').join('  ')) - 2;
+    this.#rootWidth = available < minDetailColumns ? Math.max(minRootColumns, available) : Math.floor(available * 0.6);
+    this.#servicesWidth = Math.max(0, available - this.#rootWidth - 2);
   }
 
-  header(): string {
-    const cells = this.#cells('', 'TIME (LOCAL)', 'TRACE', 'DURATION', 'SPANS', 'ERR');
-    cells.push(...(this.#others === 0 ? ['ROOT'] : ['ROOT'.padEnd(this.#root), 'OTHER SERVICES']));
+  renderHeader(): string {
+    const cells = this.#padCells('', 'TIME (LOCAL)', 'TRACE', 'DURATION', 'SPANS', 'ERR');
+    cells.push(...(this.#servicesWidth === 0 ? ['ROOT'] : ['ROOT'.padEnd(this.#rootWidth), 'OTHER SERVICES']));
     return this.#paint('dim', cells.join('  '));
   }
 
-  row(number: number, trace: TraceOverview): string {
+  renderRow(number: number, trace: TraceOverview): string {
     const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
     const startMs = Number(BigInt(startNs) / nsPerMs);
     const time = formatLocalTime(startMs);
-    const { isShort } = this.#options;
-    const cells = this.#cells(
+    const { isCompact } = this.#options;
+    const cells = this.#padCells(
       String(number),
-      isShort ? time.slice(11) : time,
-      isShort ? shortId(traceId) : traceId,
+      isCompact ? time.slice(11) : time,
+      isCompact ? abbreviateTraceId(traceId) : traceId,
       formatDuration(BigInt(durationNs)),
       String(spans),
       errors === 0 ? '-' : String(errors),
     );
     if (errors > 0) cells.push(this.#paint('red', cells.pop() ?? ''));
-    cells.push(this.#rootCell(root));
-    if (this.#others > 0) {
-      const others = services.map(([name]) => name).filter((name) => name !== root?.service);
-      cells.push(this.#paint('dim', truncateToWidth(sanitize(others.join(', ')), this.#others)));
+    cells.push(this.#renderRootCell(root));
+    if (this.#servicesWidth > 0) {
+      const otherServices = services.map(([name]) => name).filter((name) => name !== root?.service);
+      cells.push(this.#paint('dim', truncateToWidth(sanitize(otherServices.join(', ')), this.#servicesWidth)));
     }
-    return `${this.#dayLine(startMs)}${cells.join('  ').trimEnd()}`;
+    return `${this.#renderDateLine(startMs)}${cells.join('  ').trimEnd()}`;
   }
 
-  #cells(number: string, time: string, id: string, duration: string, spans: string, errors: string): string[] {
-    const { isShort } = this.#options;
+  #padCells(number: string, time: string, id: string, duration: string, spans: string, errors: string): string[] {
+    const { isCompact } = this.#options;
     return [
       number.padStart(3),
-      time.padEnd(isShort ? 12 : 23),
-      id.padEnd(isShort ? 9 : 32),
+      time.padEnd(isCompact ? 12 : 23),
+      id.padEnd(isCompact ? 9 : 32),
       duration.padStart(8),
       spans.padStart(5),
       errors.padStart(3),
     ];
   }
 
-  #rootCell(root: TraceOverview['root']): string {
+  #renderRootCell(root: TraceOverview['root']): string {
     const service = root === null ? '' : sanitize(root.service);
-    const text = truncateToWidth(root === null ? '(no root span)' : `${service} ${sanitize(root.name)}`, this.#root);
-    const pad = this.#others === 0 ? '' : ' '.repeat(Math.max(0, this.#root - getDisplayWidth(text)));
+    const text = truncateToWidth(
+      root === null ? '(no root span)' : `${service} ${sanitize(root.name)}`,
+      this.#rootWidth,
+    );
+    const pad = this.#servicesWidth === 0 ? '' : ' '.repeat(Math.max(0, this.#rootWidth - getDisplayWidth(text)));
     return this.#paint('cyan', text.slice(0, service.length)) + text.slice(service.length) + pad;
   }
 
-  /** The rows show only the time of day, so a line says when the day changes. */
-  #dayLine(startMs: number): string {
+  /** Compact rows show only the time of day, so a separate line marks each change of date. */
+  #renderDateLine(startMs: number): string {
     const day = formatLocalDate(startMs);
-    if (!this.#options.isShort || day === this.#day) return '';
+    if (!this.#options.isCompact || day === this.#day) return '';
     this.#day = day;
     return `${this.#paint('bold', day)}\n`;
   }
 }
 
-/** The answer of `GET /api/v1/traces/histogram`. */
+/** The response of `GET /api/v1/traces/histogram`. */
 export interface Histogram {
   readonly fromMs: number;
   readonly stepMs: number;
   readonly counts: readonly number[];
   readonly errors: readonly number[];
-  /** Nanoseconds; spans that started before were not counted. null: all were. */
+  /** Spans that started before this time, in nanoseconds, were not counted. Null if all were. */
   readonly searchedTo: string | null;
 }
 
-const histogramColumnsMax = 60;
+const maxHistogramColumns = 60;
 
-/** For example `13:00 ▁▂█▅ 14:00  1234 spans, 12 errors`; null if there is nothing to show. */
-export function renderHistogram(histogram: Histogram, { width, colour }: SearchTableOptions): string | null {
+/** Returns a line such as `13:00 ▁▂█▅ 14:00  1234 spans, 12 errors`, or null if there are no spans. */
+export function renderHistogram(histogram: Histogram, { width, color }: SearchTableOptions): string | null {
   const { stepMs, searchedTo } = histogram;
-  const countedMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / nsPerMs);
-  const first = Math.max(0, Math.floor((countedMs - histogram.fromMs) / stepMs));
+  const searchedToMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / nsPerMs);
+  const first = Math.max(0, Math.floor((searchedToMs - histogram.fromMs) / stepMs));
   const counts = histogram.counts.slice(first);
   const total = sumNumbers(counts);
   if (total === 0) return null;
   const errors = histogram.errors.slice(first);
   const fromMs = histogram.fromMs + first * stepMs;
   const [from, to] = [formatShortTime(fromMs), formatShortTime(fromMs + counts.length * stepMs)];
-  const sum = [count(total, 'span'), count(sumNumbers(errors), 'error')].filter((part) => part !== '').join(', ');
-  const columns = Math.max(8, Math.min(histogramColumnsMax, width - from.length - to.length - sum.length - 4));
+  const summary = [formatNonzeroCount(total, 'span'), formatNonzeroCount(sumNumbers(errors), 'error')]
+    .filter((part) => part !== '')
+    .join(', ');
+  const columns = Math.max(8, Math.min(maxHistogramColumns, width - from.length - to.length - summary.length - 4));
   const failed = downsample(errors, columns);
-  const paint = createPainter(colour);
+  const paint = createPainter(color);
   const bars = [...renderSparkline(downsample(counts, columns))].map((bar, index) =>
     (failed[index] ?? 0) > 0 ? paint('red', bar) : bar,
   );
-  return `${from} ${bars.join('')} ${to}  ${sum}`;
+  return `${from} ${bars.join('')} ${to}  ${summary}`;
 }

@@ -1,4 +1,4 @@
-/** `quorate services`: how often each service or operation is called, how often it fails, and how long it takes. */
+/** `quorate services`: shows the rate, errors and duration (RED metrics) of each service or operation. */
 import { servicesSettings } from '../../../config/command-flags.ts';
 import { formatAge } from '../../../config/flag-values.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
@@ -22,33 +22,36 @@ import {
 } from '../../output/sparkline.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitize, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
-import { failedText, olderHint } from './trace-groups.ts';
+import { formatErrorRate, incompleteCountsHint } from './trace-groups.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 
-/** The answer of `GET /api/v1/services`, and of `/api/v1/services/NAME/red`. */
+/** The response of `GET /api/v1/services` and `/api/v1/services/NAME/red`. */
 interface CallRates {
   readonly stepMs: number;
   readonly series: readonly Series[];
-  /** There are more names than the node keeps. */
+  /** Set if there are more names than the node tracks. */
   readonly more?: true;
-  /** Nodes before version 0.4.0 do not send these two. */
+  /** Nodes older than 0.4.0 omit this field and the next. */
   readonly counted?: CountAccuracy;
   readonly summarisedFrom?: number | null;
 }
 interface Series {
   readonly name: string;
-  /** Of an operation. */
+  /** The span kind, if the series is an operation. */
   readonly kind?: string;
-  /** One number for each step of time. */
+  /** One count per time step. */
   readonly calls: readonly number[];
   readonly errors: readonly number[];
-  /** For each step: `[k]` calls took more than 2^(k-1) and at most 2^k nanoseconds. `[0]`: at most one. */
+  /**
+   * One histogram per time step. Bucket k counts durations in (2^(k-1), 2^k] nanoseconds, and bucket 0 those up to 1
+   * ns.
+   */
   readonly durations: readonly (readonly number[])[];
-  /** The same, more finely. Nodes before version 0.4.0 do not send it. */
+  /** Like `durations`, with finer buckets. Nodes older than 0.4.0 omit it. */
   readonly fineDurations?: readonly (DurationHistogram | null)[];
 }
 
-/** What a row takes besides the name and the bars. */
+/** The width of a row, excluding the name and the sparkline. */
 const figureColumns = 48;
 const minNameColumns = 15;
 
@@ -73,23 +76,25 @@ export const services = defineCommand({
       counted = 'all',
       summarisedFrom = null,
     } = (await fetchJson(url, path + parameters)) as CallRates;
-    const rows = series.map((one) => summaryOf(one, lastMs)).toSorted((a, b) => b.calls - a.calls);
+    const rows = series.map((item) => summarizeSeries(item, lastMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
-      const answer = { lastMs, stepMs, [name === null ? 'services' : 'operations']: rows, more };
-      await printAll([formatJsonLine(answer)]);
+      const output = { lastMs, stepMs, [name === null ? 'services' : 'operations']: rows, more };
+      await printAll([formatJsonLine(output)]);
     } else if (rows.length === 0) {
-      const whose = name === null ? 'No service' : `No operation of ${sanitize(name)}`;
-      const when = `in the last ${formatAge(lastMs)}`;
+      const subject = name === null ? 'No service' : `No operation of ${sanitize(name)}`;
+      const period = `in the last ${formatAge(lastMs)}`;
       await printAll([
         more === true
-          ? `The node did not count the calls of each name ${when}, because their names were very long, or too many. \`quorate trace search\` finds them.\n`
-          : `${whose} was called ${when}. Try a longer time with --last${name === null ? '' : ', or look for the name with `quorate services`'}.\n`,
+          ? `The node did not count the calls of each name ${period}, because their names were very long, or too many. \`quorate trace search\` finds them.\n`
+          : `${subject} was called ${period}. Try a longer time with --last${name === null ? '' : ', or look for the name with `quorate services`'}.\n`,
       ]);
     } else {
       const notes = [
         more === true ? 'Some calls are missing here, because their names are very long, or too many.\n' : '',
         counted === 'all' ? '' : `Some exports came twice: these are ${formatCountAccuracy(counted)}.\n`,
-        (summarisedFrom ?? 0) > nowMs - lastMs ? `Since ${formatShortTime(summarisedFrom ?? 0)}.${olderHint}\n` : '',
+        (summarisedFrom ?? 0) > nowMs - lastMs
+          ? `Since ${formatShortTime(summarisedFrom ?? 0)}.${incompleteCountsHint}\n`
+          : '',
       ];
       await printAll([`${renderRows(rows, name === null ? 'SERVICE' : 'OPERATION')}\n${notes.join('')}`]);
     }
@@ -102,17 +107,17 @@ interface Summary {
   readonly calls: number;
   readonly errors: number;
   readonly callsPerSecond: number;
-  /** null: nothing was measured. */
+  /** Null if there were no calls. */
   readonly p50Ns: number | null;
   readonly p95Ns: number | null;
   readonly p99Ns: number | null;
   readonly longestNs: number | null;
-  /** Calls in each step of time. */
+  /** The number of calls in each time step. */
   readonly overTime: readonly number[];
 }
 
-function summaryOf({ name, kind, calls, errors, durations, fineDurations }: Series, lastMs: number): Summary {
-  const all = joinedDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
+function summarizeSeries({ name, kind, calls, errors, durations, fineDurations }: Series, lastMs: number): Summary {
+  const histogram = joinedDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
   const total = sumNumbers(calls);
   return {
     name,
@@ -120,10 +125,10 @@ function summaryOf({ name, kind, calls, errors, durations, fineDurations }: Seri
     calls: total,
     errors: sumNumbers(errors),
     callsPerSecond: total / (lastMs / 1_000),
-    p50Ns: computeQuantileNs(all, 0.5),
-    p95Ns: computeQuantileNs(all, 0.95),
-    p99Ns: computeQuantileNs(all, 0.99),
-    longestNs: total === 0 ? null : all.longestNs,
+    p50Ns: computeQuantileNs(histogram, 0.5),
+    p95Ns: computeQuantileNs(histogram, 0.95),
+    p99Ns: computeQuantileNs(histogram, 0.99),
+    longestNs: total === 0 ? null : histogram.longestNs,
     overTime: calls,
   };
 }
@@ -131,17 +136,17 @@ function summaryOf({ name, kind, calls, errors, durations, fineDurations }: Seri
 function renderRows(rows: readonly Summary[], title: string): string {
   const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, figureColumns });
   const names = rows.map(({ name }) => name);
-  /** An operation can have spans of several kinds. */
-  const titleOf = ({ name, kind }: Summary): string => {
-    const isAlone = kind === undefined || names.indexOf(name) === names.lastIndexOf(name);
-    return `${sanitize(name) || '(without a name)'}${isAlone ? '' : ` (${kind})`}`;
+  /** Appends the span kind if an operation has several kinds. */
+  const formatName = ({ name, kind }: Summary): string => {
+    const isUnique = kind === undefined || names.indexOf(name) === names.lastIndexOf(name);
+    return `${sanitize(name) || '(without a name)'}${isUnique ? '' : ` (${kind})`}`;
   };
   return formatTable(
     [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(hasSparkline ? [sparklineTitle] : [])],
     rows.map(({ calls, errors, callsPerSecond, p50Ns, p95Ns, p99Ns, overTime }, row) => [
-      truncateToWidth(titleOf(rows[row] as Summary), nameColumns),
+      truncateToWidth(formatName(rows[row] as Summary), nameColumns),
       formatRate(callsPerSecond),
-      failedText(errors, calls),
+      formatErrorRate(errors, calls),
       ...[p50Ns, p95Ns, p99Ns].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
       ...(hasSparkline ? [renderSparkline(downsample(overTime, sparklineTitle.length))] : []),
     ]),

@@ -1,6 +1,7 @@
 /**
- * `quorate trace delete`: deletes one trace, or all that match a condition. For a condition, it first says what it found, and deletes exactly
- * that once the user has typed the number. It prints every coverage gap, and exits with code 1 if a match may remain readable.
+ * `quorate trace delete`: deletes one trace, or all traces that match a condition. For a condition, it first reports
+ * the matches, and deletes exactly those once the user confirms their number. It prints every coverage gap, and exits
+ * with code 1 if a match may remain readable.
  */
 import { readGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
 import { deleteSettings, type ResolvedSettings } from '../../../config/command-flags.ts';
@@ -11,19 +12,19 @@ import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { counted, tracesText } from './deletions.ts';
+import { pluralize, formatTraceCount } from './deletions.ts';
 import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { tellMistake } from './query-mistake.ts';
+import { reportQueryError } from './query-error.ts';
 import { sanitize } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 
 type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
 
 const path = '/api/v1/deletions';
-/** While a node reads the archive, it has nothing to say. The log has to take the ids of all traces. */
-const silenceMs = clientTimeoutMs + limits.archiveSearchMs;
+/** A node sends nothing while it reads the archive, or while it appends all trace IDs to the log. */
+const idleTimeoutMs = clientTimeoutMs + limits.archiveSearchMs;
 
 const examples = `Examples:
   quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          at once
@@ -36,23 +37,25 @@ export const traceDelete = defineCommand({
   settings: deleteSettings,
   epilogue: examples,
   run: async (settings, argv) => {
-    const given = typeof argv['trace-id'] === 'string' ? argv['trace-id'] : null;
+    const traceIdArgument = typeof argv['trace-id'] === 'string' ? argv['trace-id'] : null;
     const { where } = settings;
-    if ((given === null) === (where === null))
+    if ((traceIdArgument === null) === (where === null))
       throw new ConfigError('Give a trace id, or --where CONDITION for all traces that match.');
     if (where !== null) return deleteWhere(where, settings);
     if (settings.from !== null || settings.to !== null || settings.confirm !== null)
       throw new ConfigError(
         '--from, --to and --confirm need --where. With a trace id, the whole trace is deleted at once.',
       );
-    const traceId = extractTraceId(given ?? '');
+    const traceId = extractTraceId(traceIdArgument ?? '');
     if (traceId === null)
-      throw new CommandError(`${JSON.stringify(given)} ${invalidTraceIdMessage}. For a condition, use --where.`);
+      throw new CommandError(
+        `${JSON.stringify(traceIdArgument)} ${invalidTraceIdMessage}. For a condition, use --where.`,
+      );
     const { url, ticket } = settings;
     // Only a server older than 0.7.0 responds with 404.
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
-    const result = (await fetchJson(url, path, { body, notFound, idleTimeoutMs: silenceMs })) as DeletionResult;
+    const result = (await fetchJson(url, path, { body, notFound, idleTimeoutMs })) as DeletionResult;
     // Without an archive, the tombstone of an older server covers the whole cluster as well.
     const { complete, gaps } = summarizeGaps(result.archive === null ? (result.gaps ?? []) : readGaps(result));
     if (result.spans > 0) printResult(result, complete);
@@ -67,7 +70,7 @@ export const traceDelete = defineCommand({
 
 async function deleteWhere(where: string, settings: DeleteSettings): Promise<void> {
   const traceIds = new TraceIdList();
-  const found = await find(where, settings, traceIds).catch((error: unknown) => tellMistake(where, error));
+  const found = await findMatches(where, settings, traceIds).catch((error: unknown) => reportQueryError(where, error));
   if (found === undefined) return;
   const { traces, spans, unfinished } = found;
   const { url, ticket, confirm } = settings;
@@ -76,17 +79,17 @@ async function deleteWhere(where: string, settings: DeleteSettings): Promise<voi
   if (confirm !== null && confirm !== traces && confirm !== unfinished?.confirm) {
     printGaps(searchGaps);
     throw new CommandError(
-      `${tracesText(traces)} match, not ${confirm}, so nothing was deleted. Look at them, then confirm their number.`,
+      `${formatTraceCount(traces)} match, not ${confirm}, so nothing was deleted. Look at them, then confirm their number.`,
     );
   }
-  process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatFound(found)}\n`);
+  process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(found)}\n`);
   printGaps(searchGaps);
   if (isEmpty || (confirm === null && !(await isConfirmed(traces === 0 ? (unfinished?.confirm ?? 0) : traces)))) {
     requireComplete(searchGaps);
     return;
   }
-  const order = `${path}${formatQueryString({ ticket, spans: String(spans) })}`;
-  const result = (await fetchJson(url, order, { body: traceIds.bytes, idleTimeoutMs: silenceMs })) as DeletionResult;
+  const requestPath = `${path}${formatQueryString({ ticket, spans: String(spans) })}`;
+  const result = (await fetchJson(url, requestPath, { body: traceIds.bytes, idleTimeoutMs })) as DeletionResult;
   const { complete, gaps } = summarizeGaps([...searchGaps, ...readGaps(result)]);
   printResult(result, complete);
   const printed = new Set(searchGaps.map(formatGap));
@@ -104,12 +107,16 @@ async function isConfirmed(traces: number): Promise<boolean> {
   return false;
 }
 
-/** What matches. `traceIds` gets the ids. */
-async function find(where: string, { url, from, to }: DeleteSettings, traceIds: TraceIdList): Promise<DeletionPreview> {
+/** Returns the totals of the matches, and adds their IDs to `traceIds`. */
+async function findMatches(
+  where: string,
+  { url, from, to }: DeleteSettings,
+  traceIds: TraceIdList,
+): Promise<DeletionPreview> {
   const progress = new ProgressBar();
   const body = { where, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
   try {
-    for await (const line of fetchLines(url, `${path}/found`, { body, idleTimeoutMs: silenceMs })) {
+    for await (const line of fetchLines(url, `${path}/found`, { body, idleTimeoutMs })) {
       const part = line as DeletionPreviewChunk | DeletionPreview;
       if (!('traceIds' in part)) return part;
       traceIds.add(part.traceIds);
@@ -117,9 +124,9 @@ async function find(where: string, { url, from, to }: DeleteSettings, traceIds: 
         throw new CommandError(
           `More than ${limits.deletionTracesMax} traces match. Delete them in several parts, by --from and --to.`,
         );
-      const reach =
+      const searchedRange =
         part.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(part.searchedTo) / 1e6)}`;
-      progress.showStatus(`${tracesText(traceIds.size)}${reach}`);
+      progress.showStatus(`${formatTraceCount(traceIds.size)}${searchedRange}`);
     }
   } finally {
     progress.clear();
@@ -134,29 +141,30 @@ function formatNoMatch(gaps: readonly DeletionGap[]): string {
   return 'No trace matches, so there is nothing to delete.';
 }
 
-function formatFound({ traces, spans, matching, unfinished }: DeletionPreview): string {
+function formatMatches({ traces, spans, matching, unfinished }: DeletionPreview): string {
   const lines: string[] = [];
   if (traces > 0) {
-    const matches = `${counted(matching, 'span')} in ${tracesText(traces)} ${matching === 1 ? 'matches' : 'match'}.`;
-    const all = spans === 1 ? 'It' : `All ${counted(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
-    lines.push(`${matches} ${all} will be deleted.`);
+    const matches = `${pluralize(matching, 'span')} in ${formatTraceCount(traces)} ${matching === 1 ? 'matches' : 'match'}.`;
+    const subject =
+      spans === 1 ? 'It' : `All ${pluralize(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
+    lines.push(`${matches} ${subject} will be deleted.`);
   }
   if (unfinished !== undefined) {
     const cells = `${unfinished.cells.length === 1 ? 'cell' : 'cells'} ${sanitize(unfinished.cells.join(', '))}`;
     lines.push(
-      `An earlier deletion of ${tracesText(unfinished.traces)} is unfinished in ${cells}, and will be completed.`,
+      `An earlier deletion of ${formatTraceCount(unfinished.traces)} is unfinished in ${cells}, and will be completed.`,
     );
   }
   return lines.join('\n');
 }
 
 function printResult({ deletion, cell, traces, spans }: DeletionResult, isComplete: boolean): void {
-  const they = traces === 1 ? 'it' : 'them';
-  const hidden = isComplete ? ` Nobody can read ${they} any more.` : '';
+  const pronoun = traces === 1 ? 'it' : 'them';
+  const unreadableNote = isComplete ? ` Nobody can read ${pronoun} any more.` : '';
   // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
   const status = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}`;
   process.stdout.write(
-    `${tracesText(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted.${hidden} \`${status}\` says which disks still have ${they}.\n`,
+    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted.${unreadableNote} \`${status}\` says which disks still have ${pronoun}.\n`,
   );
 }
 

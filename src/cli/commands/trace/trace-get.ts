@@ -1,4 +1,4 @@
-/** `quorate trace get`: one trace as a tree to read, or as OTLP JSON. */
+/** `quorate trace get`: prints one trace as a tree, or as OTLP JSON. */
 import { describeFaults } from '../../../common/archive-faults.ts';
 import { countShorterThan } from '../../../common/duration-histogram.ts';
 import { formatPercentileRank, minBaselineCalls } from '../../../common/format.ts';
@@ -17,8 +17,8 @@ import { printAll } from '../../output/print.ts';
 import { sanitize, shouldUseColor } from '../../output/terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
 
-const widthWithoutTerminal = 120;
-const missingSentences = {
+const defaultWidth = 120;
+const incompleteMessages = {
   expired: 'A part of this trace has expired. These are the spans that are left.',
   archive: 'The archive does not answer, and may have more of this trace. Run the command again later.',
 };
@@ -29,22 +29,24 @@ export const traceGet = defineCommand({
   args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
   settings: traceGetSettings,
   run: async ({ url, consistency, format, json }, argv) => {
-    const given = String(argv['trace-id']);
-    const traceId = extractTraceId(given);
-    if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${invalidTraceIdMessage}.`);
+    const argument = String(argv['trace-id']);
+    const traceId = extractTraceId(argument);
+    if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}.`);
     await showTrace(url, { traceId, consistency, format: json ? 'json' : format });
   },
 });
 
-export interface ShownTrace {
+export interface ShowTraceOptions {
   /** 32 hex digits. */
   readonly traceId: string;
   readonly consistency: 'linearizable' | 'stale' | null;
   readonly format: 'tree' | 'json';
 }
 
-/** Fetches a trace and prints it. Sets the exit code 1 if a part of the archive could not be read. Throws CommandError. */
-export async function showTrace(url: string, { traceId, consistency, format }: ShownTrace): Promise<void> {
+/**
+ * Fetches and prints a trace. Sets the exit code to 1 if part of the archive could not be read. Throws CommandError.
+ */
+export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
   const { trace, missing, skippedFiles } = await fetchTrace(url, {
     traceId,
     consistency,
@@ -56,28 +58,28 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   const message =
     skippedFiles.length > 0
       ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${repairAdvice}`
-      : missing && missingSentences[missing];
+      : missing && incompleteMessages[missing];
   if (missing === 'archive') process.exitCode = 1;
   if (format === 'json') {
     if (await printAll(streamTracesJson(trace))) await printAll(['\n']);
-    // This goes to stderr, because programs read stdout.
+    // Written to stderr, because programs parse stdout.
     if (message !== null) process.stderr.write(`${message}\n`);
     return;
   }
-  const colour = shouldUseColor(process.stdout);
-  const width = process.stdout.columns ?? widthWithoutTerminal;
-  const tree = renderTrace(trace, { width, colour });
+  const color = shouldUseColor(process.stdout);
+  const width = process.stdout.columns ?? defaultWidth;
+  const tree = renderTrace(trace, { width, color });
   await printAll([`${tree}\n`]);
-  const slowness = await slownessSentence(url, trace, consistency);
-  await printAll([slowness === null ? '' : `\n${slowness}\n`, message === null ? '' : `\n${message}\n`]);
+  const comparison = await compareWithBaseline(url, trace, consistency);
+  await printAll([comparison === null ? '' : `\n${comparison}\n`, message === null ? '' : `\n${message}\n`]);
 }
 
-/** Nobody waits longer for it. */
-const timeoutMs = 1_000;
+/** The baseline is optional, so it must not delay the command for long. */
+const baselineTimeoutMs = 1_000;
 
 /** Compares the root span of `trace` (TracesData bytes) with similar calls. Returns null if no baseline is available. */
-async function slownessSentence(url: string, trace: Uint8Array, consistency: string | null): Promise<string | null> {
-  const root = firstRoot(trace);
+async function compareWithBaseline(url: string, trace: Uint8Array, consistency: string | null): Promise<string | null> {
+  const root = findEarliestRoot(trace);
   if (root === null) return null;
   const { name, kind, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = root;
   const service = root.resource.serviceName;
@@ -91,19 +93,22 @@ async function slownessSentence(url: string, trace: Uint8Array, consistency: str
   const q = formatQuery({ traces: { kind: 'some', spans: operation }, lastMs: null });
   const path = `/api/v1/usual${formatQueryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
   try {
-    const answer = await fetchJson(url, path, { signal: AbortSignal.timeout(timeoutMs) });
-    const { operations } = answer as { readonly operations: readonly OperationBaseline[] };
-    const usual = operations.find((one) => one.kind === spanKinds[kind] && one.to === '');
-    if (usual === undefined || usual.calls < minBaselineCalls) return null;
-    const slower = formatPercentileRank(countShorterThan(usual.fineDurations, Number(endNs - startNs)), usual.calls);
+    const response = await fetchJson(url, path, { signal: AbortSignal.timeout(baselineTimeoutMs) });
+    const { operations } = response as { readonly operations: readonly OperationBaseline[] };
+    const baseline = operations.find((candidate) => candidate.kind === spanKinds[kind] && candidate.to === '');
+    if (baseline === undefined || baseline.calls < minBaselineCalls) return null;
+    const slower = formatPercentileRank(
+      countShorterThan(baseline.fineDurations, Number(endNs - startNs)),
+      baseline.calls,
+    );
     return `${sanitize(`${service} ${name}`)} was ${slower}.`;
   } catch {
-    // Nodes before version 0.4.0 do not know.
+    // Nodes older than 0.4.0 lack this route.
     return null;
   }
 }
 
-function firstRoot(trace: Uint8Array): DecodedSpan | null {
+function findEarliestRoot(trace: Uint8Array): DecodedSpan | null {
   let root: DecodedSpan | null = null;
   for (const span of iterateSpans(trace)) {
     const isRoot = /^0*$/.test(span.parentSpanId) || span.parentSpanId === span.spanId;

@@ -1,4 +1,4 @@
-/** `quorate trace search --by KEY`: the matching spans by the values of a field or an attribute. */
+/** `quorate trace search --by KEY`: groups the matching spans by the value of a field or attribute. */
 import type { ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
@@ -10,47 +10,51 @@ import { computeColumnLayout, renderSparkline, sparklineTitle, downsample } from
 import { formatTable } from '../../output/table.ts';
 import { sanitize, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
 import { formatQueryString, type SearchParameters } from '../../client/trace-pages.ts';
-import { count } from './trace-tree.ts';
+import { formatNonzeroCount } from './trace-tree.ts';
 
-/** The most that a node lists. */
-const groupsMax = 1_000;
-const groupsByDefault = 100;
-/** What a row takes besides the value and the bars. */
+/** The maximum number of groups that a node returns. */
+const maxGroups = 1_000;
+const defaultGroups = 100;
+/** The width of a row, excluding the value and the sparkline. */
 const figureColumns = 53;
 const minNameColumns = 10;
 
-/** For numbers that the node has not finished. */
-export const olderHint = ' Older spans are not counted yet: try a shorter time.';
+/** Appended when the node has not yet counted the whole time range. */
+export const incompleteCountsHint = ' Older spans are not counted yet: try a shorter time.';
 
-/** `1.0 %`. What is there is never 0 %. */
-export function failedText(failed: number, total: number): string {
+/** Returns a percentage such as `1.0 %`. A nonzero rate is never rounded to zero. */
+export function formatErrorRate(failed: number, total: number): string {
   const percent = (100 * failed) / total;
   return failed === 0 ? '-' : percent < 0.1 ? '<0.1 %' : `${percent.toFixed(1)} %`;
 }
 
-type Settings = Pick<ResolvedSettings<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
+type GroupSettings = Pick<ResolvedSettings<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
 
-export async function showGroups(by: string, parameters: SearchParameters, settings: Settings): Promise<void> {
+export async function showGroups(by: string, parameters: SearchParameters, settings: GroupSettings): Promise<void> {
   const { url, sort, json, limit } = settings;
-  const asked = String(Math.min(groupsMax, Math.max(groupsByDefault, limit)));
-  const path = `/api/v1/groups${formatQueryString({ ...parameters, by, limit: asked })}`;
-  const answer = (await fetchJson(url, path)) as GroupsResponse;
-  const { groups, others, without } = answer;
+  const requestedLimit = String(Math.min(maxGroups, Math.max(defaultGroups, limit)));
+  const path = `/api/v1/groups${formatQueryString({ ...parameters, by, limit: requestedLimit })}`;
+  const response = (await fetchJson(url, path)) as GroupsResponse;
+  const { groups, others, without } = response;
   const shown = groups.toSorted(groupOrders[sort]).slice(0, limit);
   if (json) {
     const rest = [
       { group: 'others', counted: others },
       { group: 'without', counted: without },
     ].flatMap(({ group, counted }) => (counted === null ? [] : [{ group, value: null, ...counted }]));
-    await printAll([...shown.map((one) => ({ group: 'value', ...one })), ...rest].map(summaryOf).map(formatJsonLine));
+    await printAll(
+      [...shown.map((valueGroup) => ({ group: 'value', ...valueGroup })), ...rest]
+        .map(summarizeGroup)
+        .map(formatJsonLine),
+    );
     return;
   }
   const rows = [
-    ...shown.map((group) => rowOf(sanitize(group.value) || '(empty)', group)),
-    ...(others === null ? [] : [rowOf('(others)', others)]),
-    ...(without === null ? [] : [rowOf('(not set)', without)]),
+    ...shown.map((group) => formatRow(sanitize(group.value) || '(empty)', group)),
+    ...(others === null ? [] : [formatRow('(others)', others)]),
+    ...(without === null ? [] : [formatRow('(not set)', without)]),
   ];
-  const fromMs = Math.max(answer.fromMs, answer.summarisedFrom ?? 0);
+  const fromMs = Math.max(response.fromMs, response.summarisedFrom ?? 0);
   const time = `since ${formatShortTime(fromMs)}`;
   if (rows.length === 0) {
     await printAll([`No span matches ${time}. Try a longer time, for example last:1d.\n`]);
@@ -66,32 +70,32 @@ export async function showGroups(by: string, parameters: SearchParameters, setti
     ...(computeColumnLayout({ minNameColumns, figureColumns }).hasSparkline ? [sparklineTitle] : []),
   ];
   await printAll([
-    `${formatTable(header, rows)}\n\n${reachOf(answer, shown.length)} ${time}.${fromMs > answer.fromMs ? olderHint : ''}\n`,
+    `${formatTable(header, rows)}\n\n${describeCoverage(response, shown.length)} ${time}.${fromMs > response.fromMs ? incompleteCountsHint : ''}\n`,
   ]);
 }
 
-function summaryOf(group: GroupStatistics): object {
+function summarizeGroup(group: GroupStatistics): object {
   const { fineDurations: _fine, calls: overTime, ...rest } = group;
   return { ...rest, calls: sumCalls(group), errors: sumErrors(group), overTime };
 }
 
-function rowOf(title: string, group: GroupStatistics): string[] {
+function formatRow(title: string, group: GroupStatistics): string[] {
   const { calls, longestNs, p50Ns, p95Ns } = group;
   const [total, failed] = [sumCalls(group), sumErrors(group)];
   const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, figureColumns });
   return [
     truncateToWidth(title, nameColumns),
     String(total),
-    failedText(failed, total),
+    formatErrorRate(failed, total),
     ...[p50Ns, p95Ns, longestNs].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
     ...(hasSparkline ? [renderSparkline(downsample(calls, sparklineTitle.length))] : []),
   ];
 }
 
-/** `20 of 34 values, estimated from 12 % of the spans,` */
-function reachOf({ groups, counted, more }: GroupsResponse, shown: number): string {
+/** Returns a phrase such as `20 of 34 values, estimated from 12 % of the spans,`. */
+function describeCoverage({ groups, counted, more }: GroupsResponse, shown: number): string {
   if (groups.length === 0) return 'No matching span has this key';
-  const values = `${shown === groups.length ? '' : `${shown} of `}${count(groups.length, 'value')}`;
-  const about = formatCountAccuracy(counted);
-  return `${values}${more === true ? ', some with more spans than were counted,' : ''}${about === '' ? '' : `, ${about},`}`;
+  const values = `${shown === groups.length ? '' : `${shown} of `}${formatNonzeroCount(groups.length, 'value')}`;
+  const accuracy = formatCountAccuracy(counted);
+  return `${values}${more === true ? ', some with more spans than were counted,' : ''}${accuracy === '' ? '' : `, ${accuracy},`}`;
 }

@@ -1,4 +1,4 @@
-/** `quorate trace hold`, `release` and `holds`: traces that do not expire from the archive. */
+/** `quorate trace hold`, `release` and `holds`: manage legal holds, which keep traces from expiring in the archive. */
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
@@ -23,10 +23,10 @@ export const traceHold = defineCommand({
   args,
   settings: holdSettings,
   run: async ({ url, ticket }, argv) => {
-    const traceId = traceIdOf(argv);
+    const traceId = parseTraceIdArgument(argv);
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
-    const holds = await askHolds(url, path, { body: { traceId, ticket }, notFound });
-    process.stdout.write(`Trace ${traceId} is held for ${ticketsOf(holds)}.\n`);
+    const holds = await requestHolds(url, path, { body: { traceId, ticket }, notFound });
+    process.stdout.write(`Trace ${traceId} is held for ${formatTickets(holds)}.\n`);
   },
 });
 
@@ -36,16 +36,16 @@ export const traceRelease = defineCommand({
   args,
   settings: releaseSettings,
   run: async ({ url, ticket }, argv) => {
-    const traceId = traceIdOf(argv);
+    const traceId = parseTraceIdArgument(argv);
     const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
-    const left = await askHolds(url, `${path}/${traceId}${query}`, {
+    const remaining = await requestHolds(url, `${path}/${traceId}${query}`, {
       method: 'DELETE',
       notFound: `Trace ${traceId} is not held. \`quorate trace holds\` lists all that are.`,
     });
     process.stdout.write(
-      left.length === 0
+      remaining.length === 0
         ? `Trace ${traceId} is released.\n`
-        : `That hold has ended. Trace ${traceId} is still held for ${ticketsOf(left)}.\n`,
+        : `That hold has ended. Trace ${traceId} is still held for ${formatTickets(remaining)}.\n`,
     );
   },
 });
@@ -55,7 +55,7 @@ export const traceHolds = defineCommand({
   describe: 'List the traces that are held',
   settings: holdsSettings,
   run: async ({ url, json }) => {
-    const holds = await askHolds(url, path, {}).catch(async (error: unknown) => {
+    const holds = await requestHolds(url, path, {}).catch(async (error: unknown) => {
       await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
       throw error;
     });
@@ -81,15 +81,15 @@ async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise
   await printAll([`${formatTable(['TRACE', 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])], rows)}\n`]);
 }
 
-function traceIdOf(argv: Readonly<Record<string, unknown>>): string {
-  const given = String(argv['trace-id']);
-  const traceId = extractTraceId(given);
-  if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${invalidTraceIdMessage}.`);
+function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>): string {
+  const argument = String(argv['trace-id']);
+  const traceId = extractTraceId(argument);
+  if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}.`);
   return traceId;
 }
 
-const askHolds = async (url: string, at: string, options: FetchOptions): Promise<HoldsResponse['holds']> =>
-  ((await fetchJson(url, at, options)) as HoldsResponse).holds;
+const requestHolds = async (url: string, requestPath: string, options: FetchOptions): Promise<HoldsResponse['holds']> =>
+  ((await fetchJson(url, requestPath, options)) as HoldsResponse).holds;
 
-const ticketsOf = (holds: readonly Hold[]): string =>
+const formatTickets = (holds: readonly Hold[]): string =>
   new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(sanitize(ticket))));

@@ -1,4 +1,4 @@
-/** `quorate trace search`: the traces that match a query, as a table that fills while they are found. */
+/** `quorate trace search`: prints the traces that match a query as they are found. */
 import { describeFaults } from '../../../common/archive-faults.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { type ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
@@ -9,16 +9,22 @@ import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { tellMistake, widthWithoutTerminal } from './query-mistake.ts';
-import { type Histogram, renderHistogram, SearchTable, shortId, type SearchTableOptions } from './search-table.ts';
+import { reportQueryError, defaultTableWidth } from './query-error.ts';
+import {
+  type Histogram,
+  renderHistogram,
+  SearchTable,
+  abbreviateTraceId,
+  type SearchTableOptions,
+} from './search-table.ts';
 import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
 import { showGroups } from './trace-groups.ts';
 import { showTrace } from './trace-get.ts';
 import { fetchArchiveExtent, formatQueryString, type SearchParameters, TracePages } from '../../client/trace-pages.ts';
-import { count } from './trace-tree.ts';
+import { formatNonzeroCount } from './trace-tree.ts';
 
-/** So long the first trace waits for the histogram, which is printed above it. */
-const histogramMs = 300;
+/** How long the first row waits for the histogram, which is printed above it. */
+const histogramTimeoutMs = 300;
 
 const examples = `Examples:
   quorate trace search                                the newest traces
@@ -35,9 +41,9 @@ export const traceSearch = defineCommand({
   args: { query: 'What to look for. Without it, the newest traces are shown' },
   settings: searchSettings,
   epilogue: examples,
-  run: async (given, argv) => {
+  run: async (flags, argv) => {
     const query = getArgumentValues(argv, 'query').join(' ');
-    const settings = given.all ? { ...given, limit: Number.POSITIVE_INFINITY } : given;
+    const settings = flags.all ? { ...flags, limit: Number.POSITIVE_INFINITY } : flags;
     const { from, to, consistency, archive } = settings;
     if (archive && settings.by !== null)
       throw new ConfigError(
@@ -45,13 +51,15 @@ export const traceSearch = defineCommand({
       );
     const parameters = { q: query, from, to, consistency, archive: archive ? 'true' : null };
     if (settings.by !== null) {
-      await showGroups(settings.by, parameters, settings).catch((error: unknown) => tellMistake(query, error));
+      await showGroups(settings.by, parameters, settings).catch((error: unknown) => reportQueryError(query, error));
       return;
     }
     if (settings.sort !== 'calls')
       throw new ConfigError('--sort orders the rows of --by. Add --by KEY, for example --by service.');
     if (archive)
-      await sayReach(settings.url, { q: query, from, to }).catch((error: unknown) => tellMistake(query, error));
+      await printArchiveExtent(settings.url, { q: query, from, to }).catch((error: unknown) =>
+        reportQueryError(query, error),
+      );
     const pages = new TracePages(settings.url, parameters);
     const progress = new ProgressBar();
     process.once('SIGINT', () => {
@@ -62,7 +70,7 @@ export const traceSearch = defineCommand({
       await (settings.json ? printJson(pages, settings, progress) : browse(pages, { settings, parameters, progress }));
     } catch (error) {
       progress.clear();
-      tellMistake(query, error);
+      reportQueryError(query, error);
     }
     if (pages.skippedFiles.length > 0)
       throw new CommandError(`The result is incomplete: ${describeFaults(pages.skippedFiles)}. ${repairAdvice}`);
@@ -71,23 +79,28 @@ export const traceSearch = defineCommand({
 
 type SearchSettings = ResolvedSettings<typeof searchSettings>;
 
-const sizeText = (bytes: number): string =>
+const formatSize = (bytes: number): string =>
   bytes < 1e9 ? `${Math.ceil(bytes / 1e6)} MB` : `${(bytes / 1e9).toFixed(1)} GB`;
 
-/** Says what will be read, so that the user can still stop. */
-async function sayReach(url: string, parameters: SearchParameters): Promise<void> {
+/** Reports how much will be read, so that the user can still cancel. */
+async function printArchiveExtent(url: string, parameters: SearchParameters): Promise<void> {
   const { hasArchive, files, bytes } = await fetchArchiveExtent(url, parameters);
   if (!hasArchive) throw new CommandError('This cluster has no archive. Search without --archive.');
-  const reach = files === 0 ? 'no file to read' : `${count(files, 'file')}, at most ${sizeText(bytes)} to read`;
-  process.stderr.write(`The archive has ${reach}.\n`);
+  const extent =
+    files === 0 ? 'no file to read' : `${formatNonzeroCount(files, 'file')}, at most ${formatSize(bytes)} to read`;
+  process.stderr.write(`The archive has ${extent}.\n`);
 }
 
-/** The next traces, with a word on stderr while the search goes on without a result. */
-async function* take(pages: TracePages, limit: number, progress: ProgressBar): AsyncGenerator<TraceOverview> {
-  const onWait = (): void => {
+/** Yields the next traces, and shows a status line on stderr while the search continues without results. */
+async function* fetchWithProgress(
+  pages: TracePages,
+  limit: number,
+  progress: ProgressBar,
+): AsyncGenerator<TraceOverview> {
+  const onContinue = (): void => {
     if (pages.searchedToMs !== null) progress.showStatus(`searched back to ${formatShortTime(pages.searchedToMs)}`);
   };
-  for await (const trace of pages.fetchNext(limit, onWait)) {
+  for await (const trace of pages.fetchNext(limit, onContinue)) {
     progress.clear();
     yield trace;
   }
@@ -95,65 +108,71 @@ async function* take(pages: TracePages, limit: number, progress: ProgressBar): A
 }
 
 async function printJson(pages: TracePages, { limit }: SearchSettings, progress: ProgressBar): Promise<void> {
-  const lines = async function* (): AsyncGenerator<string> {
-    for await (const trace of take(pages, limit, progress)) yield formatJsonLine(trace);
+  const generateLines = async function* (): AsyncGenerator<string> {
+    for await (const trace of fetchWithProgress(pages, limit, progress)) yield formatJsonLine(trace);
   };
-  // Programs read stdout, so this goes to stderr.
-  if ((await printAll(lines())) && (pages.hasMore || pages.patternBytes !== null || pages.olderTraces === 'archived'))
-    process.stderr.write(`${reachOf(pages)}${pages.hasMore ? moreHint : ''}\n`);
+  // Written to stderr, because programs parse stdout.
+  if (
+    (await printAll(generateLines())) &&
+    (pages.hasMore || pages.patternBytes !== null || pages.olderTraces === 'archived')
+  )
+    process.stderr.write(`${describeCoverage(pages)}${pages.hasMore ? moreHint : ''}\n`);
 }
 
-interface Browsing {
+interface BrowseOptions {
   readonly settings: SearchSettings;
   readonly parameters: SearchParameters;
   readonly progress: ProgressBar;
 }
 
-/** Prints a page, and on a terminal asks what to show next, until the user has seen enough. */
-async function browse(pages: TracePages, { settings, parameters, progress }: Browsing): Promise<void> {
+/** Prints a page. On a terminal, then prompts for a trace to open or for the next page, until the user quits. */
+async function browse(pages: TracePages, { settings, parameters, progress }: BrowseOptions): Promise<void> {
   const { url, limit, consistency } = settings;
-  const width = process.stdout.columns ?? widthWithoutTerminal;
-  const canAsk = process.stdin.isTTY && process.stdout.isTTY;
-  const options = { width, colour: shouldUseColor(process.stdout), isShort: canAsk };
+  const width = process.stdout.columns ?? defaultTableWidth;
+  const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
+  const options = { width, color: shouldUseColor(process.stdout), isCompact: isInteractive };
   const table = new SearchTable(options);
   const found: TraceOverview[] = [];
-  const request = new AbortController();
-  const histogram = settings.archive ? null : fetchHistogram(url, parameters, { ...options, signal: request.signal });
+  const controller = new AbortController();
+  const histogram = settings.archive
+    ? null
+    : fetchHistogram(url, parameters, { ...options, signal: controller.signal });
 
-  const page = async function* (): AsyncGenerator<string> {
+  const renderPage = async function* (): AsyncGenerator<string> {
     let isFirst = true;
-    for await (const trace of take(pages, limit, progress)) {
+    for await (const trace of fetchWithProgress(pages, limit, progress)) {
       if (isFirst) {
-        const timer = setTimeout(() => request.abort(), histogramMs);
+        const timer = setTimeout(() => controller.abort(), histogramTimeoutMs);
         const line = found.length === 0 ? await histogram : null;
         clearTimeout(timer);
-        yield `${line === null ? '' : `${line}\n\n`}${table.header()}\n`;
+        yield `${line === null ? '' : `${line}\n\n`}${table.renderHeader()}\n`;
       }
       isFirst = false;
       found.push(trace);
-      yield `${table.row(found.length, trace)}\n`;
+      yield `${table.renderRow(found.length, trace)}\n`;
     }
     const result =
       found.length === 0 && pages.skippedFiles.length === 0
-        ? nothingFound(parameters)
-        : `\n${count(found.length, 'trace')}.`;
-    yield `${result} ${reachOf(pages)}${pages.hasMore && !canAsk ? moreHint : ''}\n`;
+        ? describeEmptyResult(parameters)
+        : `\n${formatNonzeroCount(found.length, 'trace')}.`;
+    yield `${result} ${describeCoverage(pages)}${pages.hasMore && !isInteractive ? moreHint : ''}\n`;
   };
 
-  const isPrinted = await printAll(page()).finally(() => request.abort());
-  if (!isPrinted || !canAsk || found.length === 0) return;
+  const isPrinted = await printAll(renderPage()).finally(() => controller.abort());
+  if (!isPrinted || !isInteractive || found.length === 0) return;
   for (;;) {
-    const answer = await promptUser(
+    const input = await promptUser(
       pages.hasMore ? 'Number: open the trace. Enter: more traces. q: end. ' : 'Number: open the trace. Enter: end. ',
     );
-    const isMore = answer === '' || answer === 'm';
-    if (answer === null || answer === 'q' || (isMore && !pages.hasMore)) return;
-    if (isMore) {
-      await printAll(page());
+    const wantsMore = input === '' || input === 'm';
+    if (input === null || input === 'q' || (wantsMore && !pages.hasMore)) return;
+    if (wantsMore) {
+      await printAll(renderPage());
       continue;
     }
     const chosen =
-      found[Number(answer) - 1] ?? found.find(({ traceId }) => shortId(traceId) === `…${answer.replace('…', '')}`);
+      found[Number(input) - 1] ??
+      found.find(({ traceId }) => abbreviateTraceId(traceId) === `…${input.replace('…', '')}`);
     try {
       if (chosen === undefined) throw new CommandError(`Type a number from 1 to ${found.length}.`);
       await showTrace(url, { traceId: chosen.traceId, consistency, format: 'tree' });
@@ -165,29 +184,31 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
   }
 }
 
-/** How far back was searched. */
-function reachOf({ searchedToMs, hasMore, patternBytes, olderTraces, skippedFiles }: TracePages): string {
-  const values = patternBytes === null ? '' : ` The pattern saw only the first ${patternBytes} bytes of each value.`;
-  if (skippedFiles.length > 0) return `The search skipped ${count(skippedFiles.length, 'archive file')}.${values}`;
-  if (searchedToMs !== null) return `Everything after ${formatShortTime(searchedToMs)} was searched.${values}`;
-  if (olderTraces !== null) return `${olderTexts[olderTraces]}${values}`;
-  return `${hasMore ? 'There are more.' : 'The whole time range was searched.'}${values}`;
+/** Describes how much of the time range was searched. */
+function describeCoverage({ searchedToMs, hasMore, patternBytes, olderTraces, skippedFiles }: TracePages): string {
+  const patternNote =
+    patternBytes === null ? '' : ` The pattern saw only the first ${patternBytes} bytes of each value.`;
+  if (skippedFiles.length > 0)
+    return `The search skipped ${formatNonzeroCount(skippedFiles.length, 'archive file')}.${patternNote}`;
+  if (searchedToMs !== null) return `Everything after ${formatShortTime(searchedToMs)} was searched.${patternNote}`;
+  if (olderTraces !== null) return `${olderTracesMessages[olderTraces]}${patternNote}`;
+  return `${hasMore ? 'There are more.' : 'The whole time range was searched.'}${patternNote}`;
 }
 
-const olderTexts = {
+const olderTracesMessages = {
   expired: 'Older traces have expired.',
   archived: 'Older traces are in the archive: add --archive to search them, too.',
 } as const;
 const moreHint = ' To go on, use --all or a higher --limit.';
 
-function nothingFound({ q, from, to }: SearchParameters): string {
+function describeEmptyResult({ q, from, to }: SearchParameters): string {
   const range = from === null && to === null ? '' : ', or a longer time';
   return q === ''
     ? `No trace was found. Try ${range === '' ? '`quorate cluster status`, to see if the cluster works' : 'a longer time'}.`
     : `No trace matches. Try fewer words${range}; \`quorate services\` lists the names of all services.`;
 }
 
-/** null if it does not come in time. The table does not need it. */
+/** Returns the rendered histogram, or null if the request fails or is too slow. The table does not depend on it. */
 async function fetchHistogram(
   url: string,
   { q = null, from = null, to = null }: SearchParameters,

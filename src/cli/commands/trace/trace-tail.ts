@@ -1,20 +1,20 @@
-/** `quorate trace tail`: the traces that match a query, as their spans come in. */
+/** `quorate trace tail`: prints the traces that match a query as their spans arrive. */
 import { tailSettings } from '../../../config/command-flags.ts';
 import { defineCommand, getArgumentValues } from '../../command.ts';
 import { followStream } from '../../client/follow-stream.ts';
 import { printAll } from '../../output/print.ts';
-import { tellMistake, widthWithoutTerminal } from './query-mistake.ts';
+import { reportQueryError, defaultTableWidth } from './query-error.ts';
 import { SearchTable } from './search-table.ts';
 import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
-import { count } from './trace-tree.ts';
+import { formatNonzeroCount } from './trace-tree.ts';
 
 const examples = `Examples:
   quorate trace tail                             every trace
   quorate trace tail service:payment error       those in which this service fails`;
 
 /** A message of `GET /api/v1/tail`. */
-interface Tailed {
+interface TailMessage {
   readonly traces: readonly TraceOverview[];
   readonly skipped: number;
   readonly truncated?: true;
@@ -28,46 +28,46 @@ export const traceTail = defineCommand({
   epilogue: examples,
   run: async ({ url, json }, argv) => {
     const query = getArgumentValues(argv, 'query').join(' ');
-    // Programs read stdout, so everything that is no trace goes to stderr.
-    const tell = (message: string): void => void process.stderr.write(`${message}\n`);
-    const messages = followStream(url, '/api/v1/tail', { q: query }, tell) as AsyncGenerator<Tailed>;
+    // Programs parse stdout, so everything except traces goes to stderr.
+    const notify = (message: string): void => void process.stderr.write(`${message}\n`);
+    const messages = followStream(url, '/api/v1/tail', { q: query }, notify) as AsyncGenerator<TailMessage>;
     try {
-      await printAll(json ? jsonLines(messages, tell) : rows(messages, tell));
+      await printAll(json ? renderJsonLines(messages, notify) : renderRows(messages, notify));
     } catch (error) {
-      tellMistake(query, error);
+      reportQueryError(query, error);
     }
   },
 });
 
-async function* jsonLines(
-  messages: AsyncGenerator<Tailed>,
-  tell: (message: string) => void,
+async function* renderJsonLines(
+  messages: AsyncGenerator<TailMessage>,
+  notify: (message: string) => void,
 ): AsyncGenerator<string, void, void> {
   for await (const message of messages) {
     for (const trace of message.traces) yield formatJsonLine(trace);
-    tellSkipped(message, tell);
+    reportSkipped(message, notify);
   }
 }
 
-async function* rows(
-  messages: AsyncGenerator<Tailed>,
-  tell: (message: string) => void,
+async function* renderRows(
+  messages: AsyncGenerator<TailMessage>,
+  notify: (message: string) => void,
 ): AsyncGenerator<string, void, void> {
-  const width = process.stdout.columns ?? widthWithoutTerminal;
-  const table = new SearchTable({ width, colour: shouldUseColor(process.stdout), isShort: false });
-  let shown = 0;
+  const width = process.stdout.columns ?? defaultTableWidth;
+  const table = new SearchTable({ width, color: shouldUseColor(process.stdout), isCompact: false });
+  let rowCount = 0;
   for await (const message of messages) {
-    // A mistake in the query must not stand below an empty table.
-    if (shown === 0) yield `${table.header()}\n`;
+    // Print the header only after the first message, so that a query error does not appear below an empty table.
+    if (rowCount === 0) yield `${table.renderHeader()}\n`;
     for (const trace of message.traces) {
-      shown += 1;
-      yield `${table.row(shown, trace)}\n`;
+      rowCount += 1;
+      yield `${table.renderRow(rowCount, trace)}\n`;
     }
-    tellSkipped(message, tell);
+    reportSkipped(message, notify);
   }
 }
 
-function tellSkipped({ skipped, truncated }: Tailed, tell: (message: string) => void): void {
-  if (truncated === true) tell('     ... more came than this node had time to look at');
-  else if (skipped > 0) tell(`     ... ${count(skipped, 'more trace')}`);
+function reportSkipped({ skipped, truncated }: TailMessage, notify: (message: string) => void): void {
+  if (truncated === true) notify('     ... more came than this node had time to look at');
+  else if (skipped > 0) notify(`     ... ${formatNonzeroCount(skipped, 'more trace')}`);
 }

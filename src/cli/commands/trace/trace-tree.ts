@@ -1,6 +1,6 @@
 /**
- * Draws a trace as text: a tree of spans, each with its service, duration and a bar on a common time line. Every span
- * is shown exactly once, even if its parent is missing or, in damaged data, its own descendant.
+ * Renders a trace as text: a tree of spans, each with its service, its duration and a bar on a shared timeline. Every
+ * span is shown exactly once, even if its parent is missing or the parent links form a cycle.
  */
 import { formatDuration } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
@@ -11,132 +11,142 @@ import { formatZonedTime } from '../../output/local-time.ts';
 import { sanitize, getDisplayWidth, truncateToWidth, createPainter } from '../../output/terminal-text.ts';
 
 export interface TreeOptions {
-  /** Columns of the terminal. From 40 columns on, no line of the tree is longer than this. */
+  /** The width of the terminal. If it is at least 40, no line of the tree exceeds it. */
   readonly width: number;
-  readonly colour: boolean;
+  readonly color: boolean;
 }
 
 const durationColumns = 9;
-const barColumnsMin = 10;
+const minBarColumns = 10;
 const hues = ['cyan', 'green', 'yellow', 'blue', 'magenta'] as const;
-const labelColumnsMin = 20;
+const minLabelColumns = 20;
 /** Branches deeper than this are not indented further. */
-const depthShownMax = 24;
+const maxIndentDepth = 24;
 
-/** What the tree shows of a span. */
-type TreeSpan = Readonly<ReturnType<typeof treeSpan>>;
+type TreeSpan = Readonly<ReturnType<typeof toTreeSpan>>;
 
-function treeSpan({ resource, traceId, spanId, parentSpanId, name, status, events, links, ...times }: DecodedSpan) {
+function toTreeSpan({ resource, traceId, spanId, parentSpanId, name, status, events, links, ...times }: DecodedSpan) {
   const isError = status.code === statusCode.error;
   const exception = events.find((event) => event.name === 'exception');
-  const said = status.message || textIn(exception?.attributes ?? [], 'exception.message');
+  const message = status.message || getStringAttribute(exception?.attributes ?? [], 'exception.message');
   return {
-    service: textIn(resource.attributes, 'service.name') ?? 'unknown service',
+    service: getStringAttribute(resource.attributes, 'service.name') ?? 'unknown service',
     traceId,
     spanId,
-    // Some SDKs write a root's parent id as all zeros or as its own id.
+    // Some SDKs set the parent ID of a root span to all zeros, or to its own ID.
     parentSpanId: /^0*$/.test(parentSpanId) || parentSpanId === spanId ? '' : parentSpanId,
     name,
     startNs: times.startTimeUnixNano,
     endNs: times.endTimeUnixNano,
     isError,
-    errorMessage: isError ? (said ?? '') : '',
+    errorMessage: isError ? (message ?? '') : '',
     events: events.length,
     links: links.length,
   };
 }
 
-function textIn(attributes: Attributes, name: string): string | undefined {
+function getStringAttribute(attributes: Attributes, name: string): string | undefined {
   const value = attributes.find(([key]) => key === name)?.[1];
   return typeof value === 'string' ? value : undefined;
 }
 
 /** `trace` is TracesData bytes. */
-export function renderTrace(trace: Uint8Array, { width, colour }: TreeOptions): string {
-  const spans = Array.from(iterateSpans(trace), treeSpan);
+export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): string {
+  const spans = Array.from(iterateSpans(trace), toTreeSpan);
   const [first] = spans;
   if (first === undefined) return 'An empty trace.';
-  const paint = createPainter(colour);
-  const startNs = spans.reduce((least, span) => (span.startNs < least ? span.startNs : least), first.startNs);
-  // A span that has not ended has no end time. So the latest known start or end of any span ends the time line.
-  const endNs = spans.reduce((most, { startNs: from, endNs: to }) => maxOf(most, from, to), startNs);
+  const paint = createPainter(color);
+  const startNs = spans.reduce((min, span) => (span.startNs < min ? span.startNs : min), first.startNs);
+  // An open span has no end time, so the timeline ends at the latest start or end of any span.
+  const endNs = spans.reduce((max, { startNs: from, endNs: to }) => maxBigInt(max, from, to), startNs);
   const services = [...new Set(spans.map(({ service }) => service))].toSorted();
-  const hueOf = new Map(services.map((service, index) => [service, hues[index % hues.length] ?? 'cyan']));
+  const serviceHues = new Map(services.map((service, index) => [service, hues[index % hues.length] ?? 'cyan']));
 
-  const rows = [...walk(spans)].map((branch) => ({ ...branch, label: labelOf(branch) }));
-  const labelWidth = rows.reduce((most, { label }) => Math.max(most, getDisplayWidth(label)), 0);
-  const barWidthMin = Math.max(barColumnsMin, width >> 2);
-  const labelRoom = Math.max(labelColumnsMin, width - durationColumns - barWidthMin - 4);
-  const labelColumns = Math.min(labelWidth, labelRoom);
+  const rows = [...layOutTree(spans)].map((branch) => ({ ...branch, label: formatLabel(branch) }));
+  const labelWidth = rows.reduce((max, { label }) => Math.max(max, getDisplayWidth(label)), 0);
+  const reservedBarColumns = Math.max(minBarColumns, width >> 2);
+  const maxLabelColumns = Math.max(minLabelColumns, width - durationColumns - reservedBarColumns - 4);
+  const labelColumns = Math.min(labelWidth, maxLabelColumns);
   const barColumns = width - labelColumns - durationColumns - 4;
 
-  const lines = rows.flatMap(({ span, branch, below, label }) => {
-    const hue = hueOf.get(span.service) ?? 'cyan';
+  const lines = rows.flatMap(({ span, branch, continuation, label }) => {
+    const hue = serviceHues.get(span.service) ?? 'cyan';
     const text = truncateToWidth(label, labelColumns);
-    const nameAt = branch.length + sanitize(span.service).length;
-    const name = text.slice(nameAt);
+    const nameOffset = branch.length + sanitize(span.service).length;
+    const name = text.slice(nameOffset);
     const painted =
       paint('dim', text.slice(0, branch.length)) +
-      paint(hue, text.slice(branch.length, nameAt)) +
+      paint(hue, text.slice(branch.length, nameOffset)) +
       (span.isError ? paint('red', name) : name);
     const pad = ' '.repeat(Math.max(0, labelColumns - getDisplayWidth(text)));
     const line = `${painted}${pad}  ${(span.endNs === 0n ? 'open' : formatDuration(span.endNs - span.startNs)).padStart(durationColumns)}`;
-    const { offset, bar } = barOf(span, startNs, endNs, Math.max(1, barColumns));
-    const drawn = barColumns < barColumnsMin ? '' : `  ${' '.repeat(offset)}${paint(span.isError ? 'red' : hue, bar)}`;
+    const { offset, bar } = layOutBar(span, startNs, endNs, Math.max(1, barColumns));
+    const drawn = barColumns < minBarColumns ? '' : `  ${' '.repeat(offset)}${paint(span.isError ? 'red' : hue, bar)}`;
     if (!span.isError) return [line + drawn];
-    return [line + drawn, paint('red', truncateToWidth(`${below}✗ ${sanitize(span.errorMessage) || 'error'}`, width))];
+    return [
+      line + drawn,
+      paint('red', truncateToWidth(`${continuation}✗ ${sanitize(span.errorMessage) || 'error'}`, width)),
+    ];
   });
   const errors = spans.filter(({ isError }) => isError).length;
-  const summary = [count(spans.length, 'span'), count(services.length, 'service'), count(errors, 'error')]
+  const summary = [
+    formatNonzeroCount(spans.length, 'span'),
+    formatNonzeroCount(services.length, 'service'),
+    formatNonzeroCount(errors, 'error'),
+  ]
     .filter((part) => part !== '')
     .concat(formatDuration(endNs - startNs), `from ${formatTime(startNs)}`);
   return [`${paint('bold', 'trace')} ${first.traceId}`, summary.join(', '), '', ...lines].join('\n');
 }
 
-const maxOf = (...values: bigint[]): bigint => values.reduce((most, value) => (value > most ? value : most));
+const maxBigInt = (...values: bigint[]): bigint => values.reduce((max, value) => (value > max ? value : max));
 
-/** `└─ checkout  place order (2 events, 1 link)` */
-function labelOf({ span, branch }: Branch): string {
+/** Returns a label such as `└─ checkout  place order (2 events, 1 link)`. */
+function formatLabel({ span, branch }: TreeRow): string {
   const isOrphan = span.parentSpanId !== '' && branch === '';
-  const notes = [count(span.events, 'event'), count(span.links, 'link'), isOrphan ? 'its parent is missing' : '']
+  const notes = [
+    formatNonzeroCount(span.events, 'event'),
+    formatNonzeroCount(span.links, 'link'),
+    isOrphan ? 'its parent is missing' : '',
+  ]
     .filter((note) => note !== '')
     .join(', ');
   return `${branch}${sanitize(span.service)}  ${sanitize(span.name)}${notes === '' ? '' : ` (${notes})`}`;
 }
 
-interface Branch {
+interface TreeRow {
   readonly span: TreeSpan;
-  /** `branch` is drawn before the span, and `below` before the lines under it that belong to it. */
+  /** `branch` is the tree prefix of the span's line, and `continuation` that of its additional lines. */
   readonly branch: string;
-  readonly below: string;
+  readonly continuation: string;
 }
 
-function* walk(spans: readonly TreeSpan[]): Generator<Branch> {
-  /** By depth: what is drawn before the branches at that depth. */
+function* layOutTree(spans: readonly TreeSpan[]): Generator<TreeRow> {
+  /** The prefix that precedes the branches at each depth. */
   const trunks = [''];
   for (const { span, depth, isLast, hasChildren } of walkTree(spans, ({ startNs }) => startNs)) {
     const trunk = trunks[depth] as string;
-    const inner = depth === 0 || depth > depthShownMax ? trunk : trunk + (isLast ? '   ' : '│  ');
+    const inner = depth === 0 || depth > maxIndentDepth ? trunk : trunk + (isLast ? '   ' : '│  ');
     trunks[depth + 1] = inner;
     yield {
       span,
       branch: depth === 0 ? '' : trunk + (isLast ? '└─ ' : '├─ '),
-      below: inner + (hasChildren ? '│  ' : ''),
+      continuation: inner + (hasChildren ? '│  ' : ''),
     };
   }
 }
 
-/** The place of a span on the time line, in columns. Its bar always has at least the narrowest character. */
-function barOf(span: TreeSpan, startNs: bigint, endNs: bigint, columns: number): { offset: number; bar: string } {
+/** Positions a span on the timeline, in columns. The bar is always at least one character long. */
+function layOutBar(span: TreeSpan, startNs: bigint, endNs: bigint, columns: number): { offset: number; bar: string } {
   const total = Math.max(1, Number(endNs - startNs));
   const offset = Math.min(columns - 1, Math.floor((Number(span.startNs - startNs) / total) * columns));
   const length = Math.round((Math.max(0, Number(span.endNs - span.startNs)) / total) * columns);
   return { offset, bar: length === 0 ? '▏' : '█'.repeat(Math.min(length, columns - offset)) };
 }
 
-/** The time of this machine, as lists of traces show it. */
+/** Uses the local time zone, as trace lists do. */
 const formatTime = (ns: bigint): string => formatZonedTime(Number(ns / nsPerMs));
 
-/** `3 spans`, `1 span`, and nothing for 0. */
-export const count = (number: number, word: string): string =>
-  number === 0 ? '' : `${number} ${word}${number === 1 ? '' : 's'}`;
+/** Returns `3 spans` or `1 span`, and '' for zero. */
+export const formatNonzeroCount = (number: number, noun: string): string =>
+  number === 0 ? '' : `${number} ${noun}${number === 1 ? '' : 's'}`;

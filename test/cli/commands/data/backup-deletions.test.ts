@@ -5,7 +5,7 @@ import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { filesOf } from '../../../../src/cli/commands/data/backup-directory.ts';
+import { listBackupFiles } from '../../../../src/cli/commands/data/backup-directory.ts';
 import { OneNode } from '../../../api/one-node.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
@@ -106,7 +106,7 @@ test('a backup that cannot go on, because the deletion has expired, loses the tr
 test('a cluster that was restored to an earlier entry still removes its deleted traces from the backup', async () => {
   const [backup, restored] = [oldBackup('diverged'), join(directory, 'earlier')];
   // The last entry of the first file, which has the trace `kept`.
-  const until = String((await filesOf(backup))[0]?.last);
+  const until = String((await listBackupFiles(backup))[0]?.last);
   expect((await run(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
   const again = await OneNode.start({}, restored);
   onTestFinished(async () => again.stop());
