@@ -272,7 +272,7 @@ export class ArchivePurger {
 
   async #loadDeletions({ facts }: LogGroup): Promise<readonly TombstonePart[]> {
     const { erased } = facts.current;
-    return erased === undefined ? [] : this.#options.node.parts.eraseJournal.upTo(erased);
+    return erased === undefined ? [] : this.#options.node.parts.eraseJournal.loadUpTo(erased);
   }
 
   async #sweep({ epoch, to, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {

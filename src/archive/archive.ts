@@ -104,7 +104,7 @@ export class Archive {
   async whole(): Promise<readonly ArchivedFile[]> {
     const { journal, log } = this.#node.parts;
     const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);
-    if (archive !== null) await journal.upTo(archive);
+    if (archive !== null) await journal.loadUpTo(archive);
     return archive === null ? [] : this.files;
   }
 

@@ -34,7 +34,7 @@ import {
 import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
 import { formatLevelOfProofs, formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import { takingTracesOut } from '../store/blocks/without-traces.ts';
+import { removeTraces } from '../store/blocks/trace-removal.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
@@ -255,11 +255,11 @@ export class Archiver {
     }
     const archive = getArchiveState(group.facts.current, this.#node.parts.log.clusterId);
     if (archive?.holdsBack !== true) {
-      if (archive !== null) await this.#node.parts.journal.upTo(archive);
+      if (archive !== null) await this.#node.parts.journal.loadUpTo(archive);
       this.#proposeBegin(group, archive);
       return;
     }
-    const ownership = getOwnership(await this.#node.parts.journal.upTo(archive));
+    const ownership = getOwnership(await this.#node.parts.journal.loadUpTo(archive));
     if (ownership !== 'owned')
       this.#options.acceptance?.pending?.fail(
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
@@ -376,7 +376,7 @@ export class Archiver {
     const archive = group && getArchiveState(group.facts.current, parts.log.clusterId);
     // Unapplied entries may still change, and an archived range is never written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
-    const settings = findArchiveSettings(await parts.journal.upTo(archive).catch(() => []), first);
+    const settings = findArchiveSettings(await parts.journal.loadUpTo(archive).catch(() => []), first);
     const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#groupIfLeader === null;
     if (settings === null || !isAvailable || this.#isNewArchive || getOwnership(parts.journal.entries) !== 'owned')
       return null;
@@ -415,7 +415,7 @@ export class Archiver {
     const { journal, limits: nodeLimits, platform } = this.#node.parts;
     // Read this first: the journal loaded below has the settings only for files that start at or before this index.
     const { applied } = replica.status;
-    await journal.upTo(archive);
+    await journal.loadUpTo(archive);
     let splitter = this.#splitter;
     if (splitter === null || (this.#archivedTo !== archive.to && !splitter.dropArchived(archive.to)))
       splitter = new RangeSplitter({
@@ -585,7 +585,7 @@ export class Archiver {
       for (const entry of batch.filter(({ kind }) => kind === 'block')) {
         const payload = tombstones.isEmpty
           ? entry.payload
-          : await executor.run(takingTracesOut(entry.payload, tombstones, codec));
+          : await executor.run(removeTraces(entry.payload, tombstones, codec));
         blocks.push({ ...entry, payload });
       }
       yield blocks;

@@ -14,11 +14,11 @@ import {
   fingerprintBytes,
   computeFingerprint,
   FingerprintTable,
-  mixed,
+  mix32,
   readFingerprint,
   writeFingerprint,
 } from '../store/blocks/fingerprint.ts';
-import { filterShardBytes, filterShardOf, filterShards, ValueFilter } from '../store/blocks/value-filter.ts';
+import { computeShardBytes, getFilterShard, filterShards, ValueFilter } from '../store/blocks/value-filter.ts';
 import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
 
 /** The header has one of these per row group. Serialized as JSON. */
@@ -32,11 +32,11 @@ const formatVersion = 2;
 const headerOffset = checksumBytes + 4;
 const maxValueFilterBytes = 131_072;
 /** Salting gives a value independent false positives in each row group. */
-const computeSalt = (group: number): number => mixed(group + 1);
+const computeSalt = (group: number): number => mix32(group + 1);
 
 /** Hashes an attribute's key and value, as they appear in the queryable columns. */
 export const hashAttribute = (key: Uint8Array, value: Uint8Array): number =>
-  mixed(hashFnv1a(value, 0, value.length, hashFnv1a(key, 0, key.length, 0x811c9dc5)));
+  mix32(hashFnv1a(value, 0, value.length, hashFnv1a(key, 0, key.length, 0x811c9dc5)));
 
 function hashFnv1a(bytes: Uint8Array, start: number, end: number, seed: number): number {
   let hash = seed;
@@ -61,10 +61,10 @@ export class FilterBuilder {
     const view = toDataView(traces);
     for (let i = 0; i < fingerprints.size; i += 1) writeFingerprint(view, fingerprintBytes * i, fingerprints.at(i));
 
-    const shardBytes = filterShardBytes(this.#hashes.size, maxValueFilterBytes);
+    const shardBytes = computeShardBytes(this.#hashes.size, maxValueFilterBytes);
     const shards = new Uint8Array(shardBytes * filterShards);
     const filter = new ValueFilter(shards, shardBytes, computeSalt(this.#groups.length));
-    for (const hash of this.#hashes) filter.add(filterShardOf(hash) * shardBytes, hash);
+    for (const hash of this.#hashes) filter.add(getFilterShard(hash) * shardBytes, hash);
     this.#hashes = new Set();
     this.#groups.push({
       head: { spans: rows.length, traceBytes: traces.length, shardBytes },
@@ -135,7 +135,7 @@ export class FilterReader {
   /** Returns the byte range of the part that covers this attribute hash. */
   getPartRange(hash: number): { readonly start: number; readonly end: number } {
     const size = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
-    const start = this.bytes + filterShardOf(hash) * size;
+    const start = this.bytes + getFilterShard(hash) * size;
     return { start, end: start + size };
   }
 
@@ -145,7 +145,7 @@ export class FilterReader {
     let offset = checksumBytes;
     return this.#groups.flatMap(({ shardBytes }, group) => {
       offset += shardBytes;
-      const mayHave = new ValueFilter(part, shardBytes, computeSalt(group)).mayHave(offset - shardBytes, hash);
+      const mayHave = new ValueFilter(part, shardBytes, computeSalt(group)).mayContain(offset - shardBytes, hash);
       return mayHave ? [group] : [];
     });
   }

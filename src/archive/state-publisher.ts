@@ -72,7 +72,7 @@ export class StatePublisher {
     };
     await publish('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
     if (facts.current.erased !== undefined) {
-      const deletions = await eraseJournal.upTo(facts.current.erased);
+      const deletions = await eraseJournal.loadUpTo(facts.current.erased);
       await publish('deletions', deletions.at(-1)?.index ?? 0, () => ({
         kind: 'deletions',
         list: encodeDeletions({

@@ -31,7 +31,7 @@ export async function planTakeOver(
   const group = node.requireGroup();
   const cluster = log.clusterId ?? '';
   const archive = getArchiveState(group.facts.current, cluster);
-  if (archive !== null) await journal.upTo(archive);
+  if (archive !== null) await journal.loadUpTo(archive);
   const abandoned = await journal.findAbandoned();
   if (group.erasures.rebuilding)
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');

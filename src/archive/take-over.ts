@@ -111,7 +111,7 @@ export class TakeOver {
     const traces = toTraceSet(deletion.traceIds);
     await this.#append(async () => {
       const { erased } = facts.current;
-      const newest = erased === undefined ? undefined : (await eraseJournal.upTo(erased)).at(-1);
+      const newest = erased === undefined ? undefined : (await eraseJournal.loadUpTo(erased)).at(-1);
       await this.#readJournal();
       if (journal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
         throw new Error('a hold was placed during the take-over, so it starts over');
@@ -231,7 +231,7 @@ export class TakeOver {
       const archive = getArchiveState(this.#group.facts.current, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
       if (journal.has(archive)) return archive;
-      await journal.upTo(archive);
+      await journal.loadUpTo(archive);
     }
   }
 

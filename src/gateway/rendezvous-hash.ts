@@ -5,7 +5,7 @@
  * so the hash function must never change.
  */
 import { crc32 } from '../platform/digest.ts';
-import { type Fingerprint, mixed } from '../store/blocks/fingerprint.ts';
+import { type Fingerprint, mix32 } from '../store/blocks/fingerprint.ts';
 
 export interface WeightedCell {
   readonly name: string;
@@ -22,7 +22,7 @@ export function createCellSelector<Cell extends WeightedCell>(cells: readonly Ce
     let selected = cells[0] as Cell;
     let highest = 0;
     for (const { cell, weight, seed } of candidates) {
-      const uniform = (mixed(mixed(seed) ^ trace) + 0.5) / 2 ** 32;
+      const uniform = (mix32(mix32(seed) ^ trace) + 0.5) / 2 ** 32;
       const score = -weight / Math.log(uniform);
       if (score <= highest) continue;
       selected = cell;

@@ -15,7 +15,7 @@ import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import { type Executor, runToCompletion } from '../platform/executor.ts';
 import { Sleeper } from '../platform/timers.ts';
-import { fingerprintAt } from '../store/blocks/fingerprint.ts';
+import { computeFingerprintAt } from '../store/blocks/fingerprint.ts';
 import type { Cell } from './cell.ts';
 import { createCellSelector } from './rendezvous-hash.ts';
 import { extractSpans } from './split-export.ts';
@@ -154,7 +154,7 @@ function* assignRows(
   const view = new DataView(request.buffer, request.byteOffset, request.byteLength);
   const groups = new Map<RoutedCell, number[]>();
   for (const [at, row] of rows.entries()) {
-    const cell = selectCell(fingerprintAt(view, walked.spans.traceIdOffset[row] as number));
+    const cell = selectCell(computeFingerprintAt(view, walked.spans.traceIdOffset[row] as number));
     const group = groups.get(cell);
     if (group === undefined) groups.set(cell, [row]);
     else group.push(row);

@@ -17,7 +17,7 @@ import { type Limiter, unlimited } from '../platform/semaphore.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { Rollups } from '../store/blocks/rollups.ts';
-import { Summarizer } from '../store/blocks/summariser.ts';
+import { Summarizer } from '../store/blocks/summarizer.ts';
 import { countedBlock } from '../store/index/counted-blocks.ts';
 import type { SpanTimes } from '../store/index/index-records.ts';
 import type { RepeatedSpans } from '../store/index/recent-exports.ts';

@@ -8,7 +8,7 @@ import { type FileFault, maskHeldTrace } from '../common/archive-faults.ts';
 import { nsPerMinute } from '../common/units.ts';
 import type { Services } from '../otlp/services.ts';
 import { readServiceName } from '../otlp/span-fields.ts';
-import type { Labels } from '../store/blocks/series-labels.ts';
+import type { SeriesLabels } from '../store/blocks/series-labels.ts';
 import type { Rollup, Rollups } from '../store/blocks/rollups.ts';
 import { isLongService } from './language/long-service.ts';
 import type { SpanCondition, TraceCondition } from './language/query.ts';
@@ -60,7 +60,7 @@ export class Visibility {
     this.#services === null || this.#services.has(Buffer.from(readServiceName(resourceBytes)).toString());
 
   /** Whether all spans of an index series are visible. An unlabeled series (null) can mix several services. */
-  allowsLabels(labels: Pick<Labels, 'service'> | null): boolean {
+  allowsLabels(labels: Pick<SeriesLabels, 'service'> | null): boolean {
     return labels === null ? !this.isRestricted : this.allowsService(labels.service);
   }
 

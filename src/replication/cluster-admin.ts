@@ -79,8 +79,8 @@ export class ClusterAdmin {
 
   /** The number of damaged log entries: found and not repaired yet, and repaired since the start. Cheap. */
   get logRepairs(): { readonly damaged: number; readonly repaired: number } {
-    const { damaged, repairedCount } = this.#node.parts.entries;
-    return { damaged, repaired: repairedCount };
+    const { corruptCount, repairedCount } = this.#node.parts.entries;
+    return { damaged: corruptCount, repaired: repairedCount };
   }
 
   /** The progress of the scrub since the start; null until the cluster is founded. Cheap. */
@@ -243,7 +243,7 @@ export class ClusterAdmin {
   async copyDeletions(): Promise<DeletionList> {
     const { eraseJournal, log, platform } = this.#node.parts;
     const { erased } = this.#node.requireGroup().facts.current;
-    const parts = erased === undefined ? [] : await eraseJournal.upTo(erased);
+    const parts = erased === undefined ? [] : await eraseJournal.loadUpTo(erased);
     const list = { clusterId: log.clusterId ?? '', atMs: platform.clock.nowMs() };
     return { ...list, parts: groupCompleteDeletions(parts).flat() };
   }

@@ -66,7 +66,7 @@ export class Erasures implements LogConsumer {
       erased !== undefined && !eraseJournal.has(erased);
       { erased } = facts.current
     ) {
-      const entries = await eraseJournal.upTo(erased);
+      const entries = await eraseJournal.loadUpTo(erased);
       for (const entry of entries) if (entry.index > this.#table.applied) this.#table.apply(entry);
     }
   }

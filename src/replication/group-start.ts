@@ -48,7 +48,7 @@ export class GroupStart {
   /** Why there is no group yet. */
   get waiting(): string {
     if (this.#founder !== null) return this.#founder.waiting;
-    return this.#parts.entries.damaged > 0
+    return this.#parts.entries.corruptCount > 0
       ? 'this node gets a damaged log entry from another node'
       : 'this node is starting';
   }
@@ -240,7 +240,7 @@ async function findTermsOrCut(
   for (;;) {
     const terms = await findTerms(log);
     if (!(terms instanceof CorruptEntryError)) return terms;
-    if (terms.index <= commit && (await log.holds(promised))) return terms;
+    if (terms.index <= commit && (await log.contains(promised))) return terms;
     logger.warn(
       { end: terms.index - 1 },
       `the log is damaged (${terms.message}), so this node keeps the entries up to ${terms.index - 1}. It gets the others from the other nodes by itself`,

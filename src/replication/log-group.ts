@@ -382,7 +382,7 @@ export class LogGroup {
     const { journal, log } = this.#node;
     const archive = getArchiveState(this.facts.current, log.clusterId);
     // Without an answer, it asks again.
-    if (archive !== null && !journal.has(archive)) void journal.upTo(archive).catch(() => undefined);
+    if (archive !== null && !journal.has(archive)) void journal.loadUpTo(archive).catch(() => undefined);
   }
 
   /** What `history` watches. */

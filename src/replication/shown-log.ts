@@ -5,7 +5,7 @@
  * The blocks on the disk are rewritten in the background. Until then, a block with such spans is built again for each read.
  */
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
-import { mayHaveTraces, takingTracesOut } from '../store/blocks/without-traces.ts';
+import { mayContainTraces, removeTraces } from '../store/blocks/trace-removal.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { Limiter } from '../platform/semaphore.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
@@ -44,9 +44,9 @@ export class FilteredLog {
   async shown(entry: Entry): Promise<Entry> {
     const { erased } = this;
     const { codec, executor } = this.#options.platform;
-    if (erased === null || entry.kind !== 'block' || !mayHaveTraces(entry.payload, erased, codec)) return entry;
+    if (erased === null || entry.kind !== 'block' || !mayContainTraces(entry.payload, erased, codec)) return entry;
     const { newest } = erased;
-    const payload = await executor.run(takingTracesOut(entry.payload, erased, codec));
+    const payload = await executor.run(removeTraces(entry.payload, erased, codec));
     return payload === entry.payload ? entry : withPurgedPayload(entry, payload, newest);
   }
 

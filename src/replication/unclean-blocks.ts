@@ -10,7 +10,7 @@ import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { Platform } from '../platform/platform.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import type { Fingerprint } from '../store/blocks/fingerprint.ts';
-import { mayHaveTraces } from '../store/blocks/without-traces.ts';
+import { mayContainTraces } from '../store/blocks/trace-removal.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 
@@ -129,7 +129,8 @@ export class UncleanBlocks implements LogConsumer {
 
   apply({ kind, index, payload }: Entry): void {
     const { erased, platform } = this.#options;
-    if (kind === 'block' && !erased.isEmpty && mayHaveTraces(payload, erased, platform.codec)) this.#blocks.add(index);
+    if (kind === 'block' && !erased.isEmpty && mayContainTraces(payload, erased, platform.codec))
+      this.#blocks.add(index);
   }
 
   trimTo(): void {

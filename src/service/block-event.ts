@@ -125,13 +125,13 @@ function* readingTotals(block: BlockReader): Generator<void, Totals | null, void
   const summary = block.storedSummary;
   // Series 0 stands for spans whose labels are not known.
   if (summary === null || summary.columns.frames[0] !== 0) return null;
-  const { columns, spans } = summary;
+  const { columns, spanCounts } = summary;
   const services = new Set<string>();
   let errors = 0;
   for (let series = 1; series < columns.bits.length; series += 1) {
-    services.add(columns.texts.stringAt(columns.service[series] as number));
+    services.add(columns.strings.stringAt(columns.service[series] as number));
     const isError = (((columns.bits[series] as number) >>> labelBits.status) & 3) === statusCodes.error;
-    if (isError) errors += spans[series] as number;
+    if (isError) errors += spanCounts[series] as number;
   }
   const traceIds = new Set<string>();
   const fields = new SpanFields();

@@ -17,7 +17,7 @@ import type { Executor } from '../platform/executor.ts';
 import type { ProposalOutcome } from '../replication/replica/proposals.ts';
 import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
-import { summaryFormatAt } from '../store/blocks/block-summary.ts';
+import { getSummaryFormat } from '../store/blocks/block-summary.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { LogIndex, Mode } from '../raft/types.ts';
@@ -295,12 +295,12 @@ export class Ingest {
     this.#counter += 1;
     const counter = this.#counter;
     const timeMs = Math.round(clock.nowMs());
-    const format = summaryFormatAt(formatLevel());
+    const format = getSummaryFormat(formatLevel());
     const { id, payload } =
       builder.rawBytes <= sealedAtOnceBytes
         ? builder.seal(counter, timeMs, format)
-        : await executor.run(builder.sealing(counter, timeMs, format));
-    if (builder.reuse()) this.#spare = builder;
+        : await executor.run(builder.sealIncrementally(counter, timeMs, format));
+    if (builder.tryReset()) this.#spare = builder;
     return propose(id, payload);
   }
 

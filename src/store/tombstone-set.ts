@@ -4,7 +4,7 @@
  */
 import { traceIdBytes } from '../otlp/constants.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
-import { type Fingerprint, fingerprintAt, computeFingerprint, FingerprintTable } from './blocks/fingerprint.ts';
+import { type Fingerprint, computeFingerprintAt, computeFingerprint, FingerprintTable } from './blocks/fingerprint.ts';
 import type { TombstonePart } from './log/tombstone-record.ts';
 import { toDataView } from './record.ts';
 
@@ -85,7 +85,8 @@ export class TombstoneTable implements TombstoneSet {
     const { collisions } = this.#pending;
     const view = toDataView(traceIds);
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (!this.#add(fingerprintAt(view, offset), traceIds, offset)) collisions.push(formatTraceId(traceIds, offset));
+      if (!this.#add(computeFingerprintAt(view, offset), traceIds, offset))
+        collisions.push(formatTraceId(traceIds, offset));
     if (!isLast) return;
     for (const collision of collisions) if (!this.#collisions.has(collision)) this.#collisions.set(collision, index);
     this.#pending = null;

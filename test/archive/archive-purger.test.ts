@@ -44,7 +44,7 @@ function createCleaner(
 ): { readonly cleaner: ArchivePurger; readonly work: () => Promise<PurgeStep | null> } {
   const clock = { monotonicMs: () => 0, nowMs: () => 0 };
   const eraseJournal = {
-    upTo: async () => [{ index: erasedTo, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
+    loadUpTo: async () => [{ index: erasedTo, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
   };
   const node = { parts: { journal: { entries }, eraseJournal, platform: { clock }, limits, logger: silentLogger } };
   const group = {

@@ -5,7 +5,7 @@ import { removeRanges, sweep, type SweepTask } from '../../src/archive/sweep.ts'
 import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
+import { withoutTraces } from '../../src/store/blocks/trace-removal.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { simCodec } from '../sim/platform/codec.ts';

@@ -36,11 +36,11 @@ export function naiveRows(spans: readonly NaiveSpan[]): Rollups {
 const labelsOf = (span: NaiveSpan): RollupLabels => ({
   service: naiveService(span),
   operation: span.name ?? '',
-  isCut: false,
+  isTruncated: false,
   kind: span.kind ?? 0,
   status: span.status?.code ?? 0,
   isRoot: span.parentSpanId === undefined,
   version: naiveVersion(span),
   to: naiveAddress(span),
-  isOthers: false,
+  isOverflow: false,
 });

@@ -8,7 +8,7 @@ import { emptyLog, type Entry } from '../../src/raft/types.ts';
 import { createReadView, type ReadView, type RollupWindow } from '../../src/query/read-view.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { Summarizer } from '../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../src/store/blocks/summarizer.ts';
 import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { entryAfter } from '../store/support.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';

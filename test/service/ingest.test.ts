@@ -144,7 +144,7 @@ test('blocks have rows from the moment on in which the format level is raised (i
   }
   const summaries = payloads.map((payload) => new BlockReader(payload, realCodec).storedSummary);
   expect(summaries.map((summary) => summary?.format)).toEqual([1, 2]);
-  expect(summaries.map((summary) => summary?.rows === null)).toEqual([true, false]);
+  expect(summaries.map((summary) => summary?.rollups === null)).toEqual([true, false]);
 });
 
 test('a committed export is not acknowledged while the node still fetches tombstones, but one in mode ap is', async () => {

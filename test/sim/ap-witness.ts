@@ -3,7 +3,7 @@
  * forgotten, by that node at any moment, and by the cluster once it is whole. Only damage to that disk excuses a loss.
  */
 import type { Entry, NodeId } from '../../src/raft/types.ts';
-import { ownBlockNameOf } from '../../src/store/blocks/block-format.ts';
+import { readLocalBlockId } from '../../src/store/blocks/block-format.ts';
 import { decodeMode, isAtOrBefore } from '../../src/store/log/log-metadata.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { DiskView } from './disk-view.ts';
@@ -156,7 +156,7 @@ export class ApWitness {
 
   /** An entry was applied first. An own block comes into the log once, behind all that its node took before it. */
   committed({ index, payload, kind }: Entry): void {
-    const block = kind === 'block' ? ownBlockNameOf(payload) : null;
+    const block = kind === 'block' ? readLocalBlockId(payload) : null;
     if (block === null) return;
     const { origin, start, number } = block;
     const newest = this.#newest.get(origin);

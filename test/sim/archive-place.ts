@@ -9,7 +9,7 @@ import { removeRanges, sweep } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
-import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
+import { withoutTraces } from '../../src/store/blocks/trace-removal.ts';
 import {
   type ArchivedFile,
   type ArchiveRecord,

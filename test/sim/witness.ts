@@ -16,8 +16,8 @@ import {
 } from '../../src/raft/types.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { ReplicaStatus } from '../../src/replication/replica/replica.ts';
-import { blockIdOf } from '../../src/store/blocks/block-format.ts';
-import { blockIdsOf } from '../../src/store/blocks/join-blocks.ts';
+import { readBlockId } from '../../src/store/blocks/block-format.ts';
+import { readAllBlockIds } from '../../src/store/blocks/block-merger.ts';
 import type { BaseRecord } from '../../src/store/log/base-record.ts';
 import type { HardState } from '../../src/store/log/hard-state.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
@@ -307,7 +307,7 @@ export class Witness {
   }
 
   #forward(term: number, payload: Uint8Array): void {
-    const block = blockIdOf(payload);
+    const block = readBlockId(payload);
     const before = this.#forwarded.get(block);
     if (before !== undefined && before !== term) this.reproposed = true;
     this.#forwarded.set(block, term);
@@ -333,7 +333,7 @@ export class Witness {
     if (entry.kind === 'block') {
       this.#blocks.push({ index, hash });
       this.#indexSpans(entry);
-      for (const id of blockIdsOf(entry.payload)) {
+      for (const id of readAllBlockIds(entry.payload)) {
         demand(!this.#blockIds.has(id), () => `R3: entry ${index} holds block ${id}, which is in the log already`);
         this.#blockIds.add(id);
       }

@@ -1,6 +1,6 @@
 /** Small exports made of text, and their spans read back with a naive decoder that shares nothing with the product. */
 import fc from 'fast-check';
-import type { OpenSlices } from '../../src/store/blocks/block-reader.ts';
+import type { SliceRange } from '../../src/store/blocks/block-reader.ts';
 import type { Scope } from '../../src/store/blocks/scope-table.ts';
 import { SpanCursor } from '../../src/store/blocks/span-cursor.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
@@ -68,7 +68,7 @@ export function spansIn(message: Uint8Array): SpanText[] {
 }
 
 /** The same for slices of a block. */
-export function spansInSlices({ raw, start, end, scopes }: OpenSlices): SpanText[] {
+export function spansInSlices({ raw, start, end, scopes }: SliceRange): SpanText[] {
   const spans: SpanText[] = [];
   for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
     const { resourceBytes, scopeBytes } = scopes[cursor.scope] as Scope;

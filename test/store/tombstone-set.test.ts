@@ -120,7 +120,7 @@ function twinOf(...words: readonly [number, number, number, number]): Uint8Array
   }
 }
 
-/** As in `fingerprintAt`. */
+/** As in `computeFingerprintAt`. */
 const lowAfter = (words: readonly number[]): number =>
   words.reduce((low, word) => {
     const next = Math.imul(low ^ Math.imul(word, 0xcc9e2d51), 0x1b873593);

@@ -6,7 +6,7 @@ import { readServiceName } from '../../otlp/span-fields.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
-import { scopeAt } from '../../store/blocks/scope-table.ts';
+import { getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import type { KeepRule } from '../../store/log/archive-record.ts';
 
@@ -52,7 +52,7 @@ export class KeptTraces {
       const cursor = new SpanCursor(raw, start, end);
       while (cursor.next()) {
         const days = (ofScopes[cursor.scope] ??= this.#daysOfService(
-          Buffer.from(readServiceName(scopeAt(scopes, cursor.scope).resourceBytes)).toString(),
+          Buffer.from(readServiceName(getScope(scopes, cursor.scope).resourceBytes)).toString(),
         ));
         this.#days[trace] = Math.max(this.#days[trace] ?? 0, days);
       }

@@ -1,7 +1,7 @@
 /** Takes deleted traces out of a file of a backup. Names and hashes of the file and its entries stay, as on the disks of the nodes. */
 import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type Entry } from '../../raft/types.ts';
-import { type TraceSet, withoutTraces } from '../../store/blocks/without-traces.ts';
+import { type TraceSet, withoutTraces } from '../../store/blocks/trace-removal.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { encodeEntry, withPurgedPayload } from '../../store/log/entry.ts';

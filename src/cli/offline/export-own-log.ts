@@ -7,7 +7,7 @@ import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import { scopeAt } from '../../store/blocks/scope-table.ts';
+import { getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 
@@ -60,6 +60,6 @@ function* resourceSpansOf(block: BlockReader): Generator<Uint8Array, void, void>
       if (ofScope === undefined) spans.set(cursor.scope, [span]);
       else ofScope.push(span);
     }
-    for (const [scope, ofScope] of spans) yield encodeResourceSpans(scopeAt(scopes, scope), ofScope);
+    for (const [scope, ofScope] of spans) yield encodeResourceSpans(getScope(scopes, scope), ofScope);
   }
 }

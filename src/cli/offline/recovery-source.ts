@@ -105,7 +105,7 @@ export async function sourceOf(
     endTimeMs: log.lastTimeMs,
     cut: opened.reason,
     holes: opened.holes,
-    holdsPromise: state !== null && (await log.holds(state.promised)),
+    holdsPromise: state !== null && (await log.contains(state.promised)),
     configuration: { index: configuration.index, configuration: configuration.configuration },
     ownBlocks,
     unfinished,

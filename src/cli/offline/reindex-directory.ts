@@ -8,8 +8,8 @@ import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
-import { Summarizer } from '../../store/blocks/summariser.ts';
-import { indexedBlock } from '../../store/blocks/indexed-block.ts';
+import { Summarizer } from '../../store/blocks/summarizer.ts';
+import { readIndexedBlock } from '../../store/blocks/indexed-block.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { getEntryStats } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
@@ -46,7 +46,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
     throw error;
   }
   try {
-    if (state === null || log.base === null || !(await log.holds(state.promised)))
+    if (state === null || log.base === null || !(await log.contains(state.promised)))
       throw new Error(
         'the log lacks entries that this node had confirmed: start the node. It gets them from the other nodes, and rebuilds its index by itself',
       );
@@ -81,14 +81,14 @@ async function replay(
     clusterId,
     incarnation,
   });
-  const summariser = new Summarizer();
+  const summarizer = new Summarizer();
   const last = asIndex(Math.max(position.index, Math.min(commit, log.last.index)));
   try {
     await index.reset({ applied: position.index, hash: position.hash });
     while (index.applied < last && !stopped()) {
       const end = asIndex(Math.min(last, index.applied + entriesAtOnce));
       for (const entry of await log.readRange(asIndex(index.applied + 1), end, limits.appendBytesMax)) {
-        const block = indexedBlock(entry, { codec, summariser, whole: true });
+        const block = readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true });
         index.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
       await index.maybeFlush();

@@ -10,7 +10,7 @@ import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
-import { withoutTraces } from '../../store/blocks/without-traces.ts';
+import { withoutTraces } from '../../store/blocks/trace-removal.ts';
 import { TombstoneTable } from '../../store/tombstone-set.ts';
 import type { Finding } from '../../store/finding.ts';
 import type { HardState } from '../../store/log/hard-state.ts';

@@ -12,10 +12,10 @@ import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import { noTime } from '../../store/blocks/block-summary.ts';
+import { emptyTimeRange } from '../../store/blocks/block-summary.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
-import { Summarizer } from '../../store/blocks/summariser.ts';
+import { Summarizer } from '../../store/blocks/summarizer.ts';
 import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
 import { sumCounts } from '../counts.ts';
 import { compilePruner } from '../filter/pruning.ts';
@@ -220,7 +220,9 @@ async function scanAll<Result extends object>(
   const snapshot = (): Aggregated<Result> => {
     const next = blocks[scanned];
     const uncounted =
-      next === undefined ? [] : [{ times: { near: { min: 0, max: Number(next.boundNs / nsPerMs) }, far: noTime } }];
+      next === undefined
+        ? []
+        : [{ times: { near: { min: 0, max: Number(next.boundNs / nsPerMs) }, far: emptyTimeRange } }];
     return { ...aggregator.result(1), counted: 'all', sample: null, uncounted };
   };
   while (scanned < blocks.length && (scanned === 0 || clock.monotonicMs() < deadlineMs)) {

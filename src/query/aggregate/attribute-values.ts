@@ -2,8 +2,8 @@
 import { limits } from '../../common/limits.ts';
 import { type AttributeRanges, getResourceAttributes, getScopeAttributes } from '../../otlp/span-fields.ts';
 import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
-import { manyValues } from '../../store/blocks/block-summary.ts';
-import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
+import { highCardinalityFlag } from '../../store/blocks/block-summary.ts';
+import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import { toDataView } from '../../store/record.ts';
@@ -133,13 +133,13 @@ class AttributeValueCounter {
       const [from, to] = [start[index] as number, end[index] as number];
       // The key length alone rules out nearly all other attributes.
       if (bytes[from] === keyTag && bytes[from + 1] !== key.length && key.length < 0x80) continue;
-      const type = canonicalType(bytes, from, to);
+      const type = getCanonicalType(bytes, from, to);
       if (type !== 0) {
         if (bytes[from + 1] === key.length && hasBytesAt(key, bytes, from + 2))
           (values ??= []).push(formatAttributeValue(type, bytes.subarray(from, to)));
         continue;
       }
-      const { key: decodedKey, messages, types } = canonicalValues(bytes, from, to);
+      const { key: decodedKey, messages, types } = canonicalizeAttribute(bytes, from, to);
       if (Buffer.compare(decodedKey, key) !== 0) continue;
       this.#hasUnlistedValues ||= (types & valueTypes.other) !== 0;
       for (const { type: valueType, message } of messages)
@@ -194,7 +194,7 @@ class AttributeNameCollector {
         flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[index] as number));
       if (isWhole && block.hasMoreNames) this.hasMore = true;
     }
-    for (const [name, types] of flags) this.add(names[name] as string, types & ~manyValues);
+    for (const [name, types] of flags) this.add(names[name] as string, types & ~highCardinalityFlag);
   }
 
   /** `types` is a bitmask of `valueTypes`. */
@@ -282,9 +282,9 @@ export function visitAttributes(
 function collectNames(bytes: Uint8Array, { length, start, end }: AttributeRanges, names: AttributeNameCollector): void {
   for (let index = 0; index < length; index += 1) {
     const [from, to] = [start[index] as number, end[index] as number];
-    const type = canonicalType(bytes, from, to);
+    const type = getCanonicalType(bytes, from, to);
     if (type === 0) {
-      const { key, types } = canonicalValues(bytes, from, to);
+      const { key, types } = canonicalizeAttribute(bytes, from, to);
       names.add(decodeUtf8Range(key, 0, key.length), types);
     } else names.add(decodeUtf8Range(bytes, from + 2, from + 2 + (bytes[from + 1] as number)), type);
   }

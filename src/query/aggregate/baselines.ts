@@ -109,7 +109,9 @@ class BaselineAggregator implements Aggregator<Baselines> {
   }
 
   selects(labels: RollupLabels | null): boolean {
-    return labels === null || this.#pruner.evaluate(labels.isOthers ? { ...labels, isCut: true } : labels) !== false;
+    return (
+      labels === null || this.#pruner.evaluate(labels.isOverflow ? { ...labels, isTruncated: true } : labels) !== false
+    );
   }
 
   beginRollups({ labels }: Rollups): Iterable<void> {
@@ -141,7 +143,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
   /** Returns undefined if spans with these labels do not count, and null if their operation cannot be listed. */
   #getAccumulator(labels: RollupLabels | null): BaselineAccumulator | null | undefined {
     if (!this.selects(labels)) return undefined;
-    if (labels === null || labels.isOthers || labels.isCut) return null;
+    if (labels === null || labels.isOverflow || labels.isTruncated) return null;
     const { service, operation: name, to } = labels;
     const kind = spanKinds[labels.kind] ?? 'unknown';
     const key = toOperationKey({ service, name, kind, to });

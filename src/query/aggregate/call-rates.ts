@@ -12,7 +12,7 @@ import { minuteMs } from '../../common/units.ts';
 import { hasAddress } from '../../otlp/address-keys.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import { statusCode } from '../../otlp/constants.ts';
-import type { Labels } from '../../store/blocks/block-summary.ts';
+import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { addToBucket, toDurationHistogram, countRollupSpans, sumCounts } from '../counts.ts';
 import { isLongService } from '../language/long-service.ts';
@@ -81,7 +81,7 @@ export interface SeriesIdentity {
  */
 export const byService: Grouping = { by: 'service', service: null, getSeries: getServiceSeries };
 
-function getServiceSeries({ service, kind, isRoot }: Labels): SeriesIdentity {
+function getServiceSeries({ service, kind, isRoot }: SeriesLabels): SeriesIdentity {
   return { name: service, isCall: kind === serverKind || kind === consumerKind || isRoot };
 }
 
@@ -244,8 +244,8 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
   }
 
   /** The overflow series has a service, but no operation, version or address. */
-  #hasUnknownName({ isOthers }: RollupLabels): boolean {
-    return isOthers && this.#grouping.by !== 'service';
+  #hasUnknownName({ isOverflow }: RollupLabels): boolean {
+    return isOverflow && this.#grouping.by !== 'service';
   }
 
   #getAccumulator(key: string, { isCall: _isCall, ...names }: SeriesIdentity): SeriesAccumulator | null {

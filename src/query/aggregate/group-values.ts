@@ -29,14 +29,14 @@ export const createGroupValueReader = (key: GroupKey): GroupValueReader =>
 
 /** Returns the group of the spans with these labels, or null if the labels do not determine one. */
 export function getLabelValue(field: GroupField, labels: RollupLabels): string | null {
-  const { service, version, to, operation, isCut, kind, status, isOthers } = labels;
-  if (isOthers && fieldsLostInOverflow.has(field)) return null;
+  const { service, version, to, operation, isTruncated, kind, status, isOverflow } = labels;
+  if (isOverflow && fieldsLostInOverflow.has(field)) return null;
   const values = {
     service,
     version,
     to,
     // Truncation may have split the last character.
-    operation: isCut ? operation.replace(/\ufffd$/, '') : operation,
+    operation: isTruncated ? operation.replace(/\ufffd$/, '') : operation,
     kind: spanKinds[kind] ?? null,
     status: statuses[status] ?? null,
   };

@@ -152,7 +152,7 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   addRollup(labels: RollupLabels, row: Rollup): void {
     const { key, steps } = this.#request;
     if (!('field' in key)) return;
-    if (labels.isOthers && fieldsLostInOverflow.has(key.field)) this.hasMore = true;
+    if (labels.isOverflow && fieldsLostInOverflow.has(key.field)) this.hasMore = true;
     const value = getLabelValue(key.field, labels);
     this.#add(value === null ? [] : [value], {
       step: findStepIndex(steps, row.minute * minuteMs),

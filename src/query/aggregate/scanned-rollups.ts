@@ -7,7 +7,7 @@ import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { getResourceAttributes, readServiceName, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
-import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
+import { maxNameBytes } from '../../store/blocks/summary-numbers.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 
 /** An upper bound on the series index, which is packed into one key with the minute. */
@@ -36,7 +36,7 @@ export class ScannedRollups implements Rollups {
   readonly #maxServiceBytes: number;
 
   /** Services with names longer than `maxServiceBytes` are unlabeled, as in the index. */
-  constructor(maxServiceBytes = nameBytesMax) {
+  constructor(maxServiceBytes = maxNameBytes) {
     this.#maxServiceBytes = maxServiceBytes;
   }
 
@@ -82,14 +82,14 @@ export class ScannedRollups implements Rollups {
       this.#series.set(key, series);
       const { service, version } = origin;
       const bits = { kind, status, isRoot };
-      const operation = decodeUtf8Range(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + nameBytesMax));
-      const isCut = fields.nameLength > nameBytesMax;
+      const operation = decodeUtf8Range(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + maxNameBytes));
+      const isTruncated = fields.nameLength > maxNameBytes;
       this.labels.push(
         service === null
           ? null
           : version === null || to === null
-            ? { ...bits, service, version: '', operation: '', isCut: true, to: '', isOthers: true }
-            : { ...bits, service, version, operation, isCut, to, isOthers: false },
+            ? { ...bits, service, version: '', operation: '', isTruncated: true, to: '', isOverflow: true }
+            : { ...bits, service, version, operation, isTruncated, to, isOverflow: false },
       );
     }
     return series;
@@ -112,5 +112,5 @@ export class ScannedRollups implements Rollups {
 }
 
 /** Returns null if the string is too long to be stored as a label. */
-const decodeLabel = (bytes: Uint8Array, maxBytes = nameBytesMax): string | null =>
+const decodeLabel = (bytes: Uint8Array, maxBytes = maxNameBytes): string | null =>
   bytes.length > maxBytes ? null : decodeUtf8Range(bytes, 0, bytes.length);

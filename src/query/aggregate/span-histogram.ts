@@ -6,7 +6,7 @@ import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
-import { bucketOf } from '../../store/blocks/summariser.ts';
+import { getDurationBucket } from '../../store/blocks/summarizer.ts';
 import { addToBucket, sumCounts } from '../counts.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
@@ -53,7 +53,7 @@ export class HistogramAggregator implements Aggregator<HistogramCounts> {
 
   addSpan(_: Scope, __: Buffer, { startNs, durationNs, statusCode }: SpanFields): void {
     const step = findStepIndex(this.#steps, Number(startNs / nsPerMs));
-    if (step >= 0) this.#add(step, bucketOf(durationNs), statusCode === statusCodes.error, 1);
+    if (step >= 0) this.#add(step, getDurationBucket(durationNs), statusCode === statusCodes.error, 1);
   }
 
   #add(step: number, bucket: number, isError: boolean, spans: number): void {

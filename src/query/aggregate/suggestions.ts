@@ -3,8 +3,8 @@
  * starts with it. Users often know a value, such as a customer's name, but not which attribute holds it.
  */
 import type { AttributeRanges } from '../../otlp/span-fields.ts';
-import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
-import type { Labels } from '../../store/blocks/series-labels.ts';
+import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
+import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -83,14 +83,14 @@ class SuggestionCollector {
   }
 
   /** Adds matching services and operations. */
-  *addNames(labels: readonly Labels[]): Generator<void, void, void> {
+  *addNames(labels: readonly SeriesLabels[]): Generator<void, void, void> {
     for (const [index, label] of labels.entries()) {
       if (index % labelsPerYield === 0) yield;
-      const { service, operation, isCut } = label;
+      const { service, operation, isTruncated } = label;
       this.#addCandidate(`s${service}`, service, () => ({ kind: 'service', test: { kind: 'equals', text: service } }));
       this.#addCandidate(`o${operation}`, operation, () => ({
         kind: 'operation',
-        test: { kind: isCut ? 'prefix' : 'equals', text: operation },
+        test: { kind: isTruncated ? 'prefix' : 'equals', text: operation },
       }));
     }
   }
@@ -103,7 +103,7 @@ class SuggestionCollector {
   #addAttributes(bytes: Uint8Array, { length, start, end }: AttributeRanges): void {
     for (let index = 0; index < length; index += 1) {
       const [from, to] = [start[index] as number, end[index] as number];
-      const type = canonicalType(bytes, from, to);
+      const type = getCanonicalType(bytes, from, to);
       // Skip values that are not in canonical form, such as long strings.
       if (type === 0) continue;
       const keyEnd = from + 2 + (bytes[from + 1] as number);

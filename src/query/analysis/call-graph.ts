@@ -9,10 +9,10 @@ import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
 import { type AttributeRanges, readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockReader } from '../../store/blocks/block-reader.ts';
-import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
+import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { bucketOf } from '../../store/blocks/summariser.ts';
+import { getDurationBucket } from '../../store/blocks/summarizer.ts';
 import { addToBucket } from '../counts.ts';
 import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
 import type { BlockRole } from '../scan/block-runs.ts';
@@ -196,7 +196,7 @@ export class CallGraphBuilder {
     this.#edges.set(key, edge);
     edge.calls += 1;
     if (isError) edge.errors += 1;
-    addToBucket(edge.durations, bucketOf(durationNs), 1);
+    addToBucket(edge.durations, getDurationBucket(durationNs), 1);
     edge.fineDurations.add(toSingleValueHistogram(durationNs));
   }
 
@@ -263,7 +263,7 @@ export function readSystemName(bytes: Uint8Array, ranges: AttributeRanges, keys:
       const [start, end] = [ranges.start[index] as number, ranges.end[index] as number];
       if (bytes[start + 1] !== key.length || !hasBytesAt(key, bytes, start + 2)) continue;
       // SDKs send short strings in canonical form, in which two tags and two lengths precede the value.
-      if (canonicalType(bytes, start, end) === valueTypes.text)
+      if (getCanonicalType(bytes, start, end) === valueTypes.text)
         return decodeUtf8Range(bytes, start + 2 + key.length + 4, end);
     }
   return null;

@@ -5,7 +5,7 @@
 import { nsPerMinute } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
-import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
+import { maxNameBytes } from '../../store/blocks/summary-numbers.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
 import { countRollupSpans } from '../counts.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
@@ -42,7 +42,7 @@ export class SampledSpans {
     let group = this.#groups.get(key);
     if (group === undefined)
       this.#groups.set(key, (group = { series: new Map(), hasLongName: isLongService(service), spans: 0 }));
-    const operation = decodeUtf8Range(bytes, nameOffset, nameOffset + Math.min(nameLength, nameBytesMax));
+    const operation = decodeUtf8Range(bytes, nameOffset, nameOffset + Math.min(nameLength, maxNameBytes));
     let series = group.series.get(operation);
     if (series === undefined) {
       group.series.set(operation, (series = { id: this.#nextSeriesId, group, spans: 0 }));

@@ -13,7 +13,7 @@ import {
   readServiceName,
   SpanFields,
 } from '../../otlp/span-fields.ts';
-import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
+import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { formatAttributeValue, maxListedValueBytes } from '../aggregate/attribute-values.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
@@ -324,10 +324,10 @@ function* listAttributeFeatures(
   for (let index = 0; index < length; index += 1) {
     const [from, to] = [start[index] as number, end[index] as number];
     if (to - from > 2 * maxListedValueBytes) continue;
-    const type = canonicalType(bytes, from, to);
+    const type = getCanonicalType(bytes, from, to);
     if (type !== 0) yield String.fromCodePoint(type) + buffer.toString('latin1', from, to);
     else
-      for (const { type: valueType, message } of canonicalValues(bytes, from, to).messages)
+      for (const { type: valueType, message } of canonicalizeAttribute(bytes, from, to).messages)
         yield String.fromCodePoint(valueType) + Buffer.from(message).toString('latin1');
   }
 }
@@ -365,7 +365,7 @@ function toCondition(featureKey: string): SpanCondition | null {
     };
   }
   const type = featureKey.codePointAt(0) ?? 0;
-  const { key } = canonicalValues(bytes, 0, bytes.length);
+  const { key } = canonicalizeAttribute(bytes, 0, bytes.length);
   const [name, text] = [decodeUtf8Range(key, 0, key.length), formatAttributeValue(type, bytes)];
   if (!isValidUtf8(name, text)) return null;
   return { kind: 'attribute', key: name, test: { kind: 'equals', text, isString: type === valueTypes.text } };

@@ -84,7 +84,7 @@ export const conditionKinds: {
     compileForSummary: () => {
       const predicate = compileNameTest(test);
       return toSummaryPredicate(({ labels }) =>
-        labels === null || labels.isCut ? maybe : predicate(labels.operation),
+        labels === null || labels.isTruncated ? maybe : predicate(labels.operation),
       );
     },
     compileForSpan: () => {
@@ -97,8 +97,8 @@ export const conditionKinds: {
   }),
   version: ({ test }) => ({
     format: () => `version:${formatStringTest(test)}`,
-    compileForSummary: compileLabelTest(test, ['service.version'], ({ version = null, isOthers }) =>
-      isOthers === true ? null : version,
+    compileForSummary: compileLabelTest(test, ['service.version'], ({ version = null, isOverflow }) =>
+      isOverflow === true ? null : version,
     ),
     compileForSpan: () => {
       const predicate = compileStringTest(test);
@@ -111,8 +111,8 @@ export const conditionKinds: {
   }),
   to: ({ test }) => ({
     format: () => `to:${formatStringTest(test)}`,
-    compileForSummary: compileLabelTest(test, addressKeys, ({ kind, to = null, isOthers }) =>
-      hasAddress(kind) ? (isOthers === true ? null : to) : '',
+    compileForSummary: compileLabelTest(test, addressKeys, ({ kind, to = null, isOverflow }) =>
+      hasAddress(kind) ? (isOverflow === true ? null : to) : '',
     ),
     compileForSpan: () => {
       const predicate = compileStringTest(test);

@@ -2,8 +2,8 @@
  * Prunes the blocks of an index window by their summaries, using three-valued logic. Pruning may have false positives,
  * which the scan removes, but never false negatives (rule S1): a block with a matching span is always a candidate.
  */
-import { type Labels, longestNs } from '../../store/blocks/block-summary.ts';
-import { serviceHash } from '../../store/blocks/summariser.ts';
+import { type SeriesLabels, getStepLimitNs } from '../../store/blocks/block-summary.ts';
+import { hashServiceName } from '../../store/blocks/summarizer.ts';
 import { type SummarisedBlock, unknownBlock, type WindowSummary } from '../../store/index/window-summary.ts';
 import { getConditionHandler } from './condition-kinds.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -35,7 +35,7 @@ export interface Pruner {
    * Returns true if all spans with these labels meet the condition, false if none does, and null if the labels cannot
    * decide. `durations`, if given, bounds the durations of those spans.
    */
-  readonly evaluate: (labels: Labels | null, durations?: DurationBounds) => boolean | null;
+  readonly evaluate: (labels: SeriesLabels | null, durations?: DurationBounds) => boolean | null;
   /** The value filter shards that the condition needs, in ascending order. */
   readonly filterShards: readonly number[];
   /** Whether the window has any candidate before value filters are applied. Cheaper than `findCandidates`. */
@@ -98,7 +98,7 @@ function* scanCandidates(
   const isPossible = new Uint8Array(labels.length);
   // An indexed loop, because `entries` would allocate two objects per element.
   for (let index = 0; index < labels.length; index += 1) {
-    stats.labels = labels[index] as Labels | null;
+    stats.labels = labels[index] as SeriesLabels | null;
     stats.service = services[index] as number;
     isPossible[index] = predicate(stats) === no ? 0 : 1;
     if (index % labelsPerYield === 0) yield null;
@@ -116,9 +116,9 @@ function* scanCandidates(
       for (let index = 0; index < block.series.length; index += 1) {
         const series = block.series[index] as number;
         if (isPossible[series] === 0) continue;
-        stats.labels = labels[series] as Labels | null;
+        stats.labels = labels[series] as SeriesLabels | null;
         stats.service = services[series] as number;
-        stats.longestNs = longestNs(block.longest[index] as number);
+        stats.longestNs = getStepLimitNs(block.longest[index] as number);
         if (predicate(stats) !== no) frames |= block.frames[index] as number;
       }
     if (frames !== 0) yield { block, frames };
@@ -134,7 +134,7 @@ function computeServiceHashes(labels: WindowSummary['labels']): number[] {
   return labels.map((series) => {
     if (series === null || series.service.includes(replacementCharacter)) return 0;
     let hash = hashes.get(series.service);
-    if (hash === undefined) hashes.set(series.service, (hash = serviceHash(Buffer.from(series.service))));
+    if (hash === undefined) hashes.set(series.service, (hash = hashServiceName(Buffer.from(series.service))));
     return hash;
   });
 }

@@ -2,16 +2,16 @@
  * Predicates that evaluate a leaf condition on the summary of a block. They return `no` or `maybe`, and `yes` only
  * where the labels decide the condition.
  */
-import { type Labels, manyValues } from '../../store/blocks/block-summary.ts';
+import { type SeriesLabels, highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
-import { filterHash } from '../../store/blocks/summariser.ts';
-import { filterShardOf, filterShards, ValueFilter } from '../../store/blocks/value-filter.ts';
+import { hashAttribute } from '../../store/blocks/summarizer.ts';
+import { getFilterShard, filterShards, ValueFilter } from '../../store/blocks/value-filter.ts';
 import {
-  boolValue,
-  doubleValue,
-  integerValue,
-  keyValueMessage,
-  textValue,
+  encodeCanonicalBool,
+  encodeCanonicalDouble,
+  encodeCanonicalInteger,
+  encodeCanonicalKeyValue,
+  encodeCanonicalString,
   valueTypes,
 } from '../../store/blocks/canonical-value.ts';
 import type { SummarisedBlock } from '../../store/index/window-summary.ts';
@@ -28,7 +28,7 @@ export type Ternary = typeof no | typeof maybe | typeof yes;
 /** What the summary records about one series in one block. A window has thousands, so a single object is reused. */
 export interface SeriesStats {
   /** Null stands for any labels. Only rollup labels include the version and the called address. */
-  labels: (Labels & Partial<RollupLabels>) | null;
+  labels: (SeriesLabels & Partial<RollupLabels>) | null;
   /** The hash of the service name, or 0 for any service. */
   service: number;
   /** Inclusive bounds on the span durations. */
@@ -79,7 +79,7 @@ interface FilterProbe {
 
 export function compileAttributeTest(key: string, test: ValueTest, shards: Set<number>): SummaryPredicate {
   const probes = test.kind === 'equals' ? buildProbes(key, test) : null;
-  for (const { hash } of probes ?? []) shards.add(filterShardOf(hash));
+  for (const { hash } of probes ?? []) shards.add(getFilterShard(hash));
   const types = getMatchableTypes(test);
   return (names, filters) => {
     const nameId = names.indexOf(key);
@@ -108,7 +108,7 @@ export function compileAttributeTest(key: string, test: ValueTest, shards: Set<n
 export function compileLabelTest(
   test: StringTest,
   keys: readonly string[],
-  getLabel: (labels: Labels & Partial<RollupLabels>) => string | null,
+  getLabel: (labels: SeriesLabels & Partial<RollupLabels>) => string | null,
 ): (shards: Set<number>) => SummaryPredicate {
   const testName = compileNameTest(test);
   return (shards) => {
@@ -187,11 +187,11 @@ function mayContain(
   filters: ReadonlyMap<number, Uint8Array>,
 ): boolean {
   if (flags !== null && (flags & type) === 0) return false;
-  const shard = filters.get(filterShardOf(hash));
+  const shard = filters.get(getFilterShard(hash));
   if (shard === undefined) return true;
   // The filter includes the service only for attributes with few distinct values in the block.
-  const isByService = flags !== null && (flags & manyValues) === 0;
-  return new ValueFilter(shard, shardBytes, salt).mayHave(filterOffset, hash, isByService ? service : 0);
+  const isByService = flags !== null && (flags & highCardinalityFlag) === 0;
+  return new ValueFilter(shard, shardBytes, salt).mayContain(filterOffset, hash, isByService ? service : 0);
 }
 
 const anyType = 0x7f;
@@ -216,14 +216,14 @@ function getMatchableTypes(test: ValueTest): number {
 function buildProbes(key: string, { text, isString }: Extract<ValueTest, { kind: 'equals' }>): FilterProbe[] {
   const keyBytes = Buffer.from(key);
   const toProbe = (type: number, value: Uint8Array): FilterProbe => {
-    return { type, hash: filterHash(keyValueMessage(keyBytes, value)) };
+    return { type, hash: hashAttribute(encodeCanonicalKeyValue(keyBytes, value)) };
   };
-  const probes = [toProbe(valueTypes.text, textValue(Buffer.from(text)))];
+  const probes = [toProbe(valueTypes.text, encodeCanonicalString(Buffer.from(text)))];
   if (isString) return probes;
   const integer = parseCanonicalInteger(text);
   const number = parseDecimal(text);
-  if (integer !== null) probes.push(toProbe(valueTypes.integer, integerValue(integer)));
-  if (!Number.isNaN(number)) probes.push(toProbe(valueTypes.double, doubleValue(number)));
-  if (text === 'true' || text === 'false') probes.push(toProbe(valueTypes.bool, boolValue(text === 'true')));
+  if (integer !== null) probes.push(toProbe(valueTypes.integer, encodeCanonicalInteger(integer)));
+  if (!Number.isNaN(number)) probes.push(toProbe(valueTypes.double, encodeCanonicalDouble(number)));
+  if (text === 'true' || text === 'false') probes.push(toProbe(valueTypes.bool, encodeCanonicalBool(text === 'true')));
   return probes;
 }

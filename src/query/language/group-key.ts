@@ -2,7 +2,7 @@
  * Group-by keys: an indexed field or any attribute. Each group has a condition that matches exactly its spans. A span
  * with several values, such as an array, belongs to the group of each.
  */
-import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
+import { maxNameBytes } from '../../store/blocks/summary-numbers.ts';
 import type { SpanCondition } from './query.ts';
 import { escapes, quote, spanKinds, statuses } from './keywords.ts';
 import { parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';
@@ -63,7 +63,7 @@ export function buildOtherGroupsCondition(key: GroupKey, values: readonly string
 }
 
 /** Truncation does not split a character, so a truncated name can be a few bytes shorter than the limit. */
-const mayBeTruncated = (text: string): boolean => Buffer.byteLength(text) > nameBytesMax - 4;
+const mayBeTruncated = (text: string): boolean => Buffer.byteLength(text) > maxNameBytes - 4;
 
 /**
  * Whether `text` is the canonical form of a number or boolean. A query cannot distinguish such a value from the

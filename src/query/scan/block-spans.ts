@@ -3,9 +3,9 @@
  * describes the layout.
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { BlockReader, OpenSlices } from '../../store/blocks/block-reader.ts';
+import type { BlockReader, SliceRange } from '../../store/blocks/block-reader.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
-import { type Scope, scopeAt } from '../../store/blocks/scope-table.ts';
+import { type Scope, getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { Visibility } from '../visibility.ts';
 
@@ -39,7 +39,7 @@ export function visitSelectedTraces(
   isSelected: (fingerprint: Fingerprint) => boolean,
   visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
-  const slices = function* (): Generator<OpenSlices, void, void> {
+  const slices = function* (): Generator<SliceRange, void, void> {
     for (const slice of block.slices()) if (isSelected(slice.fingerprint)) yield slice;
   };
   return visitSlices(slices(), visibility, visit);
@@ -51,7 +51,7 @@ export function visitFrameSpans(
   frames: readonly number[],
   visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
-  const slices = function* (): Generator<OpenSlices, void, void> {
+  const slices = function* (): Generator<SliceRange, void, void> {
     for (const frame of frames) yield { ...block.frame(frame), start: 0, scopes: block.scopes };
   };
   return visitSlices(slices(), Visibility.all, visit);
@@ -64,7 +64,7 @@ export function visitTraceSpans(
   visit: (span: StoredSpan) => void,
   opener?: Pick<BlockReader, 'frame'>,
 ): Generator<void, void, void> {
-  return visitSlices(block.slicesOf(computeFingerprint(traceId), opener), visibility, (span) => {
+  return visitSlices(block.traceSlices(computeFingerprint(traceId), opener), visibility, (span) => {
     const offset = span.fields.traceIdOffset;
     // Two traces can share a fingerprint.
     for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[offset + byte] !== traceId[byte]) return;
@@ -73,7 +73,7 @@ export function visitTraceSpans(
 }
 
 function* visitSlices(
-  slices: Iterable<OpenSlices>,
+  slices: Iterable<SliceRange>,
   visibility: Visibility,
   visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
@@ -85,7 +85,7 @@ function* visitSlices(
     const cursor = new SpanCursor(raw, start, end);
     for (let span = 1; cursor.next(); span += 1) {
       if (span % spansPerYield === 0) yield;
-      const scope = scopeAt(scopes, cursor.scope);
+      const scope = getScope(scopes, cursor.scope);
       if (isRestricted && !(isScopeVisible[cursor.scope] ??= visibility.allowsScope(scope))) continue;
       fields.read(bytes, cursor.start, cursor.end);
       visit({ bytes, fields, scope });

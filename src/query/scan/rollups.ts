@@ -1,7 +1,7 @@
 /** Reads the rollups of index windows: span counts and durations per series and minute, or per hour where possible. */
 import { minuteMs } from '../../common/units.ts';
 import type { Rollups } from '../../store/blocks/rollups.ts';
-import type { Summarizer } from '../../store/blocks/summariser.ts';
+import type { Summarizer } from '../../store/blocks/summarizer.ts';
 import { countedBlock } from '../../store/index/counted-blocks.ts';
 import type { SpanTimes } from '../../store/index/index-records.ts';
 import type { BlockAddress, HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';

@@ -1,14 +1,14 @@
 /** Reads names from the summaries of index windows, for listings. */
-import type { Labels } from '../../store/blocks/series-labels.ts';
+import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import type { BlockAddress, ReadView, ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { type Sample, sampleBlocks } from './sample.ts';
 
 /** Returns the labels of the visible series in a window. */
-export async function readLabels({ visibility }: ReadView, window: ViewWindow): Promise<Labels[]> {
+export async function readLabels({ visibility }: ReadView, window: ViewWindow): Promise<SeriesLabels[]> {
   const labels = (await window.summary())?.labels ?? [];
-  return labels.filter((series): series is Labels => series !== null && visibility.allowsLabels(series));
+  return labels.filter((series): series is SeriesLabels => series !== null && visibility.allowsLabels(series));
 }
 
 /**

@@ -180,8 +180,8 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   addRollup(labels: RollupLabels | null, row: Rollup): boolean {
     const { by } = this.#metric;
     // The overflow series can have any operation name.
-    const isNameless = labels?.isOthers === true;
-    const matches = this.#pruner?.evaluate(isNameless ? { ...labels, isCut: true } : labels) ?? null;
+    const isNameless = labels?.isOverflow === true;
+    const matches = this.#pruner?.evaluate(isNameless ? { ...labels, isTruncated: true } : labels) ?? null;
     if (matches === false) return true;
     if (matches === null || (labels === null && by.length > 0)) return false;
     if (isNameless && by.some(({ name }) => name === 'name')) return false;

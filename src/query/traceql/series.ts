@@ -4,7 +4,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import { toCoarseBucket, type Rollup } from '../../store/blocks/rollups.ts';
-import { bucketOf } from '../../store/blocks/summariser.ts';
+import { getDurationBucket } from '../../store/blocks/summarizer.ts';
 import { compares } from './arithmetic.ts';
 import type { Note } from './run.ts';
 import type { Choice, Metric } from './syntax.ts';
@@ -101,7 +101,7 @@ export class MetricSeries {
   /** Adds a span, or as many as it stands for. `value`: what the metric measures, in ns if it is a duration. */
   add(startNs: bigint, value: number, by: readonly Note[], spans = 1): void {
     const cell = this.#cellAt(startNs, by);
-    if (cell !== undefined) addTo(cell, bucketOf(Math.ceil(value)), value, spans);
+    if (cell !== undefined) addTo(cell, getDurationBucket(Math.ceil(value)), value, spans);
   }
 
   /** Makes whole spans of what a share of them was counted for. */

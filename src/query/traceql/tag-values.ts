@@ -1,5 +1,5 @@
 /** The values that a field has on spans: for people who type a query. */
-import type { Labels } from '../../store/blocks/block-summary.ts';
+import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -118,9 +118,11 @@ async function fromLabels(
 }
 
 /** The labels of spans of any operation have no name. */
-function labelFor(field: Field): ((labels: Labels) => string | null) | null {
+function labelFor(field: Field): ((labels: SeriesLabels) => string | null) | null {
   if (field.kind === 'intrinsic')
-    return field.name === 'name' ? ({ operation, isCut }) => (isCut && operation === '' ? null : operation) : null;
+    return field.name === 'name'
+      ? ({ operation, isTruncated }) => (isTruncated && operation === '' ? null : operation)
+      : null;
   const isService = field.name === 'service.name' && (field.level === 'resource' || field.level === '');
   return isService ? ({ service }) => service : null;
 }

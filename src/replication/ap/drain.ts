@@ -12,7 +12,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { asIndex, type LogIndex, type LocalPosition } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
-import { type LocalBlockId, ownBlockNameOf } from '../../store/blocks/block-format.ts';
+import { type LocalBlockId, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import type { Uncopied } from '../transport/transport.ts';
 import { type OwnBlocks, type LocalLog, weightOfBlock } from './own-log.ts';
@@ -195,7 +195,7 @@ export class Drain {
       const entry = await own.read(number);
       // Meanwhile `sendAgain` may have gone back.
       if (this.#next !== number) continue;
-      const name = entry === null ? null : ownBlockNameOf(entry.payload);
+      const name = entry === null ? null : readLocalBlockId(entry.payload);
       if (entry === null || name === null) {
         logger.error(
           { block: number },

@@ -16,7 +16,7 @@ import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { createVoterConfiguration } from '../../raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, zeroHash } from '../../raft/types.ts';
-import { nameOwnBlock, spanCountOf } from '../../store/blocks/block-format.ts';
+import { setLocalBlockId, readSpanCount } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptEntryError, CorruptionError } from '../../store/storage-errors.ts';
 import type { RecentExports } from '../../store/index/recent-exports.ts';
@@ -34,7 +34,7 @@ export const localStores = { log: 'log-own', index: 'index-own' } as const;
 export interface OwnLogOptions {
   readonly platform: Platform;
   readonly logger: Logger;
-  /** Names the blocks of this disk: `originOf`. */
+  /** Names the blocks of this disk: `getOrigin`. */
   readonly origin: string;
   /** Grows with every start of this node. */
   readonly start: number;
@@ -152,7 +152,7 @@ export class LocalLog {
     const { platform, origin, start } = this.#options;
     const { last, lastTimeMs } = this.#log;
     const index = asIndex(last.index + 1);
-    nameOwnBlock(payload, { origin, start, number: index });
+    setLocalBlockId(payload, { origin, start, number: index });
     const entry = sealEntry({
       index,
       term: emptyLog.term,
@@ -324,6 +324,6 @@ async function readAll(log: BlockLog, first: LogIndex, last: LogIndex, bytesMax:
 /** What a block weighs. */
 export const weightOfBlock = ({ payload }: Pick<Entry, 'payload'>): OwnBlocks => ({
   blocks: 1,
-  spans: spanCountOf(payload),
+  spans: readSpanCount(payload),
   bytes: payload.length,
 });

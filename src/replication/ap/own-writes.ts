@@ -10,7 +10,7 @@ import { emptyLog, type Entry, type LogIndex, type LogPosition, type Mode, type 
 import type { LogConsumer } from '../replica/log-consumer.ts';
 import type { ProposalOutcome } from '../replica/proposals.ts';
 import type { Replica } from '../replica/replica.ts';
-import { originOf, ownBlockNameOf } from '../../store/blocks/block-format.ts';
+import { getOrigin, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
@@ -62,7 +62,7 @@ export class LocalWrites implements LogConsumer {
 
   constructor(options: OwnWritesOptions) {
     this.#options = options;
-    this.#origin = originOf(options.self.slice(options.self.indexOf('#') + 1));
+    this.#origin = getOrigin(options.self.slice(options.self.indexOf('#') + 1));
   }
 
   /** Opens the own log if the cluster has ever been in AP. */
@@ -248,7 +248,7 @@ export class LocalWrites implements LogConsumer {
     if (drain === null) return;
     // The first entry of a term: its leader takes the blocks of own logs now.
     if (entry.kind === 'noop') drain.sendAgain();
-    else if (entry.kind === 'block' && ownBlockNameOf(entry.payload) !== null) drain.applied();
+    else if (entry.kind === 'block' && readLocalBlockId(entry.payload) !== null) drain.applied();
   }
 
   trimTo(): void {

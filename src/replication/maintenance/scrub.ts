@@ -16,7 +16,7 @@ import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { type BlockLog, NotInLogError } from '../../store/log/block-log.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import { Summarizer } from '../../store/blocks/summariser.ts';
+import { Summarizer } from '../../store/blocks/summarizer.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 
@@ -139,7 +139,7 @@ export class Scrub {
     const { index, platform, logger } = this.#options;
     const reader = new BlockReader(entry.payload, platform.codec);
     const isDue = entry.index % summaryCheckedEvery === 0;
-    if (isDue && !(await platform.executor.run(reader.checkingSummary(this.#summariser)))) {
+    if (isDue && !(await platform.executor.run(reader.verifySummary(this.#summariser)))) {
       this.#findings += 1;
       logger.error(
         { index: entry.index },

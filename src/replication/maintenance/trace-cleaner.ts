@@ -15,7 +15,7 @@ import type { Logger } from '../../common/logger.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { emptyLog, type LogIndex, type LogPosition } from '../../raft/types.ts';
-import { takingTracesOut } from '../../store/blocks/without-traces.ts';
+import { removeTraces } from '../../store/blocks/trace-removal.ts';
 import type { TombstoneSet } from '../../store/tombstone-set.ts';
 import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
@@ -202,7 +202,7 @@ export class TraceCleaner {
     const entry = await entries.readStored(block);
     if (entry === null) throw new Error(`entry ${block} is not on the disk yet`);
     const { newest } = erased;
-    const payload = await platform.executor.run(takingTracesOut(entry.payload, erased, platform.codec));
+    const payload = await platform.executor.run(removeTraces(entry.payload, erased, platform.codec));
     if (payload !== entry.payload) await entries.rewrite(withPurgedPayload(entry, payload, newest));
   }
 

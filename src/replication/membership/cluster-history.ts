@@ -7,7 +7,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Entry, LogIndex, NodeId, ReplicaId, Term } from '../../raft/types.ts';
 import { toNodeId } from '../../raft/types.ts';
 import type { LogConsumer } from '../replica/log-consumer.ts';
-import { spanCountOf } from '../../store/blocks/block-format.ts';
+import { readSpanCount } from '../../store/blocks/block-format.ts';
 import type { HandOverReason } from '../transport/transport.ts';
 import type { HandOver } from './peers.ts';
 
@@ -120,7 +120,7 @@ export class ClusterHistory implements LogConsumer {
     if ((this.#seconds[slot] ?? 0) > second) return;
     if (this.#seconds[slot] !== second) this.#spans[slot] = 0;
     this.#seconds[slot] = second;
-    this.#spans[slot] = (this.#spans[slot] ?? 0) + spanCountOf(payload);
+    this.#spans[slot] = (this.#spans[slot] ?? 0) + readSpanCount(payload);
   }
 
   /** A leader that was elected has to commit an entry of its own before writes go on (thesis 3.6.2). */

@@ -7,7 +7,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex, type Term } from '../../raft/types.ts';
-import { blockIdsOf } from '../../store/blocks/join-blocks.ts';
+import { readAllBlockIds } from '../../store/blocks/block-merger.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
 import type { Proposals } from './proposals.ts';
@@ -133,6 +133,6 @@ export class Applier {
       this.#core.trimTo(decodeTrim(entry.payload));
       this.#deps.wake();
     }
-    this.#deps.proposals.applied(entry.term, entry.kind === 'block' ? blockIdsOf(entry.payload) : []);
+    this.#deps.proposals.applied(entry.term, entry.kind === 'block' ? readAllBlockIds(entry.payload) : []);
   }
 }

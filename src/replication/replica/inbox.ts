@@ -16,8 +16,8 @@ import type { Proposal } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type LogIndex, toNodeId, type LocalPosition, type ReplicaId, type Term } from '../../raft/types.ts';
 import { BatchDelayEstimator } from '../../platform/batch-delay-estimator.ts';
-import { blockIdOf, ownBlockNameOf } from '../../store/blocks/block-format.ts';
-import { BlockJoiner } from '../../store/blocks/join-blocks.ts';
+import { readBlockId, readLocalBlockId } from '../../store/blocks/block-format.ts';
+import { BlockMerger } from '../../store/blocks/block-merger.ts';
 import { hashPayload } from '../../store/log/entry.ts';
 import { type LogMetadataTracker, isAtOrBefore } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
@@ -53,7 +53,7 @@ const idsMax = 65_536;
 
 export class Inbox {
   readonly #options: InboxOptions;
-  readonly #joiner: BlockJoiner;
+  readonly #joiner: BlockMerger;
   /** Blocks that wait for others. */
   #arrived: ArrivedBlock[] = [];
   #arrivedBytes = 0;
@@ -72,7 +72,7 @@ export class Inbox {
 
   constructor(options: InboxOptions) {
     this.#options = options;
-    this.#joiner = new BlockJoiner(options.codec);
+    this.#joiner = new BlockMerger(options.codec);
     this.#senders = new BatchDelayEstimator(options.clock);
   }
 
@@ -170,7 +170,7 @@ export class Inbox {
       return true;
     }
     this.#newestOwn = newestOwn;
-    for (const { payload } of blocks) this.#ids.delete(blockIdOf(payload));
+    for (const { payload } of blocks) this.#ids.delete(readBlockId(payload));
     return false;
   }
 
@@ -183,7 +183,7 @@ export class Inbox {
     const others = all.filter(({ after }) => after === undefined);
     if (others.length === all.length) return all;
     const own = all.flatMap((block) => {
-      const place = block.after === undefined ? null : ownBlockNameOf(block.payload);
+      const place = block.after === undefined ? null : readLocalBlockId(block.payload);
       return place === null ? [] : [{ block, place }];
     });
     own.sort((left, right) => left.place.start - right.place.start || left.place.number - right.place.number);
@@ -193,14 +193,14 @@ export class Inbox {
   /** Whether the log lacks this block, and can take it now. The caller then appends it. */
   #admits(block: ArrivedBlock, appliedTerm: Term | null): boolean {
     if (block.after !== undefined) return appliedTerm === this.#term && this.#admitsOwn(block, block.after);
-    const id = blockIdOf(block.payload);
+    const id = readBlockId(block.payload);
     if (this.#ids.has(id)) return false;
     this.#ids.set(id, true);
     return true;
   }
 
   #admitsOwn(block: ArrivedBlock, after: LocalPosition | null): boolean {
-    const place = ownBlockNameOf(block.payload);
+    const place = readLocalBlockId(block.payload);
     if (place === null) return false;
     const newest = [this.#newestOwn.get(place.origin), this.#options.facts.current.early[place.origin]];
     const isInLog = (one: LocalPosition): boolean =>

@@ -19,7 +19,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   const { base } = log;
   const { state } = hardState;
   if (base === null || state === null) throw new Error('a replica starts only after its cluster is founded');
-  const kept = await log.holds(state.promised);
+  const kept = await log.contains(state.promised);
   // A log that lost promised entries may end in old entries, in whose place others were committed. The commit index
   // of the hard state does not hold for those. Applied entries are right: they were compared by hash.
   const core = new Raft({

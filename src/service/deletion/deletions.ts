@@ -139,7 +139,7 @@ export class Deletions {
     const { replica, facts } = this.#node.requireGroup();
     await replica.linearize();
     const { erased } = facts.current;
-    return erased === undefined ? [] : this.#node.parts.eraseJournal.upTo(erased);
+    return erased === undefined ? [] : this.#node.parts.eraseJournal.loadUpTo(erased);
   }
 
   /** Resolves with the part once it is in the log and applied here, or with null if another part took its place. */
@@ -192,7 +192,7 @@ export class Deletions {
     const { eraseJournal } = this.#node.parts;
     const { erased } = facts.current;
     if (erased !== undefined && !eraseJournal.has(erased)) {
-      void eraseJournal.upTo(erased).catch(() => undefined);
+      void eraseJournal.loadUpTo(erased).catch(() => undefined);
       return null;
     }
     return eraseJournal.entries.filter((part) => part.deletion === deletion).map(({ traceIds }) => traceIds);
@@ -204,7 +204,7 @@ export class Deletions {
     const archive = getArchiveState(group.facts.current, log.clusterId);
     if (archive === null) return [];
     if (journal.has(archive)) return journal.holds;
-    void journal.upTo(archive).catch(() => undefined);
+    void journal.loadUpTo(archive).catch(() => undefined);
     return null;
   }
 

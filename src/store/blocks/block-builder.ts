@@ -1,25 +1,25 @@
 /**
- * Builds one block out of concurrent exports. Every span passes here, so the builder keeps columns of numbers instead
- * of an object per span, and copies the bytes of a span once, from the request into its frame.
+ * Builds one block from concurrent exports. This is on the hot path of every span, so the builder uses typed-array
+ * columns instead of an object per span, and copies each span only once, from the request into its frame.
  *
- *   exports come in -> spans are chained per trace -> seal: a slice per trace fills frames, and these are compressed
+ *   add: link the spans into one list per trace -> seal: write one slice per trace into frames, and compress them
  */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { runToCompletion } from '../../platform/executor.ts';
-import { blockIdFrom, sectionTags } from './block-format.ts';
+import { formatBlockId, sectionTags } from './block-format.ts';
 import { encodeBlock } from './block-encoding.ts';
-import { grown } from './columns.ts';
-import { encodeExports, type ExportOrigin, exportsIn, type ListedExport } from './export-list.ts';
-import { fingerprintAt, FingerprintTable } from './fingerprint.ts';
+import { growColumn } from './columns.ts';
+import { encodeExports, type ExportOrigin, listExports, type ListedExport } from './export-list.ts';
+import { computeFingerprintAt, FingerprintTable } from './fingerprint.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { encodeSummary, type SummaryFormat } from './block-summary.ts';
-import { Summarizer } from './summariser.ts';
+import { Summarizer } from './summarizer.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { none, type Scope, ScopeTable } from './scope-table.ts';
 import { toDataView } from '../record.ts';
 
-/** What the builder needs of a walked export (`WalkedExport`). Columns have one value per span. */
+/** The subset of `WalkedExport` that the builder needs. Each column has one value per span. */
 export interface WalkedSpans {
   readonly spanCount: number;
   readonly scopes: readonly Scope[];
@@ -40,22 +40,25 @@ export interface SealedBlock {
   readonly id: string;
   readonly payload: Uint8Array;
   readonly spanCount: number;
-  /** Bytes of all frames before compression. */
+  /** The total size of the frames before compression. */
   readonly rawBytes: number;
 }
 
 export interface BlockBuilderOptions {
   readonly codec: Codec;
-  /** 32 hex digits. With the counter given to `seal` they name one block for ever: take new ones at every start. */
+  /**
+   * 32 hex digits, which must be new after every restart. Together with the counter passed to `seal`, they identify a
+   * block permanently.
+   */
   readonly bootId: string;
   readonly blockRawBytesTarget?: number;
   readonly frameRawBytesTarget?: number;
 }
 
-/** Scope number and length in front of a span, at most. */
-const spanOverheadBytesMax = 7;
-/** A builder with columns for more spans is not reused. */
-const reusedSpansMax = 32_768;
+/** The maximum size of the scope ID and length that precede a span. */
+const maxSpanOverheadBytes = 7;
+/** A builder whose columns have grown beyond this many spans is not reused. */
+const maxReusedSpans = 32_768;
 
 export class BlockBuilder {
   readonly #codec: Codec;
@@ -63,11 +66,15 @@ export class BlockBuilder {
   readonly #rawBytesTarget: number;
   readonly #frameBytesTarget: number;
   #scopes = new ScopeTable();
-  /** Where spans lie: one source for each scope of every export taken. `scope` is its number in the block. */
+  /**
+   * The buffers that hold the spans, with one item per scope of each added export. `scope` is the scope's ID in the
+   * block.
+   */
   #sources: { readonly request: Buffer; readonly scope: number }[] = [];
   #exports: ListedExport[] = [];
   readonly #traces = new FingerprintTable();
-  // Per trace: the rows of the first and last span of its chain, plus one, so that zero means none; its bytes at most.
+  // Per trace: the first and last row of its linked list, plus one so that zero means empty, and an upper bound on its
+  // size.
   #head = new Int32Array(64);
   #tail = new Int32Array(64);
   #traceBytes = new Int32Array(64);
@@ -80,9 +87,9 @@ export class BlockBuilder {
   #rawBytes = 0;
   #minStart = { high: 0xffff_ffff, low: 0xffff_ffff };
   #maxEnd = { high: 0, low: 0 };
-  readonly #summariser = new Summarizer();
-  /** Where frames are put together. */
-  readonly #frameRoom: Buffer;
+  readonly #summarizer = new Summarizer();
+  /** The scratch buffer in which frames are assembled. */
+  readonly #frameBuffer: Buffer;
 
   constructor(options: BlockBuilderOptions) {
     invariant(/^[0-9a-f]{32}$/.test(options.bootId), 'a builder is named by 32 hex digits');
@@ -90,12 +97,15 @@ export class BlockBuilder {
     this.#bootId = options.bootId;
     this.#rawBytesTarget = options.blockRawBytesTarget ?? limits.blockRawBytesTarget;
     this.#frameBytesTarget = options.frameRawBytesTarget ?? limits.frameRawBytesTarget;
-    this.#frameRoom = Buffer.allocUnsafeSlow(this.#frameBytesTarget);
+    this.#frameBuffer = Buffer.allocUnsafeSlow(this.#frameBytesTarget);
   }
 
-  /** Clears the builder for another block, and keeps its memory. False when that memory is too large to keep. */
-  reuse(): boolean {
-    if (this.#source.length > reusedSpansMax) return false;
+  /**
+   * Clears the builder for another block and keeps its buffers. Returns false, without clearing, if they are too large
+   * to keep.
+   */
+  tryReset(): boolean {
+    if (this.#source.length > maxReusedSpans) return false;
     this.#scopes = new ScopeTable();
     this.#sources = [];
     this.#exports = [];
@@ -110,7 +120,7 @@ export class BlockBuilder {
     return true;
   }
 
-  /** The bytes of the frames before compression, at most. */
+  /** An upper bound on the size of the frames before compression. */
   get rawBytes(): number {
     return this.#rawBytes;
   }
@@ -122,9 +132,9 @@ export class BlockBuilder {
   }
 
   /**
-   * Adds the spans of `walked` from number `from` on, as long as they fit; an empty block takes a span of any size.
-   * Returns the number of the first span that did not fit, or `walked.spanCount`. In the first case, seal the block and
-   * add the rest to the next one. `request` must not change before the block is sealed.
+   * Adds the spans of `walked`, starting at `from`, until the block is full. An empty block accepts a span of any size.
+   * Returns the index of the first span that did not fit, or `walked.spanCount` if all did. In the first case, seal the
+   * block and add the remaining spans to the next one. `request` must not change until the block is sealed.
    */
   add(request: Uint8Array, walked: WalkedSpans, from = 0, origin: ExportOrigin = {}): number {
     const { scope, start, end, traceIdOffset } = walked.spans;
@@ -134,48 +144,50 @@ export class BlockBuilder {
     let span = from;
     for (; span < walked.spanCount; span += 1) {
       const newScope = scope[span] !== walkedScope ? walked.scopes[scope[span] as number] : undefined;
-      const bytes = (end[span] as number) - (start[span] as number) + spanOverheadBytesMax;
-      const known = newScope === undefined ? none : this.#scopes.find(newScope);
-      const sharedBytes =
-        newScope === undefined || known !== none
+      const bytes = (end[span] as number) - (start[span] as number) + maxSpanOverheadBytes;
+      const existingScope = newScope === undefined ? none : this.#scopes.find(newScope);
+      const scopeBytes =
+        newScope === undefined || existingScope !== none
           ? 0
-          : newScope.resourceBytes.length + newScope.scopeBytes.length + spanOverheadBytesMax;
-      if (this.#rawBytes + bytes + sharedBytes > this.#rawBytesTarget && this.#spanCount > 0) break;
+          : newScope.resourceBytes.length + newScope.scopeBytes.length + maxSpanOverheadBytes;
+      if (this.#rawBytes + bytes + scopeBytes > this.#rawBytesTarget && this.#spanCount > 0) break;
       if (newScope !== undefined) {
         walkedScope = scope[span] as number;
-        this.#sources.push({ request: buffer, scope: known === none ? this.#scopes.add(newScope) : known });
-        this.#rawBytes += sharedBytes;
+        this.#sources.push({
+          request: buffer,
+          scope: existingScope === none ? this.#scopes.add(newScope) : existingScope,
+        });
+        this.#rawBytes += scopeBytes;
       }
       const row = this.#addRow();
       this.#source[row] = this.#sources.length - 1;
       this.#start[row] = start[span] as number;
       this.#end[row] = end[span] as number;
-      this.#chain(this.#traces.add(fingerprintAt(view, traceIdOffset[span] as number)), row, bytes);
+      this.#appendToTrace(this.#traces.add(computeFingerprintAt(view, traceIdOffset[span] as number)), row, bytes);
       this.#rawBytes += bytes;
-      this.#noteTimes(walked.spans, span);
+      this.#updateTimeRange(walked.spans, span);
     }
-    this.#exports.push(...exportsIn(request, walked, { ...origin, from, to: span }));
+    this.#exports.push(...listExports(request, walked, { ...origin, from, to: span }));
     return span;
   }
 
   #addRow(): number {
     const row = this.#spanCount;
     if (row === this.#source.length) {
-      this.#source = grown(this.#source);
-      this.#start = grown(this.#start);
-      this.#end = grown(this.#end);
-      this.#next = grown(this.#next);
+      this.#source = growColumn(this.#source);
+      this.#start = growColumn(this.#start);
+      this.#end = growColumn(this.#end);
+      this.#next = growColumn(this.#next);
     }
     this.#spanCount = row + 1;
     return row;
   }
 
-  /** Adds a span to the end of its trace's chain. */
-  #chain(trace: number, row: number, bytes: number): void {
+  #appendToTrace(trace: number, row: number, bytes: number): void {
     if (trace === this.#head.length) {
-      this.#head = grown(this.#head);
-      this.#tail = grown(this.#tail);
-      this.#traceBytes = grown(this.#traceBytes);
+      this.#head = growColumn(this.#head);
+      this.#tail = growColumn(this.#tail);
+      this.#traceBytes = growColumn(this.#traceBytes);
     }
     const last = (this.#tail[trace] as number) - 1;
     this.#next[row] = none;
@@ -185,7 +197,7 @@ export class BlockBuilder {
     this.#traceBytes[trace] = (this.#traceBytes[trace] as number) + bytes;
   }
 
-  #noteTimes(spans: WalkedSpans['spans'], span: number): void {
+  #updateTimeRange(spans: WalkedSpans['spans'], span: number): void {
     const startHigh = spans.startTimeHigh[span] as number;
     const startLow = spans.startTimeLow[span] as number;
     const minStart = this.#minStart;
@@ -203,24 +215,26 @@ export class BlockBuilder {
   }
 
   /**
-   * Makes the block at once. A full one takes about 15 ms: see `sealing`. `timeMs`: the time now. `format`: one that all nodes can
-   * read (`summaryFormatAt`).
+   * Encodes the block synchronously, which takes about 15 ms for a full block; see `sealIncrementally`. `timeMs` is the
+   * current time, and `format` must be readable by all nodes (see `getSummaryFormat`).
    */
   seal(counter: number, timeMs: number, format: SummaryFormat = 1): SealedBlock {
-    return runToCompletion(this.sealing(counter, timeMs, format));
+    return runToCompletion(this.sealIncrementally(counter, timeMs, format));
   }
 
-  /** Like `seal`, but as a job for `Executor.run` that may pause after every frame. Add nothing during or after it. */
-  *sealing(counter: number, timeMs: number, format: SummaryFormat = 1): Generator<void, SealedBlock, void> {
+  /**
+   * Like `seal`, but yields after every frame, for use with `Executor.run`. No spans may be added once it has started.
+   */
+  *sealIncrementally(counter: number, timeMs: number, format: SummaryFormat = 1): Generator<void, SealedBlock, void> {
     invariant(!this.isEmpty, 'a block holds spans');
     invariant(Number.isSafeInteger(counter) && counter >= 0, `not a block counter: ${counter}`);
-    const summariser = this.#rawBytes > this.#frameBytesTarget ? this.#summariser : null;
-    summariser?.begin(timeMs, format);
-    const frames = new FrameWriter(this.#codec, this.#frameBytesTarget, this.#frameRoom, (raw, end) =>
-      summariser?.add(raw, end, this.#scopes.scopes),
+    const summarizer = this.#rawBytes > this.#frameBytesTarget ? this.#summarizer : null;
+    summarizer?.begin(timeMs, format);
+    const frames = new FrameWriter(this.#codec, this.#frameBytesTarget, this.#frameBuffer, (raw, end) =>
+      summarizer?.add(raw, end, this.#scopes.scopes),
     );
     for (let trace = 0; trace < this.#traces.size; trace += 1) {
-      if (frames.makeRoom(this.#traceBytes[trace] as number)) yield;
+      if (frames.closeIfFull(this.#traceBytes[trace] as number)) yield;
       yield* this.#writeTrace(trace, frames);
     }
     frames.finish(this.#scopes.scopes);
@@ -232,25 +246,25 @@ export class BlockBuilder {
       maxEnd: this.#maxEnd,
       traces: this.#traces,
       frames,
-      more: [
-        ...(summariser === null ? [] : encodeSummary(summariser.finish(), this.#codec)),
+      extraSections: [
+        ...(summarizer === null ? [] : encodeSummary(summarizer.finish(), this.#codec)),
         ...(format === 1 ? [] : [[sectionTags.exports, encodeExports(this.#exports)] as const]),
       ],
     });
     return {
-      id: blockIdFrom(this.#bootId, counter),
+      id: formatBlockId(this.#bootId, counter),
       payload,
       spanCount: this.#spanCount,
-      rawBytes: frames.rawBytesClosed,
+      rawBytes: frames.closedRawBytes,
     };
   }
 
-  /** Writes the trace as one slice, or as several when it is larger than a frame. */
+  /** Writes the trace as one slice, or as several if it is larger than a frame. */
   *#writeTrace(trace: number, frames: FrameWriter): Generator<void, void, void> {
     for (let row = (this.#head[trace] as number) - 1; row !== none; row = this.#next[row] as number) {
       const start = this.#start[row] as number;
       const end = this.#end[row] as number;
-      if (frames.sliceBytes > 0 && frames.wouldExceed(end - start + spanOverheadBytesMax)) {
+      if (frames.sliceBytes > 0 && frames.wouldExceed(end - start + maxSpanOverheadBytes)) {
         frames.endSlice(trace);
         frames.close();
         yield;

@@ -1,10 +1,10 @@
-/** Puts the bytes of a block together: header and directory in front of its frames. For their layout, see block-format.ts. */
+/** Serializes a block: its header, directory and frames. See block-format.ts for the layout. */
 import { crc32 } from '../../platform/digest.ts';
 import {
   blockFormatVersion,
   blockMagic,
   frameRecordBytes,
-  headerAt,
+  headerOffsets,
   sectionHeadBytes,
   sectionTags,
 } from './block-format.ts';
@@ -13,7 +13,7 @@ import type { ClosedFrame, FrameWriter } from './frame-writer.ts';
 import { setUint64, toDataView, writeChecksum } from '../record.ts';
 import { varintBytes, writeVarint } from '../varint.ts';
 
-/** high * 2^32 + low. */
+/** The value high * 2^32 + low. */
 export interface Uint64 {
   readonly high: number;
   readonly low: number;
@@ -28,10 +28,10 @@ export interface BlockContent {
   readonly maxEnd: Uint64;
   readonly traces: FingerprintTable;
   readonly frames: Pick<FrameWriter, 'closed' | 'sliceTraces' | 'sliceLengths'>;
-  /** See `headerAt`. Absent: none are set. */
+  /** The header's flags byte. Defaults to 0. */
   readonly flags?: number;
-  /** More sections: of its summary, or with the ids of joined blocks. */
-  readonly more: readonly Section[];
+  /** Optional sections, such as the summary or the IDs of merged blocks. */
+  readonly extraSections: readonly Section[];
 }
 
 export type Section = readonly [tag: number, bytes: Uint8Array];
@@ -43,41 +43,41 @@ export function encodeBlock(content: BlockContent): Uint8Array {
     [sectionTags.frames, encodeFrames(closed)],
     [sectionTags.fingerprints, encodeFingerprints(frames.sliceTraces, traces)],
     [sectionTags.lengths, encodeLengths(frames.sliceLengths)],
-    ...content.more,
+    ...content.extraSections,
   ];
   const directoryBytes = sections.reduce((sum, [, bytes]) => sum + sectionHeadBytes + bytes.length, 0);
-  const headBytes = headerAt.end + directoryBytes;
+  const headBytes = headerOffsets.end + directoryBytes;
   const payload = new Uint8Array(headBytes + closed.reduce((sum, { compressed }) => sum + compressed.length, 0));
   writeHeader(payload, content, directoryBytes);
-  let at: number = headerAt.end;
+  let offset: number = headerOffsets.end;
   for (const [tag, bytes] of sections) {
-    payload[at] = tag;
-    toDataView(payload).setUint32(at + 1, bytes.length);
-    payload.set(bytes, at + sectionHeadBytes);
-    at += sectionHeadBytes + bytes.length;
+    payload[offset] = tag;
+    toDataView(payload).setUint32(offset + 1, bytes.length);
+    payload.set(bytes, offset + sectionHeadBytes);
+    offset += sectionHeadBytes + bytes.length;
   }
   writeChecksum(payload.subarray(0, headBytes));
   for (const { compressed } of closed) {
-    payload.set(compressed, at);
-    at += compressed.length;
+    payload.set(compressed, offset);
+    offset += compressed.length;
   }
   return payload;
 }
 
 function writeHeader(payload: Uint8Array, content: BlockContent, directoryBytes: number): void {
   const view = toDataView(payload);
-  view.setUint32(headerAt.magic, blockMagic);
-  view.setUint8(headerAt.version, blockFormatVersion);
-  view.setUint8(headerAt.flags, content.flags ?? 0);
-  payload.set(Buffer.from(content.bootId, 'hex'), headerAt.bootId);
-  setUint64(view, headerAt.counter, content.counter);
-  view.setUint32(headerAt.spanCount, content.spanCount);
-  view.setUint32(headerAt.traceCount, content.traces.size);
-  view.setUint32(headerAt.minStart, content.minStart.high);
-  view.setUint32(headerAt.minStart + 4, content.minStart.low);
-  view.setUint32(headerAt.maxEnd, content.maxEnd.high);
-  view.setUint32(headerAt.maxEnd + 4, content.maxEnd.low);
-  view.setUint32(headerAt.directoryBytes, directoryBytes);
+  view.setUint32(headerOffsets.magic, blockMagic);
+  view.setUint8(headerOffsets.version, blockFormatVersion);
+  view.setUint8(headerOffsets.flags, content.flags ?? 0);
+  payload.set(Buffer.from(content.bootId, 'hex'), headerOffsets.bootId);
+  setUint64(view, headerOffsets.counter, content.counter);
+  view.setUint32(headerOffsets.spanCount, content.spanCount);
+  view.setUint32(headerOffsets.traceCount, content.traces.size);
+  view.setUint32(headerOffsets.minStart, content.minStart.high);
+  view.setUint32(headerOffsets.minStart + 4, content.minStart.low);
+  view.setUint32(headerOffsets.maxEnd, content.maxEnd.high);
+  view.setUint32(headerOffsets.maxEnd + 4, content.maxEnd.low);
+  view.setUint32(headerOffsets.directoryBytes, directoryBytes);
 }
 
 function encodeFrames(frames: readonly ClosedFrame[]): Uint8Array {
@@ -101,7 +101,7 @@ function encodeFingerprints(sliceTraces: readonly number[], traces: FingerprintT
 
 function encodeLengths(lengths: readonly number[]): Uint8Array {
   const section = new Uint8Array(lengths.reduce((sum, length) => sum + varintBytes(length), 0));
-  let at = 0;
-  for (const length of lengths) at = writeVarint(section, at, length);
+  let offset = 0;
+  for (const length of lengths) offset = writeVarint(section, offset, length);
   return section;
 }

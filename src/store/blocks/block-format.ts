@@ -1,15 +1,15 @@
 /**
- * A block: the spans of one or more exports, regrouped by trace (rules C1, C5). The log, the network and the index
- * handle it as a whole.
+ * The block format. A block holds the spans of one or more exports, grouped by trace (rules C1, C5). It is the unit of
+ * the log, of replication and of the index.
  *
  *   CRC-32 of header and directory | header | directory | frames
  *
- * - A frame is compressed on its own and holds whole slices. A slice holds spans of one trace, in the bytes the client
- *   sent. What spans share, their scope with its resource, is stored once per block (frame-writer.ts).
- * - The directory is a list of sections {tag u8, length u32, bytes}. A reader skips unknown tags, so search can add
- *   sections. The directory names the slices by fingerprint, in the order of the frames. A trace too large for a frame
- *   has several slices.
- * - Nothing is returned from a header, directory or frame whose checksum does not match.
+ * - Each frame is compressed independently and holds whole slices. A slice holds spans of one trace, exactly as the
+ *   client encoded them. Each scope, with its resource, is stored once per block (see frame-writer.ts).
+ * - The directory is a list of sections {tag u8, length u32, bytes}. Readers skip unknown tags, so new sections can be
+ *   added. It lists the slices by trace fingerprint, in frame order. A trace that is too large for one frame has
+ *   several slices.
+ * - No data is returned from a header, directory or frame whose checksum does not match.
  */
 import { digestBytes } from '../../platform/digest.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
@@ -18,12 +18,12 @@ import { verifyChecksum, checksumBytes, getUint64, toHex, setUint64, toDataView,
 
 export const blockFormatVersion = 1;
 export const blockMagic = 0x51424c4b;
-/** Where the fields of the header stand, from the start of the payload. */
-export const headerAt = {
+/** The byte offsets of the header fields within the payload. */
+export const headerOffsets = {
   magic: checksumBytes,
   version: 8,
   flags: 9,
-  /** Of an own block: its origin, and its start. */
+  /** In a local block, this field holds the `origin` and `start` of its `LocalBlockId`. */
   bootId: 12,
   counter: 28,
   spanCount: 36,
@@ -35,134 +35,142 @@ export const headerAt = {
 } as const;
 
 export const sectionTags = {
-  /** Per frame: raw bytes u32, compressed bytes u32, CRC-32 of the compressed bytes, slices u32. */
+  /** Per frame: raw size u32, compressed size u32, CRC-32 of the compressed bytes, slice count u32. */
   frames: 1,
-  /** Per slice: its trace's fingerprint. */
+  /** Per slice: the fingerprint of its trace. */
   fingerprints: 2,
-  /** Per slice: its raw bytes, as a varint. */
+  /** Per slice: its raw size, as a varint. */
   lengths: 3,
   /**
-   * What the block says of itself, for searches (block-summary.ts). A block of one frame has neither this section nor the next.
-   * Format u8, raw bytes u32, and a compressed table of columns. Numbers of the table are varints unless a type is named:
+   * The block's search summary (see block-summary.ts). A single-frame block has neither this section nor `filter`. The
+   * section holds the format u8, the raw size u32 and a compressed columnar table. Numbers in the table are varints
+   * unless a type is given:
    *
-   * - the block time, then the lowest and highest start time near it, then those of all other spans: ms, u64. A range without
-   *   spans is stored as 1, 0.
-   * - the series: see below
-   * - texts: their number, the bytes of each, and all of them in UTF-8. All names but those of attributes are numbers of texts.
-   * - attribute names, in the same form
-   * - per attribute name: its flags u8 (`valueTypes`, `manyValues`)
-   * - 1 if there are more attribute names, otherwise 0: u8
+   * - the block time, the range of span start times near it, and the range of all other start times, as u64
+   *   milliseconds. An empty range is stored as 1, 0.
+   * - the series, as described below
+   * - the string table: the count, the byte length of each string, and the UTF-8 bytes. All names other than attribute
+   *   names are IDs in this table.
+   * - the attribute names, in the same layout
+   * - per attribute name: its flags u8 (`valueTypes`, `highCardinalityFlag`)
+   * - u8: 1 if the list of attribute names is incomplete, and 0 otherwise
    *
-   * A series is the spans with equal labels. The first one is all spans that have no other series. Each value that is named here is
-   * a column: one for each series, then the next column. In format 1:
+   * A series is a set of spans with equal labels. Series 0 is the catch-all for spans without another series. Each
+   * value below is stored as a column, with all series before the next column. Format 1 has:
    *
    * - the number of series
-   * - per series: its service; its operation; its labels as bits u8 (`labelBits`); its longest duration as a step u8
-   *   (`longestStep`); its frames u8, where bit n is set if frame n, n + 8, n + 16... has such a span; its first bucket of
-   *   durations u8; the end of its buckets u8
-   * - per series and bucket: spans whose duration is in the bucket (`durationBuckets`)
+   * - per series: service; operation; `labelBits` u8; longest duration u8 (`toDurationStep`); frame mask u8, where bit
+   *   n is set if frame n, n + 8, n + 16, ... has a span of the series; first duration bucket u8; end of the duration
+   *   buckets u8
+   * - per series and bucket: the span count (`durationBuckets`)
    *
-   * In format 2, from format level 3 on, versions and called addresses tell series apart, too. A row is the spans of a series that
-   * start in the same minute:
+   * Format 2, used from format level 3, also distinguishes series by service version and called address. A deployment
+   * is a pair of service and version. A rollup row counts the spans of a series that start in the same minute. Format 2
+   * has:
    *
-   * - the number of places; per place: its service; its version
-   * - the number of series; per series: its place; its operation; its called address; its labels, longest duration and frames as in
-   *   format 1
-   * - the number of rows; per row: its series; its minute as a distance from that of the block time, where 2n is n minutes earlier and
-   *   2n - 1 is n minutes later; its longest duration in us, rounded up: first the lower 32 bits, then the higher ones; its number of
-   *   buckets
-   * - per row and bucket with spans: its number (`toFineBucket`) as a distance from the one before; its spans
+   * - the number of deployments; per deployment: service; version
+   * - the number of series; per series: deployment; operation; called address; label bits, longest duration and frame
+   *   mask as in format 1
+   * - the number of rows; per row: series; minute, zigzag-encoded relative to the block time, so that 2n is n minutes
+   *   earlier and 2n - 1 is n minutes later; longest duration in microseconds, rounded up, as the low 32 bits and then
+   *   the high bits; number of buckets
+   * - per row and non-empty bucket: the delta-encoded fine bucket number (see duration-buckets.ts); the span count
    */
   summary: 4,
-  /** Salt u32, and the 16 shards of a Bloom filter over the hashes of all attributes (value-filter.ts, canonical-value.ts). */
+  /**
+   * A salt u32, then the 16 shards of a Bloom filter over all attributes (see value-filter.ts and canonical-value.ts).
+   */
   filter: 5,
-  /** Of blocks that were joined to this one (join-blocks.ts): boot id and counter u64 of each. */
-  joined: 6,
-  /** The exports that its spans came in (export-list.ts), from format level 3 on. */
+  /** The boot ID and counter u64 of each block that was merged into this one (see block-merger.ts). */
+  mergedIds: 6,
+  /** The exports that contributed spans (see export-list.ts). Written from format level 3. */
   exports: 7,
 } as const;
 export const frameRecordBytes = 16;
-/** Tag and length in front of a section. */
+/** The size of the tag and length that precede a section. */
 export const sectionHeadBytes = 5;
 
-const where = 'a block';
+const location = 'a block';
 
-/** The id of a block: the boot id of its node in hex, and a number. Never used twice (rule C1). */
-export const blockIdFrom = (bootId: string, counter: number): string => `${bootId}:${counter}`;
+/** A block ID consists of its node's boot ID in hex and a counter. It is never reused (rule C1). */
+export const formatBlockId = (bootId: string, counter: number): string => `${bootId}:${counter}`;
 
 export interface BlockHeader {
   readonly id: string;
   readonly spanCount: number;
-  /** Distinct fingerprints. */
+  /** The number of distinct trace fingerprints. */
   readonly traceCount: number;
-  /** Earliest start and latest end of its spans, ns since the Unix epoch. */
+  /** The earliest start and latest end of the block's spans. */
   readonly minStartUnixNano: bigint;
   readonly maxEndUnixNano: bigint;
-  /** Header, directory and checksum; the frames follow. */
+  /** The combined size of the checksum, header and directory, which is also the offset of the first frame. */
   readonly headBytes: number;
 }
 
-/** The id of a block, without checking more than its magic. Throws `DamagedError` when it is no block. */
-export function blockIdOf(payload: Uint8Array): string {
+/** Reads the block's ID, checking only the magic number. Throws `CorruptionError` if the payload is not a block. */
+export function readBlockId(payload: Uint8Array): string {
   const view = toDataView(payload);
-  if (payload.length < headerAt.end || view.getUint32(headerAt.magic) !== blockMagic) {
-    throw new CorruptionError(where, 'it does not begin like one');
+  if (payload.length < headerOffsets.end || view.getUint32(headerOffsets.magic) !== blockMagic) {
+    throw new CorruptionError(location, 'it does not begin like one');
   }
-  const bootId = toHex(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes));
-  return blockIdFrom(bootId, getUint64(view, headerAt.counter));
+  const bootId = toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes));
+  return formatBlockId(bootId, getUint64(view, headerOffsets.counter));
 }
 
-/** Set in `flags` if the block was acknowledged alone, or could have been: its id is its place in an own log. */
-const ownFlag = 1;
+/**
+ * Set in `flags` if the block was, or could have been, acknowledged locally. Its ID is then its position in a local
+ * log.
+ */
+const localFlag = 1;
 const originBytes = 8;
 
-/** The name of an own block (rule H2). `origin`: 16 hex digits, the beginning of the disk's incarnation. */
+/** The ID of a local block (rule H2). `origin` is the first 16 hex digits of the disk's incarnation. */
 export interface LocalBlockId extends LocalPosition {
   readonly origin: string;
 }
 
-/** The part of an incarnation that names the blocks of its own log. */
-export const originOf = (incarnation: string): string => incarnation.slice(0, 2 * originBytes);
+/** Returns the prefix of an incarnation that identifies its local blocks. */
+export const getOrigin = (incarnation: string): string => incarnation.slice(0, 2 * originBytes);
 
-/** Names a block by its place in an own log, and no longer by its id. The payload must not be in use yet. */
-export function nameOwnBlock(payload: Uint8Array, { origin, start, number }: LocalBlockId): void {
+/** Overwrites the block's ID with its position in a local log. The payload must not have been shared yet. */
+export function setLocalBlockId(payload: Uint8Array, { origin, start, number }: LocalBlockId): void {
   const view = toDataView(payload);
-  view.setUint8(headerAt.flags, view.getUint8(headerAt.flags) | ownFlag);
-  payload.set(Buffer.from(origin, 'hex'), headerAt.bootId);
-  setUint64(view, headerAt.bootId + originBytes, start);
-  setUint64(view, headerAt.counter, number);
-  writeChecksum(payload.subarray(0, headerAt.end + view.getUint32(headerAt.directoryBytes)));
+  view.setUint8(headerOffsets.flags, view.getUint8(headerOffsets.flags) | localFlag);
+  payload.set(Buffer.from(origin, 'hex'), headerOffsets.bootId);
+  setUint64(view, headerOffsets.bootId + originBytes, start);
+  setUint64(view, headerOffsets.counter, number);
+  writeChecksum(payload.subarray(0, headerOffsets.end + view.getUint32(headerOffsets.directoryBytes)));
 }
 
-/** The name of an own block; null for any other. Checks nothing. */
-export function ownBlockNameOf(payload: Uint8Array): LocalBlockId | null {
-  if (payload.length < headerAt.end || ((payload[headerAt.flags] as number) & ownFlag) === 0) return null;
+/** Returns the ID of a local block, or null for any other block. Does not validate the payload. */
+export function readLocalBlockId(payload: Uint8Array): LocalBlockId | null {
+  if (payload.length < headerOffsets.end || ((payload[headerOffsets.flags] as number) & localFlag) === 0) return null;
   const view = toDataView(payload);
   return {
-    origin: toHex(payload.subarray(headerAt.bootId, headerAt.bootId + originBytes)),
-    start: getUint64(view, headerAt.bootId + originBytes),
-    number: getUint64(view, headerAt.counter),
+    origin: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + originBytes)),
+    start: getUint64(view, headerOffsets.bootId + originBytes),
+    number: getUint64(view, headerOffsets.counter),
   };
 }
 
-/** The spans in a block. Checks nothing. */
-export const spanCountOf = (payload: Uint8Array): number => toDataView(payload).getUint32(headerAt.spanCount);
+/** Does not validate the payload. */
+export const readSpanCount = (payload: Uint8Array): number => toDataView(payload).getUint32(headerOffsets.spanCount);
 
-/** Checks and reads what stands before the frames. Throws `DamagedError`, or `UnsupportedFormatError`. */
+/** Verifies the header and directory, and decodes the header. Throws `CorruptionError` or `UnsupportedFormatError`. */
 export function readBlockHeader(payload: Uint8Array): BlockHeader {
-  const id = blockIdOf(payload);
+  const id = readBlockId(payload);
   const view = toDataView(payload);
-  const headBytes = headerAt.end + view.getUint32(headerAt.directoryBytes);
-  if (headBytes > payload.length) throw new CorruptionError(where, 'its directory reaches behind its end');
+  const headBytes = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
+  if (headBytes > payload.length) throw new CorruptionError(location, 'its directory reaches behind its end');
   verifyChecksum(payload.subarray(0, headBytes), `block ${id}`);
-  const version = view.getUint8(headerAt.version);
+  const version = view.getUint8(headerOffsets.version);
   if (version > blockFormatVersion) throw new UnsupportedFormatError(`block ${id}`, `block format ${version}`);
   return {
     id,
-    spanCount: view.getUint32(headerAt.spanCount),
-    traceCount: view.getUint32(headerAt.traceCount),
-    minStartUnixNano: view.getBigUint64(headerAt.minStart),
-    maxEndUnixNano: view.getBigUint64(headerAt.maxEnd),
+    spanCount: view.getUint32(headerOffsets.spanCount),
+    traceCount: view.getUint32(headerOffsets.traceCount),
+    minStartUnixNano: view.getBigUint64(headerOffsets.minStart),
+    maxEndUnixNano: view.getBigUint64(headerOffsets.maxEnd),
     headBytes,
   };
 }

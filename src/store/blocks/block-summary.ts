@@ -1,11 +1,11 @@
 /**
- * What a block says of itself, so that a search can skip it (rule S1): which services, operations and attribute names
- * it has, how long their spans took, when they started, and a filter of its attributes. Must always hold:
+ * A block summary lets a search skip the block (rule S1). It lists the block's services, operations and attribute
+ * names, the durations and start times of its spans, and a Bloom filter over its attributes. It has no false negatives:
  *
- *   if any span of the block meets a condition, its summary answers "maybe"
+ *   if any span in the block matches a predicate, the summary evaluates it to "maybe"
  *
- * A summary depends only on the spans of the block, in the order of its frames, and on the block time. It has two sections
- * in the directory of the block. A block of one frame has none: each node makes its summary when it needs one.
+ * A summary depends only on the block time and on the block's spans in frame order. It is stored in two sections of the
+ * block's directory. A single-frame block stores none, and each node computes the summary on demand.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { sectionTags } from './block-format.ts';
@@ -13,73 +13,82 @@ import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { formatLevelOfRollups } from '../../raft/format-level.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
-import { BlockRollups } from './block-rows.ts';
-import { checkRowColumns, readRowColumns, type RowColumns } from './row-columns.ts';
-import { readSeries, type SeriesColumns, type CountedSeries } from './series-columns.ts';
-import { type Labels, labelsIn, labelBits } from './series-labels.ts';
+import { BlockRollups } from './block-rollups.ts';
+import { validateRollupColumns, readRollupColumns, type SummaryRollupColumns } from './rollup-columns.ts';
+import { readSeries, type SeriesColumns, type SeriesWithCounts } from './series-columns.ts';
+import { type SeriesLabels, decodeLabelBits, labelBits } from './series-labels.ts';
 import { filterShards } from './value-filter.ts';
 import { PairTable } from './pair-table.ts';
 
-export { longestNs } from './series-columns.ts';
-export { labelBits, type Labels } from './series-labels.ts';
+export { getStepLimitNs } from './series-columns.ts';
+export { labelBits, type SeriesLabels } from './series-labels.ts';
 
-/** Spans that start in this time before or after the block time are near. Others have a wrong clock, or were delayed. */
-export const nearMs = { before: 600_000, after: 60_000 } as const;
+/**
+ * A span is "near" if it starts within this range of the block time. All others are "far": they were delayed or come
+ * from a skewed clock.
+ */
+export const nearRangeMs = { before: 600_000, after: 60_000 } as const;
 
-/** Flags of an attribute name: the bits of `valueTypes`, and this one. */
-export const manyValues = 0x80;
+/**
+ * Set in an attribute name's flags, next to the `valueTypes` bits, if the filter does not index the attribute by
+ * service.
+ */
+export const highCardinalityFlag = 0x80;
 
-/** ms since the Unix epoch, both ends included. None if `min > max`. */
+/** An inclusive range in milliseconds since the Unix epoch. Empty if `min > max`. */
 export interface TimeRange {
   readonly min: number;
   readonly max: number;
 }
-export const noTime: TimeRange = { min: Infinity, max: -Infinity };
+export const emptyTimeRange: TimeRange = { min: Infinity, max: -Infinity };
 
-/** A range as two numbers to store. No time is stored as the range from 1 to 0. */
-export const endsOf = ({ min, max }: TimeRange): [number, number] => (min > max ? [1, 0] : [min, max]);
-export const rangeOf = (min: number, max: number): TimeRange => (min > max ? noTime : { min, max });
+/** Returns the two numbers to store for a range. The empty range is stored as 1, 0. */
+export const toStoredRange = ({ min, max }: TimeRange): [number, number] => (min > max ? [1, 0] : [min, max]);
+export const fromStoredRange = (min: number, max: number): TimeRange => (min > max ? emptyTimeRange : { min, max });
 
-/** What a summary says, except for the filter. */
+/** The decoded contents of a summary, except for its filter. */
 export interface SummaryColumns extends SeriesColumns {
-  /** When its spans start: those near the block time, and all others. */
+  /** The range of span start times near the block time, and the range of all others. */
   readonly near: TimeRange;
   readonly far: TimeRange;
-  /** The names of services and operations, at most `nameBytesMax` bytes of each. */
-  readonly texts: StringColumn;
-  /** The names of attributes. */
+  /** Service and operation names, each truncated to `maxNameBytes`. */
+  readonly strings: StringColumn;
+  /** Attribute names. */
   readonly names: StringColumn;
-  /** Per name: the types of its values, and `manyValues` if the filter does not keep them by service. */
+  /** Per attribute name: the `valueTypes` bits of its values, and `highCardinalityFlag`. */
   readonly nameFlags: Uint8Array;
-  /** There are more attribute names than those. */
+  /** Whether the block has attribute names that are not in `names`. */
   readonly hasMoreNames: boolean;
 }
 
-/** The labels of a series; null for any labels. */
-export function labelsOf({ texts, service, operation, bits }: SummaryColumns, series: number): Labels | null {
+/** Returns the labels of a series, or null for the catch-all series, whose spans may have any labels. */
+export function getSeriesLabels(
+  { strings, service, operation, bits }: SummaryColumns,
+  series: number,
+): SeriesLabels | null {
   if (series === 0) return null;
   return {
-    ...labelsIn(bits[series] as number),
-    service: texts.stringAt(service[series] as number),
-    operation: texts.stringAt(operation[series] as number),
+    ...decodeLabelBits(bits[series] as number),
+    service: strings.stringAt(service[series] as number),
+    operation: strings.stringAt(operation[series] as number),
   };
 }
 
 /**
- * The format of the table. 1: per series, how many spans took how long. 2: the same per row, which is a series and a minute, and
- * versions and called addresses tell series apart, too.
+ * The table format. Format 1 has a duration histogram per series. Format 2 has one per series and minute, and also
+ * distinguishes series by service version and called address.
  */
 export type SummaryFormat = 1 | 2;
 
-/** The format that every node of a cluster with this format level can read. */
-export const summaryFormatAt = (formatLevel: number): SummaryFormat => (formatLevel >= formatLevelOfRollups ? 2 : 1);
+/** Returns the latest format that all nodes can read at this format level. */
+export const getSummaryFormat = (formatLevel: number): SummaryFormat => (formatLevel >= formatLevelOfRollups ? 2 : 1);
 
 export class BlockSummary {
   readonly format: SummaryFormat;
-  /** All but the filter, as `writeTable` wrote it. */
+  /** Everything except the filter, as encoded by `writeTable`. */
   readonly table: Uint8Array;
   readonly filter: FilterBytes;
-  #contents: Contents | null = null;
+  #contents: ParsedTable | null = null;
 
   constructor(format: SummaryFormat, table: Uint8Array, filter: FilterBytes) {
     this.format = format;
@@ -87,36 +96,36 @@ export class BlockSummary {
     this.filter = filter;
   }
 
-  /** The clock of its node when it sealed the block. */
+  /** The wall-clock time at which the block was sealed. */
   get blockTimeMs(): number {
     return getUint64(toDataView(this.table), 0);
   }
 
-  get #read(): Contents {
+  get #parsed(): ParsedTable {
     this.#contents ??= readTable(this.table, this.format);
     return this.#contents;
   }
 
-  /** Throws `DamagedError`. */
+  /** Throws `CorruptionError`. */
   get columns(): SummaryColumns {
-    return this.#read.columns;
+    return this.#parsed.columns;
   }
 
-  /** How many spans each of its series has. Throws `DamagedError`. */
-  get spans(): Uint32Array {
-    return this.#read.spans();
+  /** The number of spans in each series. Throws `CorruptionError`. */
+  get spanCounts(): Uint32Array {
+    return this.#parsed.countSpans();
   }
 
-  /** Its spans by minute; null: the summary has format 1. Throws `DamagedError`. */
-  get rows(): BlockRollups | null {
-    return this.#read.rows;
+  /** Span counts per minute, or null in format 1. Throws `CorruptionError`. */
+  get rollups(): BlockRollups | null {
+    return this.#parsed.rollups;
   }
 }
 
-interface Contents {
+interface ParsedTable {
   readonly columns: SummaryColumns;
-  readonly rows: BlockRollups | null;
-  readonly spans: () => Uint32Array;
+  readonly rollups: BlockRollups | null;
+  readonly countSpans: () => Uint32Array;
 }
 
 /** See value-filter.ts. */
@@ -126,70 +135,73 @@ export interface FilterBytes {
   readonly bytes: Uint8Array;
 }
 
-export const newestFormat: SummaryFormat = 2;
+export const latestSummaryFormat: SummaryFormat = 2;
 const headBytes = 1 + 4;
-const where = 'the summary of a block';
+const location = 'the summary of a block';
 
-/** What a table is made of. */
+/** The input of `writeTable`. */
 export interface TableSource {
   readonly blockTimeMs: number;
   readonly near: TimeRange;
   readonly far: TimeRange;
-  /** Writes the series, which each format does in its own way: `writeSeries` or `writeRowColumns`. */
+  /** Writes the format-specific series columns, using `writeSeries` or `writeRollupColumns`. */
   readonly writeSeries: (table: ByteWriter) => void;
-  readonly texts: Texts;
-  readonly names: Texts;
+  readonly strings: StringTable;
+  readonly names: StringTable;
   readonly nameFlags: Uint8Array;
   readonly hasMoreNames: boolean;
 }
 
-interface Texts {
+interface StringTable {
   readonly size: number;
-  /** Writes them like `ByteWriter.texts`. */
+  /** Writes the strings in the layout of `ByteWriter.strings`. */
   writeTo(writer: ByteWriter): void;
 }
 
-/** Writes a table as `sectionTags.summary` has it: by columns, because equal things side by side compress better. */
+/**
+ * Encodes the table described at `sectionTags.summary`. The layout is columnar, because adjacent similar values
+ * compress better.
+ */
 export function writeTable(source: TableSource): Uint8Array {
   const table = new ByteWriter();
   const times = Buffer.allocUnsafe(5 * 8);
-  const ends = [source.blockTimeMs, ...endsOf(source.near), ...endsOf(source.far)];
+  const timestamps = [source.blockTimeMs, ...toStoredRange(source.near), ...toStoredRange(source.far)];
   const view = toDataView(times);
-  for (const [at, ms] of ends.entries()) setUint64(view, 8 * at, ms);
+  for (const [i, ms] of timestamps.entries()) setUint64(view, 8 * i, ms);
   table.put(times);
   source.writeSeries(table);
-  source.texts.writeTo(table);
+  source.strings.writeTo(table);
   source.names.writeTo(table);
   table.put(source.nameFlags.subarray(0, source.names.size));
   table.byte(Number(source.hasMoreNames));
   return table.bytes;
 }
 
-function readTable(table: Uint8Array, format: SummaryFormat): Contents {
+function readTable(table: Uint8Array, format: SummaryFormat): ParsedTable {
   const reader = new VarintReader(table);
   const times = toDataView(reader.take(5 * 8));
-  const time = (at: number): number => (reader.ok ? getUint64(times, 8 * at) : 0);
+  const time = (i: number): number => (reader.ok ? getUint64(times, 8 * i) : 0);
   const stored =
     format === 1
       ? { counted: readSeries(reader), rows: null }
-      : { counted: null, rows: readRowColumns(reader, time(0)) };
-  const texts = reader.stringColumn();
+      : { counted: null, rows: readRollupColumns(reader, time(0)) };
+  const strings = reader.stringColumn();
   const names = reader.stringColumn();
   const nameFlags = reader.take(names.length);
   const hasMoreNames = reader.byte() !== 0;
-  if (!reader.ok || !reader.atEnd) throw new CorruptionError(where, 'its columns do not fill it');
-  const [near, far] = [rangeOf(time(1), time(2)), rangeOf(time(3), time(4))];
-  if (stored.rows !== null) checkRowColumns(stored.rows, texts.length, where);
-  const { series, spans } = stored.rows === null ? stored.counted : searchedSeries(stored.rows);
+  if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'its columns do not fill it');
+  const [near, far] = [fromStoredRange(time(1), time(2)), fromStoredRange(time(3), time(4))];
+  if (stored.rows !== null) validateRollupColumns(stored.rows, strings.length, location);
+  const { series, countSpans } = stored.rows === null ? stored.counted : toSearchSeries(stored.rows);
   const { service, operation } = series;
-  for (let at = 1; at < service.length; at += 1)
-    if (Math.max(service[at] as number, operation[at] as number) >= texts.length)
-      throw new CorruptionError(where, 'its series have names that are not there');
-  const columns = { near, far, texts, ...series, names, nameFlags, hasMoreNames };
-  return { columns, rows: stored.rows === null ? null : new BlockRollups(stored.rows, texts), spans };
+  for (let i = 1; i < service.length; i += 1)
+    if (Math.max(service[i] as number, operation[i] as number) >= strings.length)
+      throw new CorruptionError(location, 'its series have names that are not there');
+  const columns = { near, far, strings, ...series, names, nameFlags, hasMoreNames };
+  return { columns, rollups: stored.rows === null ? null : new BlockRollups(stored.rows, strings), countSpans };
 }
 
-/** The two sections of a summary, as `sectionTags` has them. */
+/** Encodes a summary as its two directory sections. */
 export function encodeSummary(
   { format, table, filter }: BlockSummary,
   codec: Codec,
@@ -209,19 +221,20 @@ export function encodeSummary(
 }
 
 /**
- * Opens both sections, and copies what it keeps. Throws `DamagedError` or `UnsupportedFormatError`. The columns are read when
- * somebody asks for them: the index reads those of several blocks in a row, which takes less time.
+ * Decodes both sections into copies. Throws `CorruptionError` or `UnsupportedFormatError`. The columns are parsed
+ * lazily, because the index parses several blocks in a batch, which is faster.
  */
 export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Codec): BlockSummary {
   const version = table[0];
-  if (version !== undefined && version > newestFormat) throw new UnsupportedFormatError(where, `format ${version}`);
+  if (version !== undefined && version > latestSummaryFormat)
+    throw new UnsupportedFormatError(location, `format ${version}`);
   if (table.length <= headBytes || filter.length <= 4 || (filter.length - 4) % filterShards !== 0)
-    throw new CorruptionError(where, 'it is cut');
+    throw new CorruptionError(location, 'it is cut');
   let raw: Uint8Array;
   try {
     raw = codec.decompress(table.subarray(headBytes), toDataView(table).getUint32(1));
   } catch (error) {
-    throw new CorruptionError(where, 'it cannot be decompressed', { cause: error });
+    throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
   }
   return new BlockSummary(version === 2 ? 2 : 1, raw, {
     salt: toDataView(filter).getInt32(0),
@@ -230,44 +243,54 @@ export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Code
 }
 
 /**
- * The series of a block as searches know them. Versions and called addresses do not tell them apart, so both formats of a summary
- * say the same of the same spans. Only of a block with too many series, format 2 says more: of which service its others are.
+ * Merges the series that differ only in version or called address, which searches ignore. Both summary formats
+ * therefore give the same result for the same spans, except that format 2 keeps the service of overflow series.
  */
-function searchedSeries(columns: RowColumns): CountedSeries {
-  const { numbers, count } = numbered(columns);
+function toSearchSeries(columns: SummaryRollupColumns): SeriesWithCounts {
+  const { searchIds, count } = assignSearchIds(columns);
   const [service, operation] = [new Uint32Array(count), new Uint32Array(count)];
   const [bits, longest, frames] = [new Uint8Array(count), new Uint8Array(count), new Uint8Array(count)];
-  for (let series = 0; series < numbers.length; series += 1) {
-    const number = numbers[series] as number;
-    service[number] = columns.placeService[columns.place[series] as number] ?? 0;
-    operation[number] = columns.operation[series] as number;
-    bits[number] = (columns.bits[series] as number) & searchedBits;
-    longest[number] = Math.max(longest[number] as number, columns.longest[series] as number);
-    frames[number] = (frames[number] as number) | (columns.frames[series] as number);
+  for (let series = 0; series < searchIds.length; series += 1) {
+    const searchId = searchIds[series] as number;
+    service[searchId] = columns.deploymentService[columns.deployment[series] as number] ?? 0;
+    operation[searchId] = columns.operation[series] as number;
+    bits[searchId] = (columns.bits[series] as number) & searchLabelMask;
+    longest[searchId] = Math.max(longest[searchId] as number, columns.longest[series] as number);
+    frames[searchId] = (frames[searchId] as number) | (columns.frames[series] as number);
   }
-  return { series: { service, operation, bits, longest, frames }, spans: () => spansOf(columns, numbers, count) };
+  return {
+    series: { service, operation, bits, longest, frames },
+    countSpans: () => countSeriesSpans(columns, searchIds, count),
+  };
 }
 
-function spansOf({ series, bucketsEnd, counts }: RowColumns, numbers: Uint32Array, count: number): Uint32Array {
+function countSeriesSpans(
+  { series, bucketsEnd, counts }: SummaryRollupColumns,
+  searchIds: Uint32Array,
+  count: number,
+): Uint32Array {
   const spans = new Uint32Array(count);
-  for (let row = 0, at = 0; row < series.length; row += 1) {
-    const number = numbers[series[row] as number] as number;
-    for (; at < (bucketsEnd[row] as number); at += 1)
-      spans[number] = (spans[number] as number) + (counts[at] as number);
+  for (let row = 0, i = 0; row < series.length; row += 1) {
+    const searchId = searchIds[series[row] as number] as number;
+    for (; i < (bucketsEnd[row] as number); i += 1)
+      spans[searchId] = (spans[searchId] as number) + (counts[i] as number);
   }
   return spans;
 }
 
-const searchedBits = (1 << labelBits.others) - 1;
+const searchLabelMask = (1 << labelBits.overflow) - 1;
 
-/** By series of the block: its number for searches. `count`: how many of these there are. */
-function numbered({ place, placeService, operation, bits }: RowColumns): { numbers: Uint32Array; count: number } {
-  const known = new PairTable();
-  const numbers = new Uint32Array(place.length);
-  for (let series = 1; series < numbers.length; series += 1) {
-    // A block has less than 2^22 texts.
-    const label = (operation[series] as number) * 2 ** 7 + ((bits[series] as number) & searchedBits);
-    numbers[series] = known.add(placeService[place[series] as number] as number, label) + 1;
+/** Maps each series of the block to its search series. `count` is the number of search series. */
+function assignSearchIds({ deployment, deploymentService, operation, bits }: SummaryRollupColumns): {
+  searchIds: Uint32Array;
+  count: number;
+} {
+  const pairs = new PairTable();
+  const searchIds = new Uint32Array(deployment.length);
+  for (let series = 1; series < searchIds.length; series += 1) {
+    // A block has fewer than 2^22 strings, so this fits into 32 bits.
+    const label = (operation[series] as number) * 2 ** 7 + ((bits[series] as number) & searchLabelMask);
+    searchIds[series] = pairs.add(deploymentService[deployment[series] as number] as number, label) + 1;
   }
-  return { numbers, count: known.size + 1 };
+  return { searchIds, count: pairs.size + 1 };
 }

@@ -1,9 +1,9 @@
 /**
- * Short fingerprints of trace ids, for directories and postings (rules C5, F2). Two traces may share a fingerprint.
- * Then a reader opens a slice too many, and the trace ids in its spans decide. All 16 bytes of an id take part, because
- * 64-bit ids come padded with zeros.
+ * 48-bit fingerprints of trace IDs, used in block directories and postings (rules C5, F2). Two traces can share a
+ * fingerprint. A collision only costs a reader an extra slice, because it then compares the full IDs in the spans. All
+ * 16 bytes of an ID are hashed, because 64-bit IDs are padded with zeros.
  *
- * 48 bits, as a plain number: exact as a double, fast as a key, well mixed in its low bits.
+ * A fingerprint is a plain number: it is exact as a double, fast as a map key, and well mixed in its low bits.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { toDataView } from '../record.ts';
@@ -11,49 +11,52 @@ import { toDataView } from '../record.ts';
 declare const brand: unique symbol;
 export type Fingerprint = number & { readonly [brand]: 'Fingerprint' };
 
-/** Bytes of a fingerprint where it is stored. */
+/** The stored size of a fingerprint. */
 export const fingerprintBytes = 6;
 
-/** The fingerprint of the 16 bytes of `bytes` from `at` on. */
-export function computeFingerprint(bytes: Uint8Array, at = 0): Fingerprint {
-  return fingerprintAt(toDataView(bytes), at);
+/** Returns the fingerprint of the 16-byte ID at `offset`. */
+export function computeFingerprint(bytes: Uint8Array, offset = 0): Fingerprint {
+  return computeFingerprintAt(toDataView(bytes), offset);
 }
 
-/** The same for many ids of one buffer. */
-export function fingerprintAt(view: DataView, at: number): Fingerprint {
+/** Like `computeFingerprint`, but reuses one view for the many IDs in a buffer. */
+export function computeFingerprintAt(view: DataView, offset: number): Fingerprint {
   let low = 0x2545f491;
   let high = 0x6c078965;
-  for (let offset = at; offset < at + traceIdBytes; offset += 4) {
-    const word = view.getInt32(offset);
+  for (let wordOffset = offset; wordOffset < offset + traceIdBytes; wordOffset += 4) {
+    const word = view.getInt32(wordOffset);
     low = Math.imul(low ^ Math.imul(word, 0xcc9e2d51), 0x1b873593);
     low ^= low >>> 15;
     high = Math.imul(high ^ Math.imul(word ^ (word >>> 16), 0x85ebca6b), 0xc2b2ae35);
     high ^= high >>> 13;
   }
-  return ((mixed(high) >>> 16) * 0x1_0000_0000 + mixed(low)) as Fingerprint;
+  return ((mix32(high) >>> 16) * 0x1_0000_0000 + mix32(low)) as Fingerprint;
 }
 
-/** Spreads every bit of a 32-bit number over all of them (the finalizer of MurmurHash3). */
-export function mixed(value: number): number {
+/** The 32-bit finalizer of MurmurHash3. */
+export function mix32(value: number): number {
   let bits = value;
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35);
   return (bits ^ (bits >>> 16)) >>> 0;
 }
 
-export function writeFingerprint(target: DataView, at: number, fingerprint: Fingerprint): void {
-  target.setUint16(at, fingerprint / 0x1_0000_0000);
-  target.setUint32(at + 2, fingerprint % 0x1_0000_0000);
+export function writeFingerprint(target: DataView, offset: number, fingerprint: Fingerprint): void {
+  target.setUint16(offset, fingerprint / 0x1_0000_0000);
+  target.setUint32(offset + 2, fingerprint % 0x1_0000_0000);
 }
 
-export function readFingerprint(source: DataView, at: number): Fingerprint {
-  return (source.getUint16(at) * 0x1_0000_0000 + source.getUint32(at + 2)) as Fingerprint;
+export function readFingerprint(source: DataView, offset: number): Fingerprint {
+  return (source.getUint16(offset) * 0x1_0000_0000 + source.getUint32(offset + 2)) as Fingerprint;
 }
 
-/** Numbers fingerprints 0, 1, 2... in the order they come in. An open-addressing table: no object per fingerprint. */
+/**
+ * Assigns dense IDs to fingerprints in insertion order. An open-addressing hash table with linear probing and no object
+ * per key.
+ */
 export class FingerprintTable {
   #keys = new Float64Array(64);
-  /** Number + 1 of the fingerprint in each slot, 0 for none; at most half of the slots are taken. */
+  /** Each slot holds an ID plus one, or 0 if it is empty. The load factor is at most 0.5. */
   #slots = new Int32Array(128);
   #size = 0;
 
@@ -61,47 +64,50 @@ export class FingerprintTable {
     return this.#size;
   }
 
-  /** Forgets all, and keeps its memory. */
+  /** Removes all fingerprints and keeps the allocated memory. */
   clear(): void {
     this.#slots.fill(0);
     this.#size = 0;
   }
 
-  /** Forgets all but the first `size`. The newest goes first, so no search for an older one meets an empty slot. */
+  /**
+   * Removes all but the first `size` fingerprints. Removing the newest first keeps the probe sequences of older ones
+   * intact.
+   */
   truncate(size: number): void {
-    for (; this.#size > size; this.#size -= 1) this.#slots[this.#slotOf(this.at(this.#size - 1))] = 0;
+    for (; this.#size > size; this.#size -= 1) this.#slots[this.#findSlot(this.at(this.#size - 1))] = 0;
   }
 
-  /** The fingerprint with this number. */
-  at(number: number): Fingerprint {
-    if (number >= this.#size) throw new RangeError(`there is no fingerprint ${number}`);
-    return this.#keys[number] as Fingerprint;
+  /** Returns the fingerprint with this ID. */
+  at(id: number): Fingerprint {
+    if (id >= this.#size) throw new RangeError(`there is no fingerprint ${id}`);
+    return this.#keys[id] as Fingerprint;
   }
 
-  /** The number of the fingerprint, or -1. */
+  /** Returns the ID of the fingerprint, or -1. */
   find(fingerprint: Fingerprint): number {
-    return (this.#slots[this.#slotOf(fingerprint)] as number) - 1;
+    return (this.#slots[this.#findSlot(fingerprint)] as number) - 1;
   }
 
-  /** The number of the fingerprint. A new fingerprint gets the next number, and `size` grows. */
+  /** Returns the ID of the fingerprint, assigning the next one if it is new. */
   add(fingerprint: Fingerprint): number {
-    const slot = this.#slotOf(fingerprint);
-    const found = this.#slots[slot] as number;
-    if (found !== 0) return found - 1;
-    const number = this.#size;
-    this.#keys[number] = fingerprint;
-    this.#slots[slot] = number + 1;
-    this.#size = number + 1;
+    const slot = this.#findSlot(fingerprint);
+    const existing = this.#slots[slot] as number;
+    if (existing !== 0) return existing - 1;
+    const id = this.#size;
+    this.#keys[id] = fingerprint;
+    this.#slots[slot] = id + 1;
+    this.#size = id + 1;
     if (this.#size === this.#keys.length) this.#grow();
-    return number;
+    return id;
   }
 
-  #slotOf(fingerprint: Fingerprint): number {
+  #findSlot(fingerprint: Fingerprint): number {
     const mask = this.#slots.length - 1;
     let slot = fingerprint & mask;
     for (;;) {
-      const number = this.#slots[slot] as number;
-      if (number === 0 || this.#keys[number - 1] === fingerprint) return slot;
+      const id = this.#slots[slot] as number;
+      if (id === 0 || this.#keys[id - 1] === fingerprint) return slot;
       slot = (slot + 1) & mask;
     }
   }
@@ -111,8 +117,8 @@ export class FingerprintTable {
     keys.set(this.#keys);
     this.#keys = keys;
     this.#slots = new Int32Array(keys.length * 2);
-    for (let number = 0; number < this.#size; number += 1) {
-      this.#slots[this.#slotOf(keys[number] as Fingerprint)] = number + 1;
+    for (let id = 0; id < this.#size; id += 1) {
+      this.#slots[this.#findSlot(keys[id] as Fingerprint)] = id + 1;
     }
   }
 }

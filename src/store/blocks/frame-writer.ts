@@ -1,9 +1,10 @@
 /**
- * Fills frames with slices, compresses each full frame, and keeps the lists of both for the directory.
+ * Packs slices into frames, compresses each full frame, and collects the frame and slice lists for the block directory.
  *
- * Frame: slices, one after the other. Slice: its spans, each as scope number varint, length varint, bytes.
- * The last frame ends with the scopes of the block, each as two byte strings with a length. It holds slices, too, only
- * if it stays small, or is the only frame. So a lookup opens the frame of its trace and one with the scopes.
+ * A frame is a sequence of slices. A slice is a sequence of spans, each stored as a scope ID varint, a length varint
+ * and the span's bytes. The last frame ends with the block's scopes, each stored as two length-prefixed byte strings.
+ * That frame also holds slices only if it stays small or is the only frame. A lookup therefore decompresses the frame
+ * with its trace and the one with the scopes.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -18,53 +19,53 @@ export interface ClosedFrame {
 
 export class FrameWriter {
   readonly closed: ClosedFrame[] = [];
-  /** Per slice, in the order of the frames: the number of its trace, and its raw bytes. */
+  /** Per slice, in frame order: the ID of its trace in the block's `FingerprintTable`, and its raw size. */
   readonly sliceTraces: number[] = [];
   readonly sliceLengths: number[] = [];
   readonly #codec: Codec;
   readonly #onFrame: ((raw: Uint8Array, end: number) => void) | undefined;
   readonly #bytesTarget: number;
   #raw: Buffer;
-  #at = 0;
+  #offset = 0;
   #sliceStart = 0;
   #slices = 0;
 
   /**
-   * `room` holds the frame that is being filled. Nothing else may use it until the last frame is closed. `onFrame` sees the
-   * slices of each frame, raw[0, end), before they are compressed.
+   * `buffer` holds the current frame, and must not be used elsewhere until the last frame is closed. `onFrame` receives
+   * the slices of each frame, raw[0, end), before compression.
    */
-  constructor(codec: Codec, bytesTarget: number, room: Buffer, onFrame?: (raw: Uint8Array, end: number) => void) {
+  constructor(codec: Codec, bytesTarget: number, buffer: Buffer, onFrame?: (raw: Uint8Array, end: number) => void) {
     this.#onFrame = onFrame;
     this.#codec = codec;
     this.#bytesTarget = bytesTarget;
-    this.#raw = room;
+    this.#raw = buffer;
   }
 
-  get rawBytesClosed(): number {
+  get closedRawBytes(): number {
     return this.closed.reduce((sum, { rawBytes }) => sum + rawBytes, 0);
   }
-  /** Bytes of the slice being written. */
+  /** The size of the current slice so far. */
   get sliceBytes(): number {
-    return this.#at - this.#sliceStart;
+    return this.#offset - this.#sliceStart;
   }
 
   wouldExceed(bytes: number): boolean {
-    return this.#at + bytes > this.#bytesTarget;
+    return this.#offset + bytes > this.#bytesTarget;
   }
 
-  /** Closes the current frame when a slice of `bytes` does not fit into it. Returns whether it did. */
-  makeRoom(bytes: number): boolean {
-    if (this.#at === 0 || !this.wouldExceed(bytes)) return false;
+  /** Closes the current frame if a slice of this size does not fit. Returns whether the frame was closed. */
+  closeIfFull(bytes: number): boolean {
+    if (this.#offset === 0 || !this.wouldExceed(bytes)) return false;
     this.close();
     return true;
   }
 
-  /** Adds the span source[start, end) to the slice. */
+  /** Appends the span in source[start, end) to the current slice. */
   span(scope: number, source: Buffer, start: number, end: number): void {
     this.#reserve(varintBytes(scope) + varintBytes(end - start) + end - start);
-    this.#at = writeVarint(this.#raw, this.#at, scope);
-    this.#at = writeVarint(this.#raw, this.#at, end - start);
-    this.#at += source.copy(this.#raw, this.#at, start, end);
+    this.#offset = writeVarint(this.#raw, this.#offset, scope);
+    this.#offset = writeVarint(this.#raw, this.#offset, end - start);
+    this.#offset += source.copy(this.#raw, this.#offset, start, end);
   }
 
   endSlice(trace: number): void {
@@ -72,45 +73,46 @@ export class FrameWriter {
     this.sliceTraces.push(trace);
     this.sliceLengths.push(this.sliceBytes);
     this.#slices += 1;
-    this.#sliceStart = this.#at;
+    this.#sliceStart = this.#offset;
   }
 
-  /** Closes the frame. Its slices end at `slicesEnd`. */
-  close(slicesEnd = this.#at): void {
+  /** Compresses the current frame, whose slices end at `slicesEnd`, and starts a new one. */
+  close(slicesEnd = this.#offset): void {
     invariant(this.sliceBytes === 0, 'a slice lies in one frame');
     this.#onFrame?.(this.#raw, slicesEnd);
-    const raw = this.#raw.subarray(0, this.#at);
+    const raw = this.#raw.subarray(0, this.#offset);
     this.closed.push({ rawBytes: raw.length, compressed: this.#codec.compress(raw), slices: this.#slices });
-    this.#at = 0;
+    this.#offset = 0;
     this.#sliceStart = 0;
     this.#slices = 0;
   }
 
-  /** Closes the last frame, with the scopes. */
+  /** Appends the scopes and closes the last frame. */
   finish(scopes: readonly Scope[]): void {
-    const sharedBytes = scopes.reduce(
+    const totalScopeBytes = scopes.reduce(
       (sum, { resourceBytes, scopeBytes }) => sum + resourceBytes.length + scopeBytes.length,
       0,
     );
-    if (this.#at > 0 && this.closed.length > 0 && this.#at + sharedBytes > this.#bytesTarget / 2) this.close();
-    const slicesEnd = this.#at;
-    const shared = encodeScopes(scopes);
-    this.#reserve(shared.length);
-    this.#raw.set(shared, this.#at);
-    this.#at += shared.length;
-    this.#sliceStart = this.#at;
+    if (this.#offset > 0 && this.closed.length > 0 && this.#offset + totalScopeBytes > this.#bytesTarget / 2)
+      this.close();
+    const slicesEnd = this.#offset;
+    const encodedScopes = encodeScopes(scopes);
+    this.#reserve(encodedScopes.length);
+    this.#raw.set(encodedScopes, this.#offset);
+    this.#offset += encodedScopes.length;
+    this.#sliceStart = this.#offset;
     this.close(slicesEnd);
   }
 
   #reserve(bytes: number): void {
-    if (this.#at + bytes <= this.#raw.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.max(this.#at + bytes, 2 * this.#raw.length));
-    this.#raw.copy(larger, 0, 0, this.#at);
+    if (this.#offset + bytes <= this.#raw.length) return;
+    const larger = Buffer.allocUnsafeSlow(Math.max(this.#offset + bytes, 2 * this.#raw.length));
+    this.#raw.copy(larger, 0, 0, this.#offset);
     this.#raw = larger;
   }
 }
 
-/** What the last frame ends with. */
+/** Encodes the scopes as they are stored at the end of the last frame. */
 export function encodeScopes(scopes: readonly Scope[]): Uint8Array {
   const writer = new ByteWriter();
   for (const { resourceBytes, scopeBytes } of scopes)

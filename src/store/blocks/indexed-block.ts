@@ -1,38 +1,43 @@
-/** What the index takes from an entry of the log. */
+/** The data that the index extracts from a log entry. */
 import type { Codec } from '../../platform/codec.ts';
 import type { Entry } from '../../raft/types.ts';
 import { BlockReader } from './block-reader.ts';
 import type { BlockSummary } from './block-summary.ts';
 import type { Fingerprint } from './fingerprint.ts';
-import type { Summarizer } from './summariser.ts';
+import type { Summarizer } from './summarizer.ts';
 
 export interface IndexedBlock {
-  /** The traces in the block. One may come more than once. */
+  /** The block's traces, possibly with duplicates. */
   readonly fingerprints: Iterable<Fingerprint>;
-  /** null: the entry is no block. unknown: making the summary would take too long now. */
+  /** Null if the entry is not a block, or 'unknown' if computing the summary now would take too long. */
   readonly summary: BlockSummary | 'unknown' | null;
-  /** See `encodeExports`; absent: it names none. */
+  /** See `encodeExports`. Absent if the block lists no exports. */
   readonly exportList?: Uint8Array;
 }
 
-/** An entry that is no block. */
-export const noBlock: IndexedBlock = { fingerprints: [], summary: null };
+export const nonBlockEntry: IndexedBlock = { fingerprints: [], summary: null };
 
 export interface IndexingOptions {
   readonly codec: Codec;
-  readonly summariser: Summarizer;
-  /** Summarises every block, however long that takes. Otherwise only blocks of one frame, which takes 0.1 ms. */
-  readonly whole?: boolean;
+  readonly summarizer: Summarizer;
+  /**
+   * Computes a missing summary regardless of the cost. By default, this is done only for single-frame blocks, which
+   * takes 0.1 ms.
+   */
+  readonly alwaysSummarize?: boolean;
 }
 
-/** Reads a block for the index. Large blocks of versions before 0.3.0 have no summary. */
-export function indexedBlock(entry: Entry, { codec, summariser, whole = false }: IndexingOptions): IndexedBlock {
-  if (entry.kind !== 'block') return noBlock;
+/** Extracts the index data from an entry. Large blocks written before version 0.3.0 have no stored summary. */
+export function readIndexedBlock(
+  entry: Entry,
+  { codec, summarizer, alwaysSummarize = false }: IndexingOptions,
+): IndexedBlock {
+  if (entry.kind !== 'block') return nonBlockEntry;
   const reader = new BlockReader(entry.payload, codec);
-  const isQuick = whole || reader.hasSummary || reader.frameCount === 1;
+  const shouldSummarize = alwaysSummarize || reader.hasSummary || reader.frameCount === 1;
   return {
     fingerprints: reader.fingerprints(),
-    summary: isQuick ? reader.summary(summariser, entry.timeMs) : 'unknown',
+    summary: shouldSummarize ? reader.summary(summarizer, entry.timeMs) : 'unknown',
     exportList: reader.exportList,
   };
 }

@@ -1,27 +1,28 @@
 /**
- * Numbers names 0, 1, 2... in the order they come in. A name is bytes, which are copied once, and a label, which is any 32-bit
- * number. Names are told apart by both halves of their hash, so a known name costs a look at one place in memory.
+ * An interning table that assigns dense IDs to names in insertion order. A name is a byte string, which is copied once,
+ * plus an arbitrary 32-bit label. Names are compared only by their label and 64-bit hash, so looking up an existing
+ * name touches a single location in memory.
  */
 import type { ByteWriter } from '../varint.ts';
 import { toDataView } from '../record.ts';
-import { grown } from './columns.ts';
+import { growColumn } from './columns.ts';
 import { none } from './scope-table.ts';
 
 export class NameTable {
-  readonly #sizeMax: number;
+  readonly #maxSize: number;
   #bytes = new Uint8Array(256);
   #size = 0;
-  /** Where the name begins. It ends where the next one begins. */
-  #at = new Int32Array(16);
+  /** The start of each name in `#bytes`. A name ends where the next one starts. */
+  #offsets = new Int32Array(16);
   #label = new Int32Array(16);
   /**
-   * Four numbers a slot: that of the name + 1, or 0 if the slot is free; both halves of the hash; the label. At most half of the
-   * slots are taken.
+   * Each slot has four integers: the ID plus one (0 if the slot is empty), both halves of the hash, and the label. The
+   * load factor is at most 0.5.
    */
   #slots = new Int32Array(4 * 32);
 
-  constructor(sizeMax = Infinity) {
-    this.#sizeMax = sizeMax;
+  constructor(maxSize = Infinity) {
+    this.#maxSize = maxSize;
   }
 
   get size(): number {
@@ -33,107 +34,110 @@ export class NameTable {
     this.#size = 0;
   }
 
-  lengthOf(number: number): number {
-    return (this.#at[number + 1] as number) - (this.#at[number] as number);
+  getLength(id: number): number {
+    return (this.#offsets[id + 1] as number) - (this.#offsets[id] as number);
   }
 
-  labelOf(number: number): number {
-    return this.#label[number] as number;
+  getLabel(id: number): number {
+    return this.#label[id] as number;
   }
 
-  /** The number of the name in [start, end) of `view`. A new name gets the next number, or `none` if the table is full. */
+  /**
+   * Returns the ID of the name in [start, end) of `view`. A new name gets the next ID, or `none` if the table is full.
+   */
   add(view: DataView, start: number, end: number, label = 0): number {
-    const first = hashOf(view, start, end);
+    const first = hashBytes(view, start, end);
     const second = secondHalf.value;
     const slots = this.#slots;
-    let at = this.#slotOf(first, label);
-    while (slots[at] !== 0) {
-      if (slots[at + 1] === first && slots[at + 2] === second && slots[at + 3] === label)
-        return (slots[at] as number) - 1;
-      at = (at + 4) & (slots.length - 1);
+    let slot = this.#getHomeSlot(first, label);
+    while (slots[slot] !== 0) {
+      if (slots[slot + 1] === first && slots[slot + 2] === second && slots[slot + 3] === label)
+        return (slots[slot] as number) - 1;
+      slot = (slot + 4) & (slots.length - 1);
     }
-    if (this.#size >= this.#sizeMax) return none;
-    const number = this.#insert(view, start, end, label);
-    slots[at] = number + 1;
-    slots[at + 1] = first;
-    slots[at + 2] = second;
-    slots[at + 3] = label;
-    if (this.#size + 1 === this.#at.length) this.#grow();
-    return number;
+    if (this.#size >= this.#maxSize) return none;
+    const id = this.#insert(view, start, end, label);
+    slots[slot] = id + 1;
+    slots[slot + 1] = first;
+    slots[slot + 2] = second;
+    slots[slot + 3] = label;
+    if (this.#size + 1 === this.#offsets.length) this.#grow();
+    return id;
   }
 
-  /** The first slot in which a name may be. */
-  #slotOf(hash: number, label: number): number {
+  /** Returns the slot at which linear probing starts. */
+  #getHomeSlot(hash: number, label: number): number {
     return ((hash ^ Math.imul(label, 0x9e3779b1)) << 2) & (this.#slots.length - 1);
   }
 
-  /** Adds name `number` of another table. */
-  addFrom(names: NameTable, number: number): number {
-    const at = names.#at[number] as number;
-    return this.add(toDataView(names.#bytes), at, at + names.lengthOf(number));
+  /** Adds a name from another table. */
+  addFrom(names: NameTable, id: number): number {
+    const offset = names.#offsets[id] as number;
+    return this.add(toDataView(names.#bytes), offset, offset + names.getLength(id));
   }
 
-  /** Writes all names: their number, their lengths and their bytes. */
+  /** Writes all names in the layout of `ByteWriter.strings`. */
   writeTo(writer: ByteWriter): void {
     writer.varint(this.#size);
-    for (let number = 0; number < this.#size; number += 1) writer.varint(this.lengthOf(number));
-    writer.put(this.#bytes.subarray(0, this.#at[this.#size]));
+    for (let id = 0; id < this.#size; id += 1) writer.varint(this.getLength(id));
+    writer.put(this.#bytes.subarray(0, this.#offsets[this.#size]));
   }
 
   #insert(view: DataView, start: number, end: number, label: number): number {
-    const number = this.#size;
-    const at = this.#at[number] as number;
-    const nameEnd = at + end - start;
+    const id = this.#size;
+    const offset = this.#offsets[id] as number;
+    const nameEnd = offset + end - start;
     if (nameEnd > this.#bytes.length) {
       const larger = new Uint8Array(2 * nameEnd);
       larger.set(this.#bytes);
       this.#bytes = larger;
     }
     const bytes = this.#bytes;
-    for (let to = at, from = start; from < end; to += 1, from += 1) bytes[to] = view.getUint8(from);
-    this.#at[number + 1] = nameEnd;
-    this.#label[number] = label;
-    this.#size = number + 1;
-    return number;
+    for (let to = offset, from = start; from < end; to += 1, from += 1) bytes[to] = view.getUint8(from);
+    this.#offsets[id + 1] = nameEnd;
+    this.#label[id] = label;
+    this.#size = id + 1;
+    return id;
   }
 
   #grow(): void {
-    this.#at = grown(this.#at);
-    this.#label = grown(this.#label);
-    const before = this.#slots;
-    const slots = new Int32Array(2 * before.length);
+    this.#offsets = growColumn(this.#offsets);
+    this.#label = growColumn(this.#label);
+    const oldSlots = this.#slots;
+    const slots = new Int32Array(2 * oldSlots.length);
     this.#slots = slots;
-    for (let from = 0; from < before.length; from += 4) {
-      if (before[from] === 0) continue;
-      let at = this.#slotOf(before[from + 1] as number, before[from + 3] as number);
-      while (slots[at] !== 0) at = (at + 4) & (slots.length - 1);
-      slots.set(before.subarray(from, from + 4), at);
+    for (let from = 0; from < oldSlots.length; from += 4) {
+      if (oldSlots[from] === 0) continue;
+      let slot = this.#getHomeSlot(oldSlots[from + 1] as number, oldSlots[from + 3] as number);
+      while (slots[slot] !== 0) slot = (slot + 4) & (slots.length - 1);
+      slots.set(oldSlots.subarray(from, from + 4), slot);
     }
   }
 }
 
-/** The other half of the last hash, also 32 bits with a sign. */
+/** The second half of the most recent `hashBytes` result, as a signed 32-bit integer. */
 const secondHalf = { value: 0 };
 
-/** 32 bits with a sign. Sets `secondHalf`, too. */
-function hashOf(view: DataView, start: number, end: number): number {
+/** Returns the first half of a 64-bit hash as a signed 32-bit integer, and stores the other half in `secondHalf`. */
+function hashBytes(view: DataView, start: number, end: number): number {
   const last = end - 8;
   let first = 0x3c6ef372 ^ (end - start);
   let second = 0x1b873593;
-  for (let at = start; at < last; at += 8) {
-    first = Math.imul(first ^ view.getInt32(at, true), 0x9e3779b1);
-    second = Math.imul(second ^ view.getInt32(at + 4, true), 0x85ebca6b);
+  for (let offset = start; offset < last; offset += 8) {
+    first = Math.imul(first ^ view.getInt32(offset, true), 0x9e3779b1);
+    second = Math.imul(second ^ view.getInt32(offset + 4, true), 0x85ebca6b);
     first ^= second >>> 15;
     second ^= first >>> 13;
   }
-  // The last eight bytes, some of them perhaps for the second time.
+  // Mix in the last eight bytes, which may overlap the previous ones.
   if (last >= start) {
     first ^= view.getInt32(last, true);
     second ^= view.getInt32(last + 4, true);
   } else if (end - start >= 4) {
     first ^= view.getInt32(start, true);
     second ^= view.getInt32(end - 4, true);
-  } else for (let at = start; at < end; at += 1) first = (first << 8) ^ (first >>> 24) ^ view.getUint8(at);
+  } else
+    for (let offset = start; offset < end; offset += 1) first = (first << 8) ^ (first >>> 24) ^ view.getUint8(offset);
   first = Math.imul(first, 0x9e3779b1);
   second = Math.imul(second ^ (first >>> 15), 0x85ebca6b);
   first = Math.imul(first ^ (second >>> 13), 0xc2b2ae35);

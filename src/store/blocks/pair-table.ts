@@ -1,10 +1,10 @@
 /**
- * Numbers pairs 0, 1, 2... in the order they come in. A pair is two numbers of 32 bits. A Map would need an object or a text for
- * each.
+ * Assigns dense IDs to pairs of 32-bit integers in insertion order. It uses open addressing, because a `Map` would need
+ * an object or a string per key.
  */
-import { grown } from './columns.ts';
+import { growColumn } from './columns.ts';
 
-/** Pairs by number. */
+/** Both columns are indexed by pair ID. */
 export interface Pairs {
   readonly first: Uint32Array;
   readonly second: Uint32Array;
@@ -14,67 +14,67 @@ export class PairTable {
   #size = 0;
   #first: Uint32Array<ArrayBuffer>;
   #second: Uint32Array<ArrayBuffer>;
-  /** The number of a pair + 1, or 0 if the slot is free. At most half of the slots are taken. */
+  /** Each slot holds an ID plus one, or 0 if it is empty. The load factor is at most 0.5. */
   #slots: Uint32Array<ArrayBuffer>;
 
-  readonly #usualSize: number;
+  readonly #typicalSize: number;
 
   /**
-   * `usualSize` is a power of two, at least 32. Many tables stay nearly empty, so a table starts small. Growing costs as
-   * much as filling, so its first growth goes straight to the usual size.
+   * `typicalSize` must be a power of two and at least 32. A table starts small, because many stay nearly empty. Growing
+   * costs as much as filling, so the first resize goes straight to the typical size.
    */
-  constructor(usualSize = 256) {
-    this.#usualSize = usualSize;
-    this.#first = new Uint32Array(usualSize / 32);
-    this.#second = new Uint32Array(usualSize / 32);
-    this.#slots = new Uint32Array(usualSize / 16);
+  constructor(typicalSize = 256) {
+    this.#typicalSize = typicalSize;
+    this.#first = new Uint32Array(typicalSize / 32);
+    this.#second = new Uint32Array(typicalSize / 32);
+    this.#slots = new Uint32Array(typicalSize / 16);
   }
 
   get size(): number {
     return this.#size;
   }
 
-  /** All pairs up to now, as views. Pairs that are added later do not change them. */
+  /** A view of the current pairs, which later additions do not change. */
   get pairs(): Pairs {
     return { first: this.#first.subarray(0, this.#size), second: this.#second.subarray(0, this.#size) };
   }
 
-  /** The number of the pair. A new pair gets the next one. */
+  /** Returns the ID of the pair, assigning the next one if it is new. */
   add(first: number, second: number): number {
     const slots = this.#slots;
     const mask = slots.length - 1;
-    let at = hashOf(first, second) & mask;
-    for (let known = slots[at] as number; known !== 0; known = slots[at] as number) {
-      if (this.#first[known - 1] === first && this.#second[known - 1] === second) return known - 1;
-      at = (at + 1) & mask;
+    let slot = hashPair(first, second) & mask;
+    for (let entry = slots[slot] as number; entry !== 0; entry = slots[slot] as number) {
+      if (this.#first[entry - 1] === first && this.#second[entry - 1] === second) return entry - 1;
+      slot = (slot + 1) & mask;
     }
-    const number = this.#size;
-    if (number === this.#first.length) {
+    const id = this.#size;
+    if (id === this.#first.length) {
       this.#grow();
       return this.add(first, second);
     }
-    this.#first[number] = first;
-    this.#second[number] = second;
-    slots[at] = number + 1;
-    this.#size = number + 1;
-    return number;
+    this.#first[id] = first;
+    this.#second[id] = second;
+    slots[slot] = id + 1;
+    this.#size = id + 1;
+    return id;
   }
 
   #grow(): void {
-    const capacity = Math.max(this.#usualSize, 2 * this.#size);
-    this.#first = grown(this.#first, capacity);
-    this.#second = grown(this.#second, capacity);
+    const capacity = Math.max(this.#typicalSize, 2 * this.#size);
+    this.#first = growColumn(this.#first, capacity);
+    this.#second = growColumn(this.#second, capacity);
     const slots = new Uint32Array(2 * capacity);
-    for (let number = 0; number < this.#size; number += 1) {
-      let at = hashOf(this.#first[number] as number, this.#second[number] as number) & (slots.length - 1);
-      while (slots[at] !== 0) at = (at + 1) & (slots.length - 1);
-      slots[at] = number + 1;
+    for (let id = 0; id < this.#size; id += 1) {
+      let slot = hashPair(this.#first[id] as number, this.#second[id] as number) & (slots.length - 1);
+      while (slots[slot] !== 0) slot = (slot + 1) & (slots.length - 1);
+      slots[slot] = id + 1;
     }
     this.#slots = slots;
   }
 }
 
-function hashOf(first: number, second: number): number {
+function hashPair(first: number, second: number): number {
   const hash = Math.imul(first, 0x9e3779b1) ^ Math.imul(second, 0x85ebca6b);
   return hash ^ (hash >>> 15);
 }

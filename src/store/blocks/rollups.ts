@@ -1,38 +1,44 @@
 /**
- * How many spans started in each minute, by their labels and by how long they took. Blocks say it of themselves from format level 3
- * on, and an index window joins what its blocks say. Everything that is counted over time comes from here, so it agrees with the
- * spans that a search finds.
+ * Rollups count spans by start minute, labels and duration. Blocks store their own rollups from format level 3 on, and
+ * an index window merges those of its blocks. All counts over time are derived from them, so they agree with the spans
+ * that a search returns.
  */
-import type { Labels } from './series-labels.ts';
+import type { SeriesLabels } from './series-labels.ts';
 
 export { toCoarseBucket, toFineBucket, fineBucketCount } from '../../common/duration-buckets.ts';
 
-/** What the spans of a series have in common. */
-export interface RollupLabels extends Labels {
-  /** `service.version`; empty: none. */
+/** The labels that all spans of a series share. */
+export interface RollupLabels extends SeriesLabels {
+  /** The `service.version` attribute, or empty if there is none. */
   readonly version: string;
-  /** What a call went to, or where a message came from: see `readPeerAddress`. Empty: nowhere, or no attribute says it. */
+  /**
+   * The called address: the target of a call or the source of a message. Empty if there is none, or if no attribute
+   * identifies it.
+   */
   readonly to: string;
-  /** A block has too many series: these spans have any operation, version and address. */
-  readonly isOthers: boolean;
+  /**
+   * Whether this series collects the spans that exceeded the block's series limit. Their operation, version and address
+   * are unknown.
+   */
+  readonly isOverflow: boolean;
 }
 
-/** The spans of a series that started in the same minute. */
+/** One rollup row: the spans of a series that started in the same minute. */
 export interface Rollup {
-  /** Since the Unix epoch. */
+  /** Minutes since the Unix epoch. */
   readonly minute: number;
-  /** Its place in `labels`. */
+  /** An index into `Rollups.labels`. */
   readonly series: number;
   /** The longest duration, rounded up. */
   readonly longestUs: number;
-  /** `toFineBucket` of the durations, ascending, and the number of spans in each. */
+  /** A sparse duration histogram: fine bucket numbers in ascending order, and the span count of each. */
   readonly buckets: Uint16Array;
   readonly counts: Uint32Array;
 }
 
 export interface Rollups {
-  /** null: spans with any labels, which are those of services with very long names (long-service.ts). */
+  /** By series. Null marks the catch-all series, which holds the spans of services with very long names. */
   readonly labels: readonly (RollupLabels | null)[];
-  /** A row is only valid until the next one is read. */
+  /** A row is valid only until the next one is read. */
   readonly rows: Iterable<Rollup>;
 }

@@ -1,70 +1,72 @@
 /**
- * The scopes of one block, each once, with its resource. One resource may have thousands of scopes, so its bytes are
- * compared once, and not again for each scope.
+ * Deduplicates the scopes of a block, each with its resource. A resource can have thousands of scopes, so its bytes are
+ * compared only once instead of once per scope.
  */
 import { CorruptionError } from '../storage-errors.ts';
 import { crc32 } from '../../platform/digest.ts';
 
-/** What the walk of an export calls so: all fields of ResourceSpans but its scopes, and of ScopeSpans but its spans. */
+/**
+ * An instrumentation scope with its resource: the encoded fields of ResourceSpans without its scopes, and of ScopeSpans
+ * without its spans.
+ */
 export interface Scope {
-  /** The same object for all scopes of a resource, as the walk gives it. */
+  /** All scopes of a resource in an export share the same object. */
   readonly resourceBytes: Uint8Array;
   readonly scopeBytes: Uint8Array;
 }
 
-/** No number. */
+/** The sentinel for a missing ID. */
 export const none = -1;
 
 interface Resource {
   readonly checksum: number;
-  /** One object for all resources with these bytes. */
+  /** The interned copy, shared by all equal resources. */
   readonly bytes: Uint8Array;
 }
 
 export class ScopeTable {
-  /** By number. Equal resources are one object. */
+  /** Indexed by scope ID. Equal resources share one object. */
   readonly scopes: Scope[] = [];
-  /** The number of one scope by the checksum of its bytes. */
-  readonly #numbers = new Map<number, number>();
+  readonly #idsByChecksum = new Map<number, number>();
   readonly #resources = new Map<number, Resource>();
-  readonly #last: { given: Uint8Array | null; resource: Resource } = {
-    given: null,
+  readonly #last: { input: Uint8Array | null; resource: Resource } = {
+    input: null,
     resource: { checksum: 0, bytes: new Uint8Array(0) },
   };
 
-  /** The number of the scope with these bytes, or `none`. */
+  /** Returns the ID of the scope with these bytes, or `none`. */
   find({ resourceBytes, scopeBytes }: Scope): number {
-    const { checksum, bytes } = this.#resourceOf(resourceBytes);
-    const number = this.#numbers.get(crc32(scopeBytes, checksum));
-    const candidate = number === undefined ? undefined : this.scopes[number];
+    const { checksum, bytes } = this.#internResource(resourceBytes);
+    const id = this.#idsByChecksum.get(crc32(scopeBytes, checksum));
+    const candidate = id === undefined ? undefined : this.scopes[id];
     const isEqual = candidate?.resourceBytes === bytes && Buffer.compare(candidate.scopeBytes, scopeBytes) === 0;
-    return number !== undefined && isEqual ? number : none;
+    return id !== undefined && isEqual ? id : none;
   }
 
-  /** Adds a scope that `find` did not find, and returns its number. */
+  /** Adds a scope that `find` did not find, and returns its ID. */
   add({ resourceBytes, scopeBytes }: Scope): number {
-    const { checksum, bytes } = this.#resourceOf(resourceBytes);
-    const number = this.scopes.push({ resourceBytes: bytes, scopeBytes }) - 1;
-    this.#numbers.set(crc32(scopeBytes, checksum), number);
-    return number;
+    const { checksum, bytes } = this.#internResource(resourceBytes);
+    const id = this.scopes.push({ resourceBytes: bytes, scopeBytes }) - 1;
+    this.#idsByChecksum.set(crc32(scopeBytes, checksum), id);
+    return id;
   }
 
-  #resourceOf(given: Uint8Array): Resource {
-    if (this.#last.given === given) return this.#last.resource;
-    const checksum = crc32(given);
-    const known = this.#resources.get(checksum);
+  #internResource(input: Uint8Array): Resource {
+    if (this.#last.input === input) return this.#last.resource;
+    const checksum = crc32(input);
+    const existing = this.#resources.get(checksum);
     const resource =
-      known !== undefined && Buffer.compare(known.bytes, given) === 0 ? known : { checksum, bytes: given };
-    if (known === undefined) this.#resources.set(checksum, resource);
-    this.#last.given = given;
+      existing !== undefined && Buffer.compare(existing.bytes, input) === 0 ? existing : { checksum, bytes: input };
+    if (existing === undefined) this.#resources.set(checksum, resource);
+    this.#last.input = input;
     this.#last.resource = resource;
     return resource;
   }
 }
 
-/** The scope that a stored span names. Throws `DamagedError` if its block has none of that number. */
-export function scopeAt(scopes: readonly Scope[], number: number): Scope {
-  const scope = scopes[number];
+/** Returns the scope that a stored span refers to. Throws `CorruptionError` if the ID is out of range. */
+export function getScope(scopes: readonly Scope[], id: number): Scope {
+  const scope = scopes[id];
   if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
   return scope;
 }

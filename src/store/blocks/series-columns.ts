@@ -1,50 +1,53 @@
 /**
- * The series of a block, as searches know them: which spans it has, how long they took, and in which frames they are. They are also
- * what the table of a summary in format 1 has (`sectionTags.summary`).
+ * The series of a block as searches use them: their labels, longest durations and frames. This is also the series
+ * layout of a format 1 summary (see `sectionTags.summary`).
  */
 import type { ByteWriter, VarintReader } from '../varint.ts';
 import { durationBuckets } from './summary-numbers.ts';
 
-/** Longest durations are kept in eighths of an octave from 1 us on. This one stands for all longer ones. */
-const longestStepMax = 255;
+/**
+ * Longest durations are quantized logarithmically, with eight steps per doubling from 1 microsecond. The last step is
+ * unbounded.
+ */
+const maxDurationStep = 255;
 
 export interface SeriesColumns {
   /**
-   * Per series: the numbers of its service and its operation in the texts, and its `labelBits`. Series 0 stands for spans with
-   * any labels. It is there if the block has too many series; otherwise it has no frames.
+   * Per series: the string IDs of its service and operation, and its `labelBits`. Series 0 is the catch-all, which is
+   * used if the block has too many series. Otherwise its frame mask is 0.
    */
   readonly service: Uint16Array | Uint32Array;
   readonly operation: Uint16Array | Uint32Array;
   readonly bits: Uint8Array;
-  /** Per series: the highest duration, from `longestStep`. */
+  /** Per series: its longest duration (see `toDurationStep`). */
   readonly longest: Uint8Array;
-  /** Per series: bit n is set if a frame whose number modulo 8 is n has such a span. */
+  /** Per series: a mask in which bit n is set if a frame whose index modulo 8 is n has a span of the series. */
   readonly frames: Uint8Array;
 }
 
-export interface CountedSeries {
+export interface SeriesWithCounts {
   readonly series: SeriesColumns;
-  /** Counts the spans of each series. The index has no use for them. */
-  readonly spans: () => Uint32Array;
+  /** Returns the span count of each series. Computed on demand, because the index does not need it. */
+  readonly countSpans: () => Uint32Array;
 }
 
-/** The step for a duration in ns. Its limit, `longestNs`, is never below the duration. */
-export function longestStep(ns: number): number {
-  return ns <= 1_000 ? 1 : Math.min(longestStepMax, 2 + Math.floor(8 * Math.log2(ns / 1_000)));
+/** Quantizes a duration, rounding up: `getStepLimitNs` of the result is never below `ns`. */
+export function toDurationStep(ns: number): number {
+  return ns <= 1_000 ? 1 : Math.min(maxDurationStep, 2 + Math.floor(8 * Math.log2(ns / 1_000)));
 }
 
-/** By step. A search asks for thousands of them in each index window. */
-const longestByStep = Float64Array.from({ length: longestStepMax + 1 }, (_, step) =>
-  step === longestStepMax ? Infinity : 1_000 * 2 ** ((step - 1) / 8) * 1.000_001,
+/** Precomputed, because a search looks up thousands of steps per index window. */
+const stepLimitsNs = Float64Array.from({ length: maxDurationStep + 1 }, (_, step) =>
+  step === maxDurationStep ? Infinity : 1_000 * 2 ** ((step - 1) / 8) * 1.000_001,
 );
 
-/** The duration in ns that no span of a series with this step exceeds. */
-export const longestNs = (step: number): number => longestByStep[step] as number;
+/** Returns the upper bound on the durations in a step. */
+export const getStepLimitNs = (step: number): number => stepLimitsNs[step] as number;
 
-/** The series of format 1. Series 0 stands for spans with any labels; it has no frames if there are none. */
+/** The input of `writeSeries`, for format 1. Series 0 is the catch-all, whose frame mask is 0 if it has no spans. */
 export interface SeriesSource {
   readonly seriesCount: number;
-  // Per series: the numbers of its two names in `texts`, its `labelBits`, and what `SummaryColumns` has.
+  // Per series, as in `SeriesColumns`, except that the longest duration is not quantized yet.
   readonly service: Uint32Array;
   readonly operation: Uint32Array;
   readonly bits: Uint8Array;
@@ -52,7 +55,7 @@ export interface SeriesSource {
   readonly frames: Uint8Array;
   readonly firstBucket: Uint8Array;
   readonly endBucket: Uint8Array;
-  /** `durationBuckets` numbers per series. */
+  /** `durationBuckets` counts per series. */
   readonly counts: Uint32Array;
 }
 
@@ -62,27 +65,27 @@ export function writeSeries(table: ByteWriter, source: SeriesSource): void {
   for (const column of [source.service, source.operation, source.bits]) table.varints(column);
   const longest = new Uint8Array(seriesCount);
   for (let series = 0; series < seriesCount; series += 1)
-    longest[series] = longestStep(source.longestNs[series] as number);
+    longest[series] = toDurationStep(source.longestNs[series] as number);
   table.put(longest);
   table.put(source.frames);
   table.put(firstBucket);
   table.put(endBucket);
   for (let series = 0; series < seriesCount; series += 1) {
-    const zero = series * durationBuckets;
-    table.varints(counts, zero + (firstBucket[series] as number), zero + (endBucket[series] as number));
+    const countsStart = series * durationBuckets;
+    table.varints(counts, countsStart + (firstBucket[series] as number), countsStart + (endBucket[series] as number));
   }
 }
 
-/** Reads what `writeSeries` wrote. */
-export function readSeries(reader: VarintReader): CountedSeries {
+/** The inverse of `writeSeries`. */
+export function readSeries(reader: VarintReader): SeriesWithCounts {
   const seriesCount = reader.next();
   const [service, operation] = [reader.uint16s(seriesCount), reader.uint16s(seriesCount)];
   const [bits, longest, frames] = [reader.take(seriesCount), reader.take(seriesCount), reader.take(seriesCount)];
   const [firstBucket, endBucket] = [reader.take(seriesCount), reader.take(seriesCount)];
-  // Spans by duration are only for 0.3: in format 2, rows have them.
+  // Only version 0.3 uses the individual buckets, so sum them. Format 2 has its histograms in the rollups.
   const spans = new Uint32Array(endBucket.length);
   for (let series = 0; series < endBucket.length && reader.ok; series += 1)
     for (let bucket = firstBucket[series] as number; bucket < (endBucket[series] as number); bucket += 1)
       spans[series] = (spans[series] as number) + reader.next();
-  return { series: { service, operation, bits, longest, frames }, spans: () => spans };
+  return { series: { service, operation, bits, longest, frames }, countSpans: () => spans };
 }

@@ -1,25 +1,28 @@
-/** What the spans of a series have in common, and the byte that keeps all of it but names. */
+/** The labels of a series, and the byte that packs all of them except the names. */
 import { rootBit, statusBit } from './summary-numbers.ts';
 
-/** Spans of one service that have the same name, kind and status, and are all roots or all not. */
-export interface Labels {
+/**
+ * The spans of a series have the same service, operation, kind and status, and are either all roots or all non-roots.
+ */
+export interface SeriesLabels {
   readonly service: string;
   readonly operation: string;
-  /** `operation` is only the beginning of the name. If it is empty, too, these are spans of any operation. */
-  readonly isCut: boolean;
-  /** SpanKind of OTLP; 7 for every unknown kind. */
+  /**
+   * Whether `operation` is only a prefix of the span name. If that prefix is empty, the spans may have any operation.
+   */
+  readonly isTruncated: boolean;
+  /** The OTLP SpanKind. Unknown kinds map to 7. */
   readonly kind: number;
-  /** Status.code of OTLP; 3 for every unknown code. */
+  /** The OTLP status code. Unknown codes map to 3. */
   readonly status: number;
   readonly isRoot: boolean;
 }
 
-/** Where each label stands in the byte. `others`: only in format 2, see `RollupLabels.isOthers`. */
-export const labelBits = { kind: 0, status: statusBit, root: rootBit, cut: 6, others: 7 } as const;
+/** The bit position of each label. `overflow` exists only in format 2 (see `RollupLabels.isOverflow`). */
+export const labelBits = { kind: 0, status: statusBit, root: rootBit, truncated: 6, overflow: 7 } as const;
 
-/** The labels in a byte. */
-export const labelsIn = (bits: number): Omit<Labels, 'service' | 'operation'> => ({
-  isCut: ((bits >>> labelBits.cut) & 1) === 1,
+export const decodeLabelBits = (bits: number): Omit<SeriesLabels, 'service' | 'operation'> => ({
+  isTruncated: ((bits >>> labelBits.truncated) & 1) === 1,
   kind: (bits >>> labelBits.kind) & 7,
   status: (bits >>> labelBits.status) & 3,
   isRoot: ((bits >>> labelBits.root) & 1) === 1,

@@ -2,26 +2,26 @@ import { CorruptionError } from '../storage-errors.ts';
 import { VarintReader } from '../varint.ts';
 
 /**
- * Goes from span to span through slices of a frame, without an object for each. frame-writer.ts writes their layout, and
- * besides this class only wasm/summarise.ts reads it.
+ * Iterates over the spans in a frame's slices without allocating per span. frame-writer.ts defines the layout, and the
+ * only other reader is wasm/summarise.ts.
  */
 export class SpanCursor {
-  /** The number of the span's scope. */
+  /** The scope ID of the current span. */
   scope = 0;
-  /** The span message is raw[start, end). */
+  /** The current span's message is raw[start, end). */
   start = 0;
   end = 0;
   readonly #reader: VarintReader;
   readonly #slicesEnd: number;
 
-  /** Reads the slices in raw[start, end), which begin with a slice. */
+  /** Reads the slices in raw[start, end). `start` must be at a slice boundary. */
   constructor(raw: Uint8Array, start: number, end: number) {
     this.#reader = new VarintReader(raw);
     this.end = start;
     this.#slicesEnd = end;
   }
 
-  /** Goes to the next span. Returns false after the last one. Throws `DamagedError` if it is cut. */
+  /** Advances to the next span, or returns false at the end. Throws `CorruptionError` if the span is truncated. */
   next(): boolean {
     if (this.end >= this.#slicesEnd) return false;
     const reader = this.#reader;

@@ -1,38 +1,38 @@
 /**
- * The numbers that wasm/summarise.ts shares with the files around it. It is AssemblyScript, so only plain numbers can stand
- * here.
+ * Constants shared between wasm/summarise.ts and its host. AssemblyScript also compiles this file, so it may contain
+ * only plain numbers.
  */
 
-/** Bytes of a name that are kept. */
-export const nameBytesMax = 128;
-/** Durations are counted in buckets: bucket k has those in (2^(k-1), 2^k] ns, bucket 0 those up to 1 ns. */
+/** Longer names are truncated. */
+export const maxNameBytes = 128;
+/** Bucket k counts the durations in (2^(k-1), 2^k] ns, and bucket 0 those up to 1 ns. */
 export const durationBuckets = 65;
-/** The filter keeps an attribute by service if it has at most this many pairs of service and value in the block. */
-export const fewValuesMax = 64;
+/** The filter also indexes an attribute by service if the block has at most this many (service, value) pairs for it. */
+export const maxLowCardinalityPairs = 64;
 
 /**
- * The label of a series: its place times this, and the first six of `labelBits`; 32 bits higher the number of its called address.
- * In format 1, a place is a service, and there are no addresses.
+ * A series label is its deployment ID times this constant, plus the low six `labelBits`. The called address ID is in
+ * the upper 32 bits. In format 1, the service takes the place of the deployment, and there are no addresses.
  */
-export const labelsPerPlace = 64;
+export const labelsPerDeployment = 64;
 export const statusBit = 3;
 export const rootBit = 5;
 
-/** In the place of the number of an address: the service has too many of them in the block. 0: none. */
-export const otherAddress = 0xffff;
-/** In the place of the number of a place: spans with any labels, and others of their service. */
-export const anyPlace = -1;
-export const otherPlace = -2;
-/** Fine buckets of durations (rollups.ts) are numbers of so many bits. */
+/** The address ID used when a service has too many addresses in the block. ID 0 means no address. */
+export const overflowAddress = 0xffff;
+/** Sentinel deployment IDs for the catch-all series and for a service's overflow series. */
+export const anyDeployment = -1;
+export const overflowDeployment = -2;
+/** The width of a fine duration bucket number (see rollups.ts). */
 export const fineBucketBits = 10;
 
-// Bits of `valueTypes`.
-export const textType = 1;
+// The bits of `valueTypes`.
+export const stringType = 1;
 export const integerType = 2;
 export const doubleType = 4;
 export const boolType = 8;
 
-/** Bytes of a name, of an attribute in a rare form, and of a row, in the tables of WebAssembly. */
+/** Entry sizes in the WebAssembly tables of names, non-canonical ("rare") attributes and rollup rows. */
 export const nameEntryBytes = 24;
 export const rareEntryBytes = 12;
 export const rowEntryBytes = 32;

@@ -1,31 +1,29 @@
 /**
- * The filter of a block: a Bloom filter over hashes of its attributes. It has 16 equal shards. The upper four bits of a hash
- * name its shard, so a search reads one shard of each filter. A salt for each block spreads the false answers for one value
- * evenly over all blocks.
+ * A block's Bloom filter over the hashes of its attributes. It is split into 16 equal shards, selected by the top four
+ * bits of the hash, so a search reads only one shard of each filter. A per-block salt makes the false positives for a
+ * value independent across blocks.
  */
-import { mixed } from './fingerprint.ts';
+import { mix32 } from './fingerprint.ts';
 
 export const filterShards = 16;
 const bitsPerHash = 9;
 const probes = 5;
 /** A shard has at most 2^16 bits. */
-const shardBytesMax = 8_192;
-/** Fewer bytes would be full after a few hashes. */
-const shardBytesMin = 4;
+const maxShardBytes = 8_192;
+/** A smaller shard would saturate after a few hashes. */
+const minShardBytes = 4;
 
-/** The shard that `hash` is in. */
-export const filterShardOf = (hash: number): number => hash >>> 28;
+export const getFilterShard = (hash: number): number => hash >>> 28;
 
-/** Bytes of one shard, for a filter of this many hashes and at most `bytesMax` in total. */
-export function filterShardBytes(hashes: number, bytesMax: number): number {
-  const bytes = Math.ceil(Math.min((hashes * bitsPerHash) / 8, bytesMax) / filterShards);
-  return Math.max(shardBytesMin, Math.min(shardBytesMax, bytes));
+/** Returns the shard size for a filter with `hashCount` hashes and a total size of at most `maxBytes`. */
+export function computeShardBytes(hashCount: number, maxBytes: number): number {
+  const bytes = Math.ceil(Math.min((hashCount * bitsPerHash) / 8, maxBytes) / filterShards);
+  return Math.max(minShardBytes, Math.min(maxShardBytes, bytes));
 }
 
-/** The filter of one block, or one shard of it. */
+/** The filter of one block, or a single shard of it. */
 export class ValueFilter {
   readonly #bytes: Uint8Array;
-  /** Bytes of one shard. */
   readonly #shardBytes: number;
   readonly #salt: number;
 
@@ -36,36 +34,36 @@ export class ValueFilter {
   }
 
   /**
-   * Adds `hash` to the shard that begins at `at`. With `service`, the hash of a service's name, the filter keeps that the
-   * attribute occurs with that service.
+   * Adds `hash` to the shard at `shardOffset`. If `service`, the hash of a service name, is given, the pair of
+   * attribute and service is added instead.
    */
-  add(at: number, hash: number, service = 0): void {
+  add(shardOffset: number, hash: number, service = 0): void {
     const bytes = this.#bytes;
-    const size = this.#shardBytes * 8;
-    const mix = mixed(hash ^ service ^ this.#salt);
+    const shardBits = this.#shardBytes * 8;
+    const mixedHash = mix32(hash ^ service ^ this.#salt);
     for (let probe = 0; probe < probes; probe += 1) {
-      const bit = bitOf(mix, probe, size);
-      bytes[at + (bit >>> 3)] = (bytes[at + (bit >>> 3)] as number) | (1 << (bit & 7));
+      const bit = getProbeBit(mixedHash, probe, shardBits);
+      bytes[shardOffset + (bit >>> 3)] = (bytes[shardOffset + (bit >>> 3)] as number) | (1 << (bit & 7));
     }
   }
 
-  /** Whether the shard that begins at `at` may have the hash. `false` is certain. */
-  mayHave(at: number, hash: number, service = 0): boolean {
-    const size = this.#shardBytes * 8;
-    const mix = mixed(hash ^ service ^ this.#salt);
+  /** Tests the shard at `shardOffset`. There are no false negatives. */
+  mayContain(shardOffset: number, hash: number, service = 0): boolean {
+    const shardBits = this.#shardBytes * 8;
+    const mixedHash = mix32(hash ^ service ^ this.#salt);
     for (let probe = 0; probe < probes; probe += 1) {
-      const bit = bitOf(mix, probe, size);
-      if (((this.#bytes[at + (bit >>> 3)] as number) & (1 << (bit & 7))) === 0) return false;
+      const bit = getProbeBit(mixedHash, probe, shardBits);
+      if (((this.#bytes[shardOffset + (bit >>> 3)] as number) & (1 << (bit & 7))) === 0) return false;
     }
     return true;
   }
 }
 
 /**
- * Where a bit of a hash is, in a shard of `size` bits. The lower half of the mixed hash is the first place, and the upper
- * half the distance from one place to the next.
+ * Returns the bit position of a probe, using double hashing: the low half of the hash is the start, and the high half
+ * is the stride.
  */
-function bitOf(mix: number, probe: number, size: number): number {
-  const place = ((mix & 0xffff) + probe * ((mix >>> 16) | 1)) & 0xffff;
-  return Math.imul(place, size) >>> 16;
+function getProbeBit(mixedHash: number, probe: number, shardBits: number): number {
+  const position = ((mixedHash & 0xffff) + probe * ((mixedHash >>> 16) | 1)) & 0xffff;
+  return Math.imul(position, shardBits) >>> 16;
 }

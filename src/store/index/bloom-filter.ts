@@ -1,6 +1,6 @@
 /** Which traces a window may hold: 10 bits a trace, seven probes, about 1 % false positives, no false negatives. */
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { mixed } from '../blocks/fingerprint.ts';
+import { mix32 } from '../blocks/fingerprint.ts';
 
 const bitsPerTrace = 10;
 const probes = 7;
@@ -45,5 +45,5 @@ export class BloomFilter {
 
 /** Odd, and not made of the same bits as the first probe alone. */
 function stepOf(fingerprint: Fingerprint): number {
-  return (mixed((fingerprint >>> 0) ^ Math.floor(fingerprint / 0x1_0000)) | 1) >>> 0;
+  return (mix32((fingerprint >>> 0) ^ Math.floor(fingerprint / 0x1_0000)) | 1) >>> 0;
 }

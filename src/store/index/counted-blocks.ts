@@ -6,8 +6,8 @@ import { invariant } from '../../raft/invariant.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
 import type { BlockSummary } from '../blocks/block-summary.ts';
-import type { BlockRollups } from '../blocks/block-rows.ts';
-import { Summarizer } from '../blocks/summariser.ts';
+import type { BlockRollups } from '../blocks/block-rollups.ts';
+import { Summarizer } from '../blocks/summarizer.ts';
 import type { LogReader } from '../log/log-reader.ts';
 import { RollupAccumulator } from './row-sums.ts';
 import type { WindowRollups } from './window-rows.ts';
@@ -28,10 +28,10 @@ export async function countedBlock(
 ): Promise<CountedBlock> {
   const reader = new BlockReader(payload, codec);
   const stored = reader.storedSummary;
-  if (stored !== null && stored.rows !== null) return { summary: stored, rows: stored.rows };
-  const made = await executor.run(reader.summarising(summariser, timeMs));
-  invariant(made.rows !== null, 'a summary that this version makes has rows');
-  return { summary: stored ?? made, rows: made.rows };
+  if (stored !== null && stored.rollups !== null) return { summary: stored, rows: stored.rollups };
+  const made = await executor.run(reader.summarizeIncrementally(summariser, timeMs));
+  invariant(made.rollups !== null, 'a summary that this version makes has rows');
+  return { summary: stored ?? made, rows: made.rollups };
 }
 
 export interface CountedLog {

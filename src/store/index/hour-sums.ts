@@ -8,7 +8,7 @@
  * the first of its windows that expires, and the windows that are left count one by one.
  */
 import type { LogIndex } from '../../raft/types.ts';
-import type { BlockRollups } from '../blocks/block-rows.ts';
+import type { BlockRollups } from '../blocks/block-rollups.ts';
 import { labelBits } from '../blocks/series-labels.ts';
 import type { RollupLabels } from '../blocks/rollups.ts';
 import type { EntryStats } from '../log/entry.ts';
@@ -66,7 +66,7 @@ export function windowsOfItsHour<Window extends SummedWindow>(
  * would take a gigabyte.
  */
 const seriesMax = 4_096;
-const othersBits = (1 << labelBits.others) | (1 << labelBits.cut);
+const othersBits = (1 << labelBits.overflow) | (1 << labelBits.truncated);
 
 /** The rows of the windows of an hour, one after the other. */
 export class HourRows {
@@ -74,16 +74,16 @@ export class HourRows {
   readonly #series = new Map<string, Set<string>>();
 
   /** The same rows with the first minute of the hour in place of each minute. */
-  of({ columns, texts, labels }: BlockRollups): Pick<BlockRollups, 'columns' | 'texts'> {
+  of({ columns, strings, labels }: BlockRollups): Pick<BlockRollups, 'columns' | 'strings'> {
     const minute = columns.minute.map((one) => one - (one % minutesPerHour));
     const bits = columns.bits.map((one, series) =>
       this.#isKept(labels[series] ?? null, one) ? one : one | othersBits,
     );
-    return { columns: { ...columns, minute, bits }, texts };
+    return { columns: { ...columns, minute, bits }, strings };
   }
 
   #isKept(labels: RollupLabels | null, bits: number): boolean {
-    if (labels === null || labels.isOthers) return true;
+    if (labels === null || labels.isOverflow) return true;
     const { service, version, operation, to } = labels;
     const known = this.#series.get(service) ?? new Set();
     this.#series.set(service, known);

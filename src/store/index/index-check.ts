@@ -29,7 +29,7 @@ import {
   windowKey,
   windowOfFlushKey,
 } from './index-records.ts';
-import { type IndexedBlock, noBlock } from '../blocks/indexed-block.ts';
+import { type IndexedBlock, nonBlockEntry } from '../blocks/indexed-block.ts';
 import { IndexDigest } from './index-digest.ts';
 import { IndexWindow } from './index-window.ts';
 import { filterShards } from '../blocks/value-filter.ts';
@@ -96,7 +96,7 @@ export class IndexCheck {
     this.#remade?.add(
       index,
       entry?.hash ?? zeroHash,
-      block ?? noBlock,
+      block ?? nonBlockEntry,
       entry === null ? noWeight : getEntryStats(entry),
     );
     if (index === window.last && this.#remade !== null) await this.#compare(window, this.#remade);
@@ -118,7 +118,7 @@ export class IndexCheck {
     this.#unknown = new Set();
     for (let below = window.first; below < index; below = asIndex(below + 1)) {
       this.#unknown.add(below);
-      this.#remade.add(below, zeroHash, noBlock, noWeight);
+      this.#remade.add(below, zeroHash, nonBlockEntry, noWeight);
     }
   }
 

@@ -5,7 +5,7 @@
  */
 import type { LogIndex } from '../../raft/types.ts';
 import { sha256 } from '../../platform/digest.ts';
-import { type Fingerprint, mixed } from '../blocks/fingerprint.ts';
+import { type Fingerprint, mix32 } from '../blocks/fingerprint.ts';
 import type { RollupLabels, Rollups } from '../blocks/rollups.ts';
 import { toDataView } from '../record.ts';
 
@@ -28,9 +28,9 @@ export class IndexDigest {
   }
 
   add(fingerprint: Fingerprint, block: LogIndex): void {
-    const place = mixed(block ^ 0x2545f491);
-    const low = mixed((fingerprint % 0x1_0000_0000) ^ place);
-    this.#references.add(low, mixed(low ^ mixed(fingerprint / 0x1_0000_0000)));
+    const place = mix32(block ^ 0x2545f491);
+    const low = mix32((fingerprint % 0x1_0000_0000) ^ place);
+    this.#references.add(low, mix32(low ^ mix32(fingerprint / 0x1_0000_0000)));
     this.#count += 1;
   }
 
@@ -41,8 +41,8 @@ export class IndexDigest {
     for (const { minute, series, buckets, counts } of rows) {
       const [low, high] = hashes[series] as LabelHash;
       for (const [at, bucket] of buckets.entries()) {
-        const hash = mixed(low ^ mixed(minute ^ mixed(bucket + 1)));
-        this.#rows.add(hash, mixed(hash ^ high), counts[at]);
+        const hash = mix32(low ^ mix32(minute ^ mix32(bucket + 1)));
+        this.#rows.add(hash, mix32(hash ^ high), counts[at]);
       }
       added += 1;
       if (added % rowsPerStep === 0) yield;
@@ -82,8 +82,8 @@ class HashSum {
 type LabelHash = readonly [low: number, high: number];
 
 function hashOf(labels: RollupLabels | null): LabelHash {
-  const { service, version, operation, to, kind, status, isRoot, isCut, isOthers } = labels ?? anyLabels;
-  const text = JSON.stringify([service, version, operation, to, kind, status, isRoot, isCut, isOthers]);
+  const { service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow } = labels ?? anyLabels;
+  const text = JSON.stringify([service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow]);
   const hash = toDataView(sha256(Buffer.from(text)));
   return [hash.getUint32(0), hash.getUint32(4)];
 }
@@ -97,6 +97,6 @@ const anyLabels: RollupLabels = {
   kind: -1,
   status: 0,
   isRoot: false,
-  isCut: false,
-  isOthers: false,
+  isTruncated: false,
+  isOverflow: false,
 };

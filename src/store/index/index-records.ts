@@ -26,7 +26,7 @@ import {
   writeChecksum,
 } from '../record.ts';
 import type { EntryStats } from '../log/entry.ts';
-import { endsOf, rangeOf, type TimeRange } from '../blocks/block-summary.ts';
+import { toStoredRange, fromStoredRange, type TimeRange } from '../blocks/block-summary.ts';
 import { logIndex, optional, type Reader, type ReadersOf, shape, storedHash, string, wholeNumber } from '../shape.ts';
 import { storedMetadata } from '../log/log-metadata.ts';
 
@@ -273,7 +273,8 @@ export interface SpanTimes {
 
 export function encodeTimes({ near, far }: SpanTimes): Uint8Array {
   const bytes = new Uint8Array(4 * 8);
-  for (const [at, ms] of [...endsOf(near), ...endsOf(far)].entries()) setUint64(toDataView(bytes), 8 * at, ms);
+  for (const [at, ms] of [...toStoredRange(near), ...toStoredRange(far)].entries())
+    setUint64(toDataView(bytes), 8 * at, ms);
   return bytes;
 }
 
@@ -281,7 +282,7 @@ export function decodeTimes(bytes: Uint8Array): SpanTimes {
   const view = toDataView(bytes);
   if (bytes.length < 4 * 8) throw new CorruptionError('the span times of an index window', 'they are cut');
   return {
-    near: rangeOf(getUint64(view, 0), getUint64(view, 8)),
-    far: rangeOf(getUint64(view, 16), getUint64(view, 24)),
+    near: fromStoredRange(getUint64(view, 0), getUint64(view, 8)),
+    far: fromStoredRange(getUint64(view, 16), getUint64(view, 24)),
   };
 }

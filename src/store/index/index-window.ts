@@ -5,11 +5,11 @@
 import type { EntryHash, LogIndex } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
 import { BloomFilter } from './bloom-filter.ts';
-import { grown } from '../blocks/columns.ts';
+import { growColumn } from '../blocks/columns.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
 import type { EntryStats } from '../log/entry.ts';
 import type { BlockSummary } from '../blocks/block-summary.ts';
-import type { BlockRollups } from '../blocks/block-rows.ts';
+import type { BlockRollups } from '../blocks/block-rollups.ts';
 import { RollupAccumulator } from './row-sums.ts';
 import type { WindowRollups } from './window-rows.ts';
 import type { BlockExports } from './export-records.ts';
@@ -128,7 +128,7 @@ export class IndexWindow {
     for (const { index, timeMs, summary } of this.#unjoined) {
       if (summary === 'unknown') this.#summary.addUnknown(index, timeMs);
       else this.#summary.add(index, summary);
-      if (summary !== 'unknown' && summary.rows !== null) this.#rows.add(summary.rows);
+      if (summary !== 'unknown' && summary.rollups !== null) this.#rows.add(summary.rollups);
     }
     this.#unjoined = [];
   }
@@ -150,15 +150,15 @@ export class IndexWindow {
 
   #addReference(trace: number, entry: number): void {
     if (trace === this.#head.length) {
-      this.#head = grown(this.#head);
-      this.#tail = grown(this.#tail);
+      this.#head = growColumn(this.#head);
+      this.#tail = growColumn(this.#tail);
     }
     const last = (this.#tail[trace] as number) - 1;
     if (last !== none && this.#entry[last] === entry) return;
     const reference = this.#references;
     if (reference === this.#entry.length) {
-      this.#entry = grown(this.#entry);
-      this.#next = grown(this.#next);
+      this.#entry = growColumn(this.#entry);
+      this.#next = growColumn(this.#next);
     }
     this.#entry[reference] = entry;
     this.#next[reference] = none;

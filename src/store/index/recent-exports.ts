@@ -8,7 +8,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
-import { grown } from '../blocks/columns.ts';
+import { growColumn } from '../blocks/columns.ts';
 import { decodeExports } from '../blocks/export-list.ts';
 import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 
@@ -46,8 +46,8 @@ class Exports {
   add(name: Fingerprint): number {
     const row = this.names.add(name);
     if (row < this.block.length) return row;
-    for (const column of ['block', 'before', 'timeMs', 'number'] as const) this[column] = grown(this[column]);
-    this.spans = grown(this.spans);
+    for (const column of ['block', 'before', 'timeMs', 'number'] as const) this[column] = growColumn(this[column]);
+    this.spans = growColumn(this.spans);
     return row;
   }
 }
@@ -61,7 +61,7 @@ export class RecentExports {
   /** Takes the exports of the next block, and says which spans came before. */
   add(block: LogIndex, timeMs: number, exportList: Uint8Array): RepeatedSpans[] {
     const repeated: RepeatedSpans[] = [];
-    for (const { name, spans, isRest, isSecondTry } of decodeExports(exportList)) {
+    for (const { fingerprint, spans, isContinuation, isSecondTry } of decodeExports(exportList)) {
       if (
         this.#newest.names.size >= limits.recentExportsMax ||
         timeMs - this.#newest.firstMs > limits.repeatedExportMs
@@ -69,10 +69,10 @@ export class RecentExports {
         this.#older = this.#newest;
         this.#newest = new Exports(timeMs);
       }
-      const known = this.#find(name, timeMs);
-      const before = known === null ? 0 : isRest ? known.before : known.block;
+      const known = this.#find(fingerprint, timeMs);
+      const before = known === null ? 0 : isContinuation ? known.before : known.block;
       if (before > 0 || isSecondTry) repeated.push({ block, before: before > 0 ? asIndex(before) : block, spans });
-      this.#note(name, { block, before, timeMs, spans: isRest ? (known?.spans ?? 0) + spans : spans });
+      this.#note(fingerprint, { block, before, timeMs, spans: isContinuation ? (known?.spans ?? 0) + spans : spans });
     }
     return repeated;
   }

@@ -7,7 +7,7 @@ import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, zeroHash } from '../../raft/types.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { Summarizer } from '../blocks/summariser.ts';
+import { Summarizer } from '../blocks/summarizer.ts';
 import { getEntryStats } from '../log/entry.ts';
 import type { LogReader } from '../log/log-reader.ts';
 import { countedBlock } from './counted-blocks.ts';

@@ -6,11 +6,11 @@
  * Sums of hours are made here, too: `add` also takes the rows of windows (hour-sums.ts).
  */
 import { fineBucketCount } from '../../common/duration-buckets.ts';
-import type { BlockRollups } from '../blocks/block-rows.ts';
-import { grown } from '../blocks/columns.ts';
+import type { BlockRollups } from '../blocks/block-rollups.ts';
+import { growColumn } from '../blocks/columns.ts';
 import { NameTable } from '../blocks/name-table.ts';
 import { type Pairs, PairTable } from '../blocks/pair-table.ts';
-import type { CountedColumns } from '../blocks/row-columns.ts';
+import type { RollupColumns } from '../blocks/rollup-columns.ts';
 import { labelBits } from '../blocks/series-labels.ts';
 import { toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
@@ -55,41 +55,41 @@ export class RollupAccumulator {
     this.#texts.add(toDataView(new Uint8Array(0)), 0, 0);
   }
 
-  add(blockRows: Pick<BlockRollups, 'columns' | 'texts'>): void {
+  add(blockRows: Pick<BlockRollups, 'columns' | 'strings'>): void {
     this.#noted = null;
     const numbers = this.#seriesOf(blockRows);
     const { series, minute, longestUs, bucketsEnd, bucket, counts } = blockRows.columns;
     let next = 0;
     for (let row = 0; row < series.length; row += 1) {
       const sum = this.#rows.add(numbers[series[row] as number] as number, minute[row] as number);
-      if (sum === this.#longestUs.length) this.#longestUs = grown(this.#longestUs);
+      if (sum === this.#longestUs.length) this.#longestUs = growColumn(this.#longestUs);
       if ((longestUs[row] as number) > (this.#longestUs[sum] as number))
         this.#longestUs[sum] = longestUs[row] as number;
       for (const end = bucketsEnd[row] as number; next < end; next += 1) {
         const cell = this.#cells.add(sum, bucket[next] as number);
-        if (cell === this.#counts.length) this.#counts = grown(this.#counts);
+        if (cell === this.#counts.length) this.#counts = growColumn(this.#counts);
         this.#counts[cell] = (this.#counts[cell] as number) + (counts[next] as number);
       }
     }
   }
 
   /** By series of a block: the number that it has here. */
-  #seriesOf({ columns, texts }: Pick<BlockRollups, 'columns' | 'texts'>): Uint32Array {
-    const { placeService, placeVersion, place, operation, address, bits } = columns;
+  #seriesOf({ columns, strings }: Pick<BlockRollups, 'columns' | 'strings'>): Uint32Array {
+    const { deploymentService, deploymentVersion, deployment, operation, address, bits } = columns;
     const unknown = -1;
-    const known = new Int32Array(texts.length).fill(unknown);
+    const known = new Int32Array(strings.length).fill(unknown);
     const numberOf = (text: number): number => {
       if (known[text] === unknown)
-        known[text] = this.#texts.add(texts.view, texts.startOffset(text), texts.ends[text] as number);
+        known[text] = this.#texts.add(strings.view, strings.startOffset(text), strings.ends[text] as number);
       return known[text] as number;
     };
     const numbers = new Uint32Array(bits.length);
     for (let one = 1; one < numbers.length; one += 1) {
       const flags = bits[one] as number;
-      const service = numberOf(placeService[place[one] as number] as number);
+      const service = numberOf(deploymentService[deployment[one] as number] as number);
       // Of "others", only the service and the bits count.
-      const nameOf = (text: number): number => (flags >>> labelBits.others === 1 ? noText : numberOf(text));
-      const ofPlace = this.#places.add(service, nameOf(placeVersion[place[one] as number] as number));
+      const nameOf = (text: number): number => (flags >>> labelBits.overflow === 1 ? noText : numberOf(text));
+      const ofPlace = this.#places.add(service, nameOf(deploymentVersion[deployment[one] as number] as number));
       const named = this.#operations.add(ofPlace, nameOf(operation[one] as number));
       numbers[one] = this.#series.add(named, nameOf(address[one] as number) * labelsPerAddress + flags) + 1;
     }
@@ -126,7 +126,7 @@ export class RollupAccumulator {
   }
 }
 
-function columnsOf({ places, operations, series, rows, longestUs, cells, counts }: Noted): CountedColumns {
+function columnsOf({ places, operations, series, rows, longestUs, cells, counts }: Noted): RollupColumns {
   const ofSeries = <Column extends Uint8Array | Uint32Array>(
     column: Column,
     value: (series: number) => number,
@@ -147,9 +147,9 @@ function columnsOf({ places, operations, series, rows, longestUs, cells, counts 
     ordered[at] = counts[cell] as number;
   }
   return {
-    placeService: places.first,
-    placeVersion: places.second,
-    place: ofSeries(numbers(), (one) => operations.first[series.first[one] as number] as number),
+    deploymentService: places.first,
+    deploymentVersion: places.second,
+    deployment: ofSeries(numbers(), (one) => operations.first[series.first[one] as number] as number),
     operation: ofSeries(numbers(), (one) => operations.second[series.first[one] as number] as number),
     address: ofSeries(numbers(), (one) => Math.floor((series.second[one] as number) / labelsPerAddress)),
     bits: ofSeries(new Uint8Array(series.first.length + 1), (one) => series.second[one] as number),

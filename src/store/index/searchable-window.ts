@@ -6,7 +6,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { nearMs, noTime } from '../blocks/block-summary.ts';
+import { nearRangeMs, emptyTimeRange } from '../blocks/block-summary.ts';
 import { filterShards } from '../blocks/value-filter.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import type { EntryStats } from '../log/entry.ts';
@@ -123,7 +123,7 @@ function unsummarised(window: StoredWindow): Omit<SearchableWindow, 'rows' | 'ho
     weight,
     repeated,
     hasAllRows,
-    times: { near: { min: 0, max: latestMs + nearMs.after }, far: noTime },
+    times: { near: { min: 0, max: latestMs + nearRangeMs.after }, far: emptyTimeRange },
     summary: async () => WindowSummary.unknown(first, last, latestMs),
     filterShard: async () => noFilters,
   };

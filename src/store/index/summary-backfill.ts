@@ -12,7 +12,7 @@ import type { Logger } from '../../common/logger.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { Summarizer } from '../blocks/summariser.ts';
+import { Summarizer } from '../blocks/summarizer.ts';
 import type { BlockLog } from '../log/block-log.ts';
 import { countedBlock } from './counted-blocks.ts';
 import { RollupAccumulator } from './row-sums.ts';

@@ -16,14 +16,14 @@ import type { KeyValueStore } from '../../platform/key-value.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Disk, Platform } from '../../platform/platform.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
-import { Summarizer } from '../blocks/summariser.ts';
+import { Summarizer } from '../blocks/summarizer.ts';
 import { type BlockLog, NotInLogError } from '../log/block-log.ts';
 import { CorruptEntryError, CorruptionError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import { getEntryStats } from '../log/entry.ts';
 import { type LogMetadataTracker, toStoredMetadata } from '../log/log-metadata.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { indexedBlock } from '../blocks/indexed-block.ts';
+import { readIndexedBlock } from '../blocks/indexed-block.ts';
 import { PartialRows } from './partial-rows.ts';
 import { remadeWindow } from './remade-window.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
@@ -89,7 +89,7 @@ export class TraceIndexer {
     const { position } = log.base;
     const index = await TraceIndex.open({
       ...options,
-      facts: (upTo) => facts && toStoredMetadata(facts.upTo(upTo)),
+      facts: (upTo) => facts && toStoredMetadata(facts.snapshotAt(upTo)),
       openStore: () => openIndexStore(platform.disk, store, (message) => logger.warn({}, message)),
       destroyStore: () => platform.disk.destroyKeyValue(store),
       clock: platform.clock,
@@ -173,7 +173,7 @@ export class TraceIndexer {
 
   #add(entry: Entry): void {
     const { codec } = this.#options.platform;
-    const block = indexedBlock(entry, { codec, summariser: this.#summariser });
+    const block = readIndexedBlock(entry, { codec, summarizer: this.#summariser });
     this.#index.apply(entry.index, entry.hash, block, getEntryStats(entry));
   }
 

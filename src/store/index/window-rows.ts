@@ -3,8 +3,13 @@
  * record of their own, because searches do not need them.
  */
 import type { Codec } from '../../platform/codec.ts';
-import { BlockRollups } from '../blocks/block-rows.ts';
-import { checkRowColumns, type CountedColumns, readRowColumns, writeRowColumns } from '../blocks/row-columns.ts';
+import { BlockRollups } from '../blocks/block-rollups.ts';
+import {
+  validateRollupColumns,
+  type RollupColumns,
+  readRollupColumns,
+  writeRollupColumns,
+} from '../blocks/rollup-columns.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
@@ -20,7 +25,7 @@ export class WindowRollups extends BlockRollups {
   /** About how much memory they take. */
   get memoryBytes(): number {
     const { bits, series, bucket } = this.columns;
-    return this.texts.view.byteLength + labelBytes * bits.length + 24 * series.length + 6 * bucket.length;
+    return this.strings.view.byteLength + labelBytes * bits.length + 24 * series.length + 6 * bucket.length;
   }
 
   /** Version u8, bytes of the columns u32, and as one frame: a time u64, the texts, and the columns like those of a block. */
@@ -30,10 +35,10 @@ export class WindowRollups extends BlockRollups {
     const timeMs = minuteMs * (this.columns.minute.at(-1) ?? 0);
     setUint64(toDataView(time), 0, timeMs);
     raw.put(time);
-    raw.stringColumn(this.texts);
+    raw.stringColumn(this.strings);
     // Only searches need the other two columns of a block. Zeros take no room.
     const none = new Uint8Array(this.columns.bits.length);
-    writeRowColumns(raw, { ...this.columns, longest: none, frames: none }, timeMs);
+    writeRollupColumns(raw, { ...this.columns, longest: none, frames: none }, timeMs);
     const frame = codec.compress(raw.bytes);
     const record = new Uint8Array(headBytes + frame.length);
     record[0] = formatVersion;
@@ -57,9 +62,9 @@ export class WindowRollups extends BlockRollups {
     const time = reader.take(8);
     const timeMs = reader.ok ? getUint64(toDataView(time), 0) : 0;
     const texts = reader.stringColumn();
-    const columns: CountedColumns = readRowColumns(reader, timeMs);
+    const columns: RollupColumns = readRollupColumns(reader, timeMs);
     if (!reader.ok || !reader.atEnd) throw new CorruptionError(where, 'their columns do not fill them');
-    checkRowColumns(columns, texts.length, where);
+    validateRollupColumns(columns, texts.length, where);
     return new WindowRollups(columns, texts);
   }
 }

@@ -8,13 +8,13 @@ import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import {
   type BlockSummary,
-  endsOf,
+  toStoredRange,
   type FilterBytes,
-  type Labels,
-  labelsOf,
-  nearMs,
-  noTime,
-  rangeOf,
+  type SeriesLabels,
+  getSeriesLabels,
+  nearRangeMs,
+  emptyTimeRange,
+  fromStoredRange,
   type SummaryColumns,
   type TimeRange,
 } from '../blocks/block-summary.ts';
@@ -36,7 +36,7 @@ export interface SummarisedBlock {
   readonly index: LogIndex;
   readonly near: TimeRange;
   readonly far: TimeRange;
-  // Per series of the block: its number in the window, its highest duration (`longestStep`), and the frames it is in.
+  // Per series of the block: its number in the window, its highest duration (`toDurationStep`), and the frames it is in.
   readonly series: Uint16Array;
   readonly longest: Uint8Array;
   readonly frames: Uint8Array;
@@ -51,11 +51,11 @@ export interface SummarisedBlock {
 
 export class WindowSummary {
   /** By number. null: any labels. */
-  readonly labels: (Labels | null)[] = [null];
+  readonly labels: (SeriesLabels | null)[] = [null];
   readonly names: string[] = [];
   readonly blocks: SummarisedBlock[] = [];
-  near = noTime;
-  far = noTime;
+  near = emptyTimeRange;
+  far = emptyTimeRange;
   #isWhole = true;
   /** null until a block is added: a summary that came from the disk has no use for them. */
   #tables: Tables | null = null;
@@ -86,7 +86,7 @@ export class WindowSummary {
   /** Adds an entry that may be a block with any spans, as long as their clocks were right. */
   addUnknown(index: LogIndex, timeMs: number): void {
     this.#isWhole = false;
-    this.#push({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearMs.after } });
+    this.#push({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearRangeMs.after } });
     this.#filters.push(noFilter);
   }
 
@@ -123,12 +123,12 @@ export class WindowSummary {
   /** The number that series `at` of a block has in the window. `services`: those of the block, as far as they are known. */
   #seriesOf(columns: SummaryColumns, at: number, services: number[], tables: Tables): number {
     if (at === 0) return anySeries;
-    const { texts, service, operation, bits } = columns;
-    const one = (services[service[at] as number] ??= numberIn(tables.services, texts, service[at] as number));
+    const { strings, service, operation, bits } = columns;
+    const one = (services[service[at] as number] ??= numberIn(tables.services, strings, service[at] as number));
     if (one === none) return anySeries;
     const label = (one << 8) | (bits[at] as number);
-    const number = numberIn(tables.series, texts, operation[at] as number, label) + 1;
-    if (number === this.labels.length) this.labels.push(labelsOf(columns, at));
+    const number = numberIn(tables.series, strings, operation[at] as number, label) + 1;
+    if (number === this.labels.length) this.labels.push(getSeriesLabels(columns, at));
     return number;
   }
 
@@ -178,7 +178,7 @@ export class WindowSummary {
   /** All but the filters, before compression. Equal for equal blocks in equal order. */
   columns(): Uint8Array {
     const raw = new ByteWriter();
-    writeLabels(raw, this.labels.slice(1) as Labels[]);
+    writeLabels(raw, this.labels.slice(1) as SeriesLabels[]);
     raw.strings(this.names);
     raw.varint(this.blocks.length);
     const times = new Uint8Array(8);
@@ -187,7 +187,8 @@ export class WindowSummary {
       raw.put(times);
     };
     for (const { index } of this.blocks) time(index);
-    for (const { near, far } of this.blocks) for (const range of [near, far]) for (const ms of endsOf(range)) time(ms);
+    for (const { near, far } of this.blocks)
+      for (const range of [near, far]) for (const ms of toStoredRange(range)) time(ms);
     for (const { series } of this.blocks) raw.varint(series.length);
     for (const { series } of this.blocks) for (const number of series) raw.varint(number);
     for (const { longest } of this.blocks) raw.put(longest);
@@ -233,7 +234,7 @@ export class WindowSummary {
       let end = 0;
       return lengths.map((length) => all.subarray(end, (end += length)));
     };
-    const range = (): TimeRange => rangeOf(time(), time());
+    const range = (): TimeRange => fromStoredRange(time(), time());
     const indices = column(count, reader, time);
     const ranges = column(count, reader, () => [range(), range()] as const);
     const seriesCounts = column(count, reader, number);
@@ -284,8 +285,8 @@ const noFilter: FilterBytes = { salt: 0, bytes: new Uint8Array(0) };
 /** Every condition may hold in it. */
 export const unknownBlock: SummarisedBlock = {
   index: asIndex(0),
-  near: noTime,
-  far: noTime,
+  near: emptyTimeRange,
+  far: emptyTimeRange,
   series: Uint16Array.of(anySeries),
   longest: Uint8Array.of(255),
   frames: Uint8Array.of(255),
@@ -299,17 +300,17 @@ export const unknownBlock: SummarisedBlock = {
 const where = 'the search summary of an index window';
 const headBytes = 5;
 
-function writeLabels(raw: ByteWriter, labels: readonly Labels[]): void {
+function writeLabels(raw: ByteWriter, labels: readonly SeriesLabels[]): void {
   const services = [...new Set(labels.map(({ service }) => service))];
   const numbers = new Map(services.map((service, number) => [service, number]));
   raw.strings(services);
   raw.strings(labels.map(({ operation }) => operation));
   for (const { service } of labels) raw.varint(numbers.get(service) as number);
-  for (const { kind, status, isRoot, isCut } of labels)
-    raw.byte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isCut) << 6));
+  for (const { kind, status, isRoot, isTruncated } of labels)
+    raw.byte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isTruncated) << 6));
 }
 
-function readLabels(reader: VarintReader): Labels[] {
+function readLabels(reader: VarintReader): SeriesLabels[] {
   const services = reader.strings();
   const operations = reader.strings();
   const serviceOf = column(operations.length, reader, () => reader.next());

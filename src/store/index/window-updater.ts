@@ -16,7 +16,7 @@ import type { IndexWindow } from './index-window.ts';
 import { filterShards } from '../blocks/value-filter.ts';
 import { recordAt, rowsRecord, summaryRecords } from './searchable-window.ts';
 import { RollupAccumulator } from './row-sums.ts';
-import type { BlockRollups } from '../blocks/block-rows.ts';
+import type { BlockRollups } from '../blocks/block-rollups.ts';
 import type { WindowRollups } from './window-rows.ts';
 import type { WindowSummary } from './window-summary.ts';
 import { invariant } from '../../raft/invariant.ts';

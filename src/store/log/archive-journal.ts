@@ -55,7 +55,7 @@ export class ArchiveJournal {
    * Returns the entries up to at least `target`. Rejects with `unavailable` if an entry is missing locally and no
    * connected node has it.
    */
-  async upTo(target: ArchiveState): Promise<readonly JournalEntry[]> {
+  async loadUpTo(target: ArchiveState): Promise<readonly JournalEntry[]> {
     while (!this.has(target) && (this.#newest?.index ?? 0) < target.newest.index) {
       this.#reading ??= this.#read(target).finally(() => (this.#reading = null));
       await this.#reading;
@@ -124,7 +124,7 @@ export class ArchiveJournal {
 
   /** Returns the stored entries up to `target`, including `holds` entries. Rejects like `loadUpTo`. */
   async readChain(target: ArchiveState): Promise<JournalChain> {
-    await this.upTo(target);
+    await this.loadUpTo(target);
     // Loading a newer snapshot of the holds deletes the older copies, so start from the newest loaded entry.
     return readJournalChain(await this.#fetcher.find(this.#newest ?? target.newest), (ref) => this.#fetcher.find(ref));
   }

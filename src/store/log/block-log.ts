@@ -483,7 +483,7 @@ export class BlockLog {
   }
 
   /** Whether the position matches an intact entry of the log, or its base. */
-  async holds({ index, term, hash }: LogPosition): Promise<boolean> {
+  async contains({ index, term, hash }: LogPosition): Promise<boolean> {
     const position = await this.positionAt(index).catch(() => null);
     return position?.term === term && position.hash === hash;
   }

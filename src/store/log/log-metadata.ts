@@ -12,7 +12,7 @@ import {
   type LogIndex,
   type LocalPosition,
 } from '../../raft/types.ts';
-import { type LocalBlockId, ownBlockNameOf } from '../blocks/block-format.ts';
+import { type LocalBlockId, readLocalBlockId } from '../blocks/block-format.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
 import {
@@ -79,7 +79,7 @@ function applyEntry(metadata: LogMetadata, entry: Entry): LogMetadata {
   if (kind === 'archive') return mergeMetadata(metadata, { ...emptyMetadata, archive: toArchiveState(entry) });
   if (kind === 'erase') return mergeMetadata(metadata, { ...emptyMetadata, erased: toTombstoneState(entry) });
   if (kind === 'mode') return { ...metadata, modeEpoch: Math.max(metadata.modeEpoch, decodeMode(payload)) };
-  const block = kind === 'block' ? ownBlockNameOf(payload) : null;
+  const block = kind === 'block' ? readLocalBlockId(payload) : null;
   if (block === null) return metadata;
   const { origin, start, number } = block;
   return mergeMetadata(metadata, { modeEpoch: 0, early: { [origin]: { start, number, index } } });
@@ -125,7 +125,7 @@ export class LogMetadataTracker {
    * Returns the metadata for a record that covers entries up to `index`. Discards older positions, so `index` must
    * never decrease.
    */
-  upTo(index: LogIndex): LogMetadata {
+  snapshotAt(index: LogIndex): LogMetadata {
     const early: Record<string, LocalBlockLocation> = {};
     for (const [origin, locations] of this.#localBlocks) {
       const position = locations.findLastIndex((location) => location.index <= index);

@@ -102,7 +102,7 @@ export class LogReader {
   }
 
   /** The number of corrupt entries that await repair. */
-  get damaged(): number {
+  get corruptCount(): number {
     return this.#repairs.size;
   }
   /** The number of entries repaired since startup. */

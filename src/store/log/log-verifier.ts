@@ -15,8 +15,8 @@ import { BlockReader } from '../blocks/block-reader.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { decodeEntry, findHashError, getPosition } from './entry.ts';
 import type { Finding } from '../finding.ts';
-import { indexedBlock, type IndexedBlock, noBlock } from '../blocks/indexed-block.ts';
-import { Summarizer } from '../blocks/summariser.ts';
+import { readIndexedBlock, type IndexedBlock, nonBlockEntry } from '../blocks/indexed-block.ts';
+import { Summarizer } from '../blocks/summarizer.ts';
 import { baseKey, entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
 
 /** An intact entry, and the data that the index must contain for it. */
@@ -143,17 +143,17 @@ export class LogVerifier {
   }
 
   #verifyBlock(entry: Entry): IndexedBlock | null {
-    if (entry.kind !== 'block') return noBlock;
+    if (entry.kind !== 'block') return nonBlockEntry;
     const { codec } = this.#options;
     try {
       const reader = new BlockReader(entry.payload, codec);
       reader.verifyFrames();
-      if (entry.index % summaryCheckInterval === 0 && !runToCompletion(reader.checkingSummary(this.#summarizer)))
+      if (entry.index % summaryCheckInterval === 0 && !runToCompletion(reader.verifySummary(this.#summarizer)))
         this.#report(
           entry.index,
           'the summary of its block is not that of its spans, so searches can miss some of them',
         );
-      const block = indexedBlock(entry, { codec, summariser: this.#summarizer });
+      const block = readIndexedBlock(entry, { codec, summarizer: this.#summarizer });
       return { ...block, fingerprints: [...block.fingerprints] };
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;

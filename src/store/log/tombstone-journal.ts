@@ -31,7 +31,7 @@ export class TombstoneJournal {
    * Returns the entries up to at least `target`. Rejects with `unavailable` if an entry is missing locally and no
    * connected node has it.
    */
-  async upTo(target: TombstoneState): Promise<readonly TombstonePart[]> {
+  async loadUpTo(target: TombstoneState): Promise<readonly TombstonePart[]> {
     while (!this.has(target)) {
       this.#reading ??= this.#read(target).finally(() => (this.#reading = null));
       await this.#reading;
@@ -61,7 +61,7 @@ export class TombstoneJournal {
  */
 export async function findNewestTombstone(log: BlockLog, state: HardState | null): Promise<TombstoneState | null> {
   // A log that has lost its durable tail may contain different entries at the committed indexes.
-  if (state === null || log.base === null || !(await log.holds(state.promised))) return null;
+  if (state === null || log.base === null || !(await log.contains(state.promised))) return null;
   for (const index of (await log.journal.listTombstoneIndexes(state.commit)).toReversed()) {
     if (index <= log.base.position.index) return null;
     const entry = index > log.last.index ? null : await log.readStored(index).catch(() => null);

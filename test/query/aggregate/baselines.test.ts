@@ -108,8 +108,8 @@ test('requests to a slow server are not slow for their kind', () => {
 
 test('spans of an operation that nobody knows count together, and not for a client that may not see all', async () => {
   const labels: RollupLabels = {
-    ...{ service: 'cart', operation: '', isCut: true, kind: 2, status: 0, isRoot: false },
-    ...{ version: '', to: '', isOthers: true },
+    ...{ service: 'cart', operation: '', isTruncated: true, kind: 2, status: 0, isRoot: false },
+    ...{ version: '', to: '', isOverflow: true },
   };
   const row = { minute: minutes.first, longestUs: 1, buckets: Uint16Array.of(9), counts: Uint32Array.of(3) };
   const rows = { labels: [labels, null], rows: [0, 1].map((series) => ({ ...row, series })) };

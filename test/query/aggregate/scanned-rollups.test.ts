@@ -54,8 +54,8 @@ test('what blocks do not keep is among the "others", as in whole minutes', () =>
   expect(rowsOf(messageField(1, [resource, messageField(2, [span])])).labels).toEqual([
     {
       ...{ service: 'shop', version: '', operation: '', to: '' },
-      isCut: true,
-      isOthers: true,
+      isTruncated: true,
+      isOverflow: true,
       kind: 3,
       status: 0,
       isRoot: true,

@@ -128,7 +128,15 @@ describe('calls, errors and durations', () => {
           getDistinguishingAddress(one.name, naiveAddress(span)) === one.to;
         expect(one.calls).toEqual(naiveCounts(isCounted));
       }
-    const labels = { service: 'loans', isCut: false, kind: 3, status: 0, isRoot: false, version: '', isOthers: false };
+    const labels = {
+      service: 'loans',
+      isTruncated: false,
+      kind: 3,
+      status: 0,
+      isRoot: false,
+      version: '',
+      isOverflow: false,
+    };
     const addressOf = (operation: string, to: string): string | undefined =>
       byCall('loans').getSeries({ ...labels, operation, to })?.to;
     expect(addressOf('GET', 'bureau.example')).toBe('bureau.example');
@@ -158,7 +166,7 @@ describe('calls, errors and durations', () => {
 
   test('spans whose operation is not known count for their service alone', async () => {
     const others = { ...{ service: 'cart', operation: '', isCut: true, kind: 2, status: 0, isRoot: false } };
-    const labels = [{ ...others, version: '', to: '', isOthers: true }];
+    const labels = [{ ...others, version: '', to: '', isOverflow: true }];
     const rows = [
       {
         minute: steps.fromMs / minuteMs + 1,
@@ -297,7 +305,7 @@ describe('a sample', () => {
   const spans = blocks.exports.flatMap((one) => one.spans);
   const ofShop: RollupLabels = {
     ...{ service: 'shop', version: '', operation: 'order', to: '', kind: 2, status: 0 },
-    ...{ isRoot: false, isCut: false, isOthers: false },
+    ...{ isRoot: false, isTruncated: false, isOverflow: false },
   };
   /** As if each span stood for thousands. */
   const large = blocks.windows.map((window) => ({

@@ -8,9 +8,9 @@ import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { noTime, type SummaryColumns } from '../../../src/store/blocks/block-summary.ts';
+import { emptyTimeRange, type SummaryColumns } from '../../../src/store/blocks/block-summary.ts';
 import { valueTypes } from '../../../src/store/blocks/canonical-value.ts';
-import { Summarizer } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { StringColumn } from '../../../src/store/varint.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { spanFields } from '../../otlp/bytes.ts';
@@ -20,11 +20,11 @@ import { attribute } from '../../support/shop-model.ts';
 test('attribute names that look the same once they are decoded can be different ones', () => {
   const window = new WindowSummary();
   const one = Uint8Array.of(1);
-  const texts = new StringColumn(Buffer.alloc(0), Uint32Array.of());
+  const strings = new StringColumn(Buffer.alloc(0), Uint32Array.of());
   const columns: SummaryColumns = {
     near: { min: 0, max: 0 },
-    far: noTime,
-    texts,
+    far: emptyTimeRange,
+    strings,
     service: Uint16Array.of(0),
     operation: Uint16Array.of(0),
     bits: Uint8Array.of(0),
@@ -50,7 +50,7 @@ test('"others" of a service can be of any operation, and of no other service', (
   const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0);
   const window = new WindowSummary();
   window.add(asIndex(1), block);
-  const others = block.rows?.labels.findLast((labels) => labels?.isOthers === true) ?? null;
+  const others = block.rollups?.labels.findLast((labels) => labels?.isOverflow === true) ?? null;
   expect(others).toMatchObject({ service: 'cart' });
   const named = (kind: 'service' | 'operation', text: string): [verdict: boolean | null, candidates: number] => {
     const pruner = compilePruner({ kind, test: { kind: 'equals', text } });

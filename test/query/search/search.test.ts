@@ -18,8 +18,8 @@ import {
 import { createReadView, type PinnedLog } from '../../../src/query/read-view.ts';
 import type { TimeRangeNs } from '../../../src/query/time-range.ts';
 import { sampleTraces } from '../../../src/query/search/trace-sample.ts';
-import { Summarizer } from '../../../src/store/blocks/summariser.ts';
-import { indexedBlock } from '../../../src/store/blocks/indexed-block.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
+import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { getEntryStats } from '../../../src/store/log/entry.ts';
 import { Machine } from '../../store/machine.ts';
@@ -82,7 +82,7 @@ class Searcher {
     while (this.applied < upTo) {
       const entry = this.#log.entries[this.applied];
       if (entry === undefined) return;
-      const block = indexedBlock(entry, { codec, summariser: this.#summariser });
+      const block = readIndexedBlock(entry, { codec, summarizer: this.#summariser });
       const isUnknown = this.#isOld && entry.kind === 'block' && this.#random.below(6) === 0;
       this.#index.apply(
         entry.index,

@@ -7,7 +7,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import { tagValues } from '../../../src/query/traceql/tag-values.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { Summarizer } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { exportOf, spanFields } from '../../otlp/bytes.ts';
 import { bytesField } from '../../support/protobuf-writer.ts';

@@ -20,7 +20,7 @@ import {
   type LogPosition,
 } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
-import { spanCountOf } from '../../../src/store/blocks/block-format.ts';
+import { readSpanCount } from '../../../src/store/blocks/block-format.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { TombstoneTable } from '../../../src/store/tombstone-set.ts';
 import type { Finding } from '../../../src/store/finding.ts';
@@ -213,7 +213,7 @@ test('a deletion that comes while a block is cleaned for another one counts for 
   cleaner.look();
   await machine.wait(cleaner.idle());
   const left = stored.get(first.index) ?? first;
-  expect(spanCountOf(left.payload)).toBe(0);
+  expect(readSpanCount(left.payload)).toBe(0);
   expect(findHashError(left)).toBeNull();
 });
 
@@ -236,7 +236,7 @@ test('a node that knows a deletion from its disk is not clean before it has appl
   cleaner.look();
   await machine.wait(cleaner.idle());
   expect(cleaner.state.cleanTo).toBe(11);
-  expect(spanCountOf((stored.get(first.index) ?? first).payload)).toBe(1);
+  expect(readSpanCount((stored.get(first.index) ?? first).payload)).toBe(1);
 });
 
 test('a damaged block does not keep the others from being cleaned, and the node does not call itself clean', async () => {
@@ -246,7 +246,7 @@ test('a damaged block does not keep the others from being cleaned, and the node 
   erase(3);
   cleaner.look();
   await machine.wait(cleaner.idle());
-  expect([...stored.values()].map(({ payload }) => spanCountOf(payload))).toEqual([2, 2, 1]);
+  expect([...stored.values()].map(({ payload }) => readSpanCount(payload))).toEqual([2, 2, 1]);
   expect([...unclean]).toEqual([2]);
   expect(cleaner.state).toEqual({ cleanTo: 0, sinceMs: null });
 });

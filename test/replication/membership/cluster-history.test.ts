@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ClusterHistory, type Fact } from '../../../src/replication/membership/cluster-history.ts';
 import { asTerm, type Entry, type ReplicaId } from '../../../src/raft/types.ts';
-import { headerAt } from '../../../src/store/blocks/block-format.ts';
+import { headerOffsets } from '../../../src/store/blocks/block-format.ts';
 import { chain, helloOf, n1, n2 } from '../transport/samples.ts';
 
 const [one, two, three] = ['n1', 'n2', 'n3'].map((node) => helloOf(node).replica) as [ReplicaId, ReplicaId, ReplicaId];
@@ -22,8 +22,8 @@ beforeEach(() => {
 
 /** An entry of this term, written now. */
 function entry(term: number, spans = 0): Entry {
-  const payload = new Uint8Array(spans === 0 ? 0 : headerAt.end);
-  if (spans > 0) new DataView(payload.buffer).setUint32(headerAt.spanCount, spans);
+  const payload = new Uint8Array(spans === 0 ? 0 : headerOffsets.end);
+  if (spans > 0) new DataView(payload.buffer).setUint32(headerOffsets.spanCount, spans);
   return { ...(chain([payload])[0] as Entry), term: asTerm(term), timeMs: wallMs + nowMs };
 }
 const at = (ms: number): void => void (nowMs = ms);

@@ -7,7 +7,7 @@ import type { Proposal, ProposeResult } from '../../../src/raft/options.ts';
 import { asIndex, asReplicaId, asTerm, emptyLog, type Term } from '../../../src/raft/types.ts';
 import { type ArrivedBlock, Inbox } from '../../../src/replication/replica/inbox.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
-import { blockIdOf, nameOwnBlock, ownBlockNameOf } from '../../../src/store/blocks/block-format.ts';
+import { readBlockId, setLocalBlockId, readLocalBlockId } from '../../../src/store/blocks/block-format.ts';
 import { exportOf } from '../../store/exports.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
@@ -63,8 +63,8 @@ function appended(blocks: readonly ArrivedBlock[], appliedTerm: Term = core.term
 
 describe('a block', () => {
   const block = (number: number, term = core.term): ArrivedBlock => ({ term, payload: payloadOf(number), sender });
-  const taken = (...blocks: readonly ArrivedBlock[]): string[] => appended(blocks).map(blockIdOf);
-  const idOf = (number: number): string => blockIdOf(payloadOf(number));
+  const taken = (...blocks: readonly ArrivedBlock[]): string[] => appended(blocks).map(readBlockId);
+  const idOf = (number: number): string => readBlockId(payloadOf(number));
 
   test('is taken once in a term, and again in another', () => {
     expect(taken(block(1), block(1), block(2))).toEqual([idOf(1), idOf(2)]);
@@ -92,11 +92,11 @@ describe('own blocks', () => {
   /** Block `number` of the start `start`, sent behind the one before it, or behind what is in the log for certain. */
   function own(number: number, { start = 1, first = false } = {}): ArrivedBlock {
     const payload = payloadOf(number);
-    nameOwnBlock(payload, { origin: 'ab'.repeat(8), start, number });
+    setLocalBlockId(payload, { origin: 'ab'.repeat(8), start, number });
     return { term: core.term, payload, after: first ? null : { start, number: number - 1 }, sender };
   }
   const taken = (...blocks: readonly ArrivedBlock[]): unknown[] =>
-    appended(blocks).map((payload) => ownBlockNameOf(payload)?.number);
+    appended(blocks).map((payload) => readLocalBlockId(payload)?.number);
 
   test('come in their order, each once, however they arrive', () => {
     expect(taken(own(3), own(1, { first: true }))).toEqual([1]);

@@ -3,10 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import type { Codec } from '../../../src/platform/codec.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { blockIdOf, readBlockHeader } from '../../../src/store/blocks/block-format.ts';
+import { readBlockId, readBlockHeader } from '../../../src/store/blocks/block-format.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
-import { BlockReader, type OpenSlices } from '../../../src/store/blocks/block-reader.ts';
+import { BlockReader, type SliceRange } from '../../../src/store/blocks/block-reader.ts';
 import { CorruptionError, UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
 import { none, ScopeTable } from '../../../src/store/blocks/scope-table.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
@@ -55,8 +55,8 @@ const onlyBlock = (spans: readonly SpanText[]): Uint8Array => {
   return block.payload;
 };
 
-const slicesOf = (reader: BlockReader, trace: number): OpenSlices[] => [
-  ...reader.slicesOf(computeFingerprint(traceIdOf(trace))),
+const slicesOf = (reader: BlockReader, trace: number): SliceRange[] => [
+  ...reader.traceSlices(computeFingerprint(traceIdOf(trace))),
 ];
 
 describe('block', () => {
@@ -109,7 +109,7 @@ describe('block', () => {
     started.add(request, walkExportSync(request, walkLimits));
     const { id, payload, spanCount } = started.seal(2 ** 33 + 7, 0);
     expect([id, spanCount]).toEqual([`${bootId}:8589934599`, 3]);
-    expect(blockIdOf(payload)).toBe(id);
+    expect(readBlockId(payload)).toBe(id);
     expect(readBlockHeader(payload)).toMatchObject({
       id,
       spanCount: 3,
@@ -156,7 +156,7 @@ describe('block', () => {
         return realCodec.decompress(frame, rawBytes);
       },
     };
-    const job = new BlockReader(payload, counting).slicesOf(computeFingerprint(traceIdOf(1)));
+    const job = new BlockReader(payload, counting).traceSlices(computeFingerprint(traceIdOf(1)));
     for (let before = opened, step = job.next(); step.done !== true; before = opened, step = job.next()) {
       // The first step also opens the frame with the parts.
       expect(opened - before).toBeLessThanOrEqual(before === 0 ? 2 : 1);

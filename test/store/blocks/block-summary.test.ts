@@ -12,23 +12,23 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import {
   type BlockSummary,
-  type Labels,
-  labelsOf,
-  longestNs,
-  manyValues,
-  nearMs,
+  type SeriesLabels,
+  getSeriesLabels,
+  getStepLimitNs,
+  highCardinalityFlag,
+  nearRangeMs,
   type SummaryFormat,
   type TimeRange,
 } from '../../../src/store/blocks/block-summary.ts';
 import type { Scope } from '../../../src/store/blocks/scope-table.ts';
-import { filterHash, serviceHash, Summarizer } from '../../../src/store/blocks/summariser.ts';
-import { filterShardOf, filterShards, ValueFilter } from '../../../src/store/blocks/value-filter.ts';
+import { hashAttribute, hashServiceName, Summarizer } from '../../../src/store/blocks/summarizer.ts';
+import { getFilterShard, filterShards, ValueFilter } from '../../../src/store/blocks/value-filter.ts';
 import {
-  boolValue,
-  doubleValue,
-  integerValue,
-  keyValueMessage,
-  textValue,
+  encodeCanonicalBool,
+  encodeCanonicalDouble,
+  encodeCanonicalInteger,
+  encodeCanonicalKeyValue,
+  encodeCanonicalString,
   valueTypes,
 } from '../../../src/store/blocks/canonical-value.ts';
 import { VarintReader } from '../../../src/store/varint.ts';
@@ -87,13 +87,13 @@ function summaryOf(
     expect(builder.add(request, walked)).toBe(walked.spanCount);
   }
   const { payload } = builder.seal(1, blockTimeMs, format);
-  expect(builder.reuse()).toBe(true);
+  expect(builder.tryReset()).toBe(true);
   const reader = new BlockReader(payload, realCodec);
   const noting = new NotingSummariser();
-  const made = reader.summarise(noting, blockTimeMs, format);
+  const made = reader.summarize(noting, blockTimeMs, format);
   expect(reader.hasSummary).toBe(reader.frameCount > 1);
   // One that served other blocks before gives the same.
-  const again = reader.summarise(summariser, blockTimeMs, format);
+  const again = reader.summarize(summariser, blockTimeMs, format);
   for (const other of [reader.storedSummary ?? again, again]) {
     expect(other.format).toBe(format);
     expect(Buffer.compare(other.table, made.table)).toBe(0);
@@ -107,7 +107,7 @@ function summaryOf(
 interface ReadableColumns {
   readonly near: TimeRange;
   readonly far: TimeRange;
-  readonly labels: readonly (Labels | null)[];
+  readonly labels: readonly (SeriesLabels | null)[];
   readonly longest: Uint8Array;
   readonly frames: Uint8Array;
   readonly spans: Uint32Array;
@@ -125,21 +125,21 @@ function readable(summary: BlockSummary): ReadableColumns {
 }
 
 /** The columns of the series that are there, with all texts decoded. */
-function readableColumns({ columns, spans }: BlockSummary): ReadableColumns {
+function readableColumns({ columns, spanCounts }: BlockSummary): ReadableColumns {
   const { frames, longest, names } = columns;
   const first = frames[0] === 0 ? 1 : 0;
   return {
     ...columns,
-    labels: Array.from(frames, (_, series) => labelsOf(columns, series)).slice(first),
+    labels: Array.from(frames, (_, series) => getSeriesLabels(columns, series)).slice(first),
     longest: longest.slice(first),
     frames: frames.slice(first),
-    spans: spans.slice(first),
+    spans: spanCounts.slice(first),
     names: Array.from(names.ends, (_, name) => names.stringAt(name)),
   };
 }
 
 /** Spans of any operation. */
-const isOthers = ({ operation, isCut }: Labels): boolean => isCut && operation === '';
+const isOthers = ({ operation, isTruncated }: SeriesLabels): boolean => isTruncated && operation === '';
 
 /** The rows whose labels fit the span. */
 function seriesOf({ labels }: ReadableColumns, span: NaiveSpan): number[] {
@@ -151,7 +151,8 @@ function seriesOf({ labels }: ReadableColumns, span: NaiveSpan): number[] {
     const fits =
       row === null ||
       (row.service === service &&
-        (isOthers(row) || (row.operation === name.subarray(0, 128).toString() && row.isCut === name.length > 128)) &&
+        (isOthers(row) ||
+          (row.operation === name.subarray(0, 128).toString() && row.isTruncated === name.length > 128)) &&
         row.kind === (kind < 0 || kind > 7 ? 7 : kind) &&
         row.status === (status < 0 || status > 3 ? 3 : status) &&
         row.isRoot === /^0*$/.test(span.parentSpanId ?? ''));
@@ -162,21 +163,21 @@ function seriesOf({ labels }: ReadableColumns, span: NaiveSpan): number[] {
 /** The single values of an attribute: their types, and their canonical encoding. */
 function valuesIn(value: AnyValue): { type: number; encoded: Uint8Array | null }[] {
   if (value.stringValue !== undefined)
-    return [{ type: valueTypes.text, encoded: textValue(Buffer.from(value.stringValue)) }];
-  if (value.boolValue !== undefined) return [{ type: valueTypes.bool, encoded: boolValue(value.boolValue) }];
+    return [{ type: valueTypes.text, encoded: encodeCanonicalString(Buffer.from(value.stringValue)) }];
+  if (value.boolValue !== undefined) return [{ type: valueTypes.bool, encoded: encodeCanonicalBool(value.boolValue) }];
   if (value.intValue !== undefined)
-    return [{ type: valueTypes.integer, encoded: integerValue(BigInt(value.intValue)) }];
+    return [{ type: valueTypes.integer, encoded: encodeCanonicalInteger(BigInt(value.intValue)) }];
   if (value.doubleValue !== undefined)
-    return [{ type: valueTypes.double, encoded: doubleValue(Number(value.doubleValue)) }];
+    return [{ type: valueTypes.double, encoded: encodeCanonicalDouble(Number(value.doubleValue)) }];
   const elements = (value.arrayValue?.values ?? []).flatMap(valuesIn);
   return elements.length > 0 ? elements : [{ type: valueTypes.other, encoded: null }];
 }
 
 /** Whether the filter may have the attribute, with this service or, for 0, with any. */
 function mayHave({ filter: { salt, bytes } }: BlockSummary, message: Uint8Array, service: number): boolean {
-  const hash = filterHash(message);
+  const hash = hashAttribute(message);
   const shardBytes = bytes.length / filterShards;
-  return new ValueFilter(bytes, shardBytes, salt).mayHave(filterShardOf(hash) * shardBytes, hash, service);
+  return new ValueFilter(bytes, shardBytes, salt).mayContain(getFilterShard(hash) * shardBytes, hash, service);
 }
 
 /** What the bytes were cannot be told from the text any more. */
@@ -187,12 +188,12 @@ function denied(summary: BlockSummary, { frame, span }: FramedSpan): string[] {
   const columns = readable(summary);
   const ms = Number(BigInt(span.startTimeUnixNano ?? 0) / nsPerMs);
   const duration = Number(naiveDuration(span));
-  const isNear = ms >= blockTimeMs - nearMs.before && ms <= blockTimeMs + nearMs.after;
+  const isNear = ms >= blockTimeMs - nearRangeMs.before && ms <= blockTimeMs + nearRangeMs.after;
   const { min, max } = isNear ? columns.near : columns.far;
   const names = [span.name ?? '', naiveService(span)];
   const hasSeries = seriesOf(columns, span).some((series) => {
     const isInFrame = (((columns.frames[series] as number) >>> (frame % 8)) & 1) === 1;
-    return isInFrame && longestNs(columns.longest[series] as number) >= duration;
+    return isInFrame && getStepLimitNs(columns.longest[series] as number) >= duration;
   });
   return [
     ...(ms < min || ms > max ? [`its start ${ms}`] : []),
@@ -209,12 +210,12 @@ function deniedAttributes(summary: BlockSummary, span: NaiveSpan): string[] {
     const name = names.indexOf(key);
     if (name < 0 && !hasMoreNames) return [`attribute name ${key}`];
     const flags = name < 0 ? null : (nameFlags[name] as number);
-    const isByService = flags !== null && (flags & manyValues) === 0 && !isUndecodable(service);
+    const isByService = flags !== null && (flags & highCardinalityFlag) === 0 && !isUndecodable(service);
     return valuesIn(value).flatMap(({ type, encoded }) => {
       if (flags !== null && (flags & type) === 0) return [`type ${type} of ${key}`];
       if (encoded === null || isUndecodable(value.stringValue ?? JSON.stringify(value))) return [];
-      const message = keyValueMessage(Buffer.from(key), encoded);
-      const services = isByService ? [0, serviceHash(Buffer.from(service))] : [0];
+      const message = encodeCanonicalKeyValue(Buffer.from(key), encoded);
+      const services = isByService ? [0, hashServiceName(Buffer.from(service))] : [0];
       return services.every((each) => mayHave(summary, message, each)) ? [] : [`${key} = ${JSON.stringify(value)}`];
     });
   });
@@ -263,7 +264,7 @@ describe('random blocks', () => {
       expect(hasMoreNames).toBe(false);
       expect(new Set(names).size).toBe(names.length);
       const absent = Array.from({ length: 1_000 }, (_, id) =>
-        keyValueMessage(Buffer.from('user.id'), textValue(Buffer.from(`nobody-${id}`))),
+        encodeCanonicalKeyValue(Buffer.from('user.id'), encodeCanonicalString(Buffer.from(`nobody-${id}`))),
       );
       expect(absent.filter((message) => mayHave(summary, message, 0)).length).toBeLessThan(60);
     }

@@ -9,7 +9,7 @@ import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { BlockJoiner } from '../../../src/store/blocks/join-blocks.ts';
+import { BlockMerger } from '../../../src/store/blocks/block-merger.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from './random-spans.ts';
@@ -24,7 +24,7 @@ test('summaries in format 1 are those of 0.3.1', () => {
     const request = randomExport(random, 2_000, { nowMs, services: 3, versions: 3, operations, addresses: 80 });
     builder.add(request, walkExportSync(request, limits));
     const summary = new BlockReader(builder.seal(1, nowMs, 1).payload, realCodec).storedSummary;
-    builder.reuse();
+    builder.tryReset();
     hash.update(summary?.table ?? '').update(summary?.filter.bytes ?? '');
   }
   expect(hash.digest('hex').slice(0, 32)).toBe('23d206adb97f7b238321742d89bffc10');
@@ -39,12 +39,12 @@ test('blocks below level 3 are those of 0.3.1, also joined ones', () => {
     const request = randomExport(random, spans, { nowMs, services: 3, versions: 3, operations, addresses: 80 });
     builder.add(request, walkExportSync(request, limits));
     const { payload } = builder.seal(1, nowMs, 1);
-    builder.reuse();
+    builder.tryReset();
     return payload;
   };
   const large = [5, 50, 3_000].map((operations) => blockOf(2_000, operations));
   const small = [blockOf(5, 5), blockOf(5, 5)];
   const hash = createHash('sha256');
-  for (const payload of [...large, ...small, new BlockJoiner(simCodec).join(small)]) hash.update(payload ?? '');
+  for (const payload of [...large, ...small, new BlockMerger(simCodec).join(small)]) hash.update(payload ?? '');
   expect(hash.digest('hex').slice(0, 32)).toBe('ee6760ec0df31fd284bce3ca76d15b48');
 });

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { indexedBlock } from '../../../src/store/blocks/indexed-block.ts';
-import { Summarizer } from '../../../src/store/blocks/summariser.ts';
+import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { IndexCheck } from '../../../src/store/index/index-check.ts';
 import { openRecord, rowsKey, sealRecord } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
@@ -199,10 +199,14 @@ test('verify finds rows that are not those of the blocks', async () => {
         codec: platform.codec,
         found: ({ where, what }) => found.push(`${where}: ${what}`),
       });
-      const summariser = new Summarizer();
+      const summarizer = new Summarizer();
       for (let index = asIndex(1); index <= node.log.last.index; index = asIndex(index + 1)) {
         const entry = await node.log.read(index);
-        await check?.take(index, entry, indexedBlock(entry, { codec: platform.codec, summariser, whole: true }));
+        await check?.take(
+          index,
+          entry,
+          readIndexedBlock(entry, { codec: platform.codec, summarizer, alwaysSummarize: true }),
+        );
       }
       await keyValue.close();
       return found;

@@ -6,7 +6,7 @@ import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type LogIndex } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import type { SummaryFormat } from '../../../src/store/blocks/block-summary.ts';
-import { BlockJoiner } from '../../../src/store/blocks/join-blocks.ts';
+import { BlockMerger } from '../../../src/store/blocks/block-merger.ts';
 import type { RollupLabels, Rollups } from '../../../src/store/blocks/rollups.ts';
 import type { SearchableWindow } from '../../../src/store/index/searchable-window.ts';
 import { TraceIndexer, type TraceIndexerOptions } from '../../../src/store/index/trace-indexer.ts';
@@ -117,7 +117,7 @@ export class CountedNode {
       for (const request of some) builder.add(request, walkExportSync(request, limits));
       return builder.seal(this.exports.length, nowMs, format).payload;
     };
-    const payload = isJoined ? new BlockJoiner(codec).join(requests.map((one) => blockOf([one]))) : blockOf(requests);
+    const payload = isJoined ? new BlockMerger(codec).join(requests.map((one) => blockOf([one]))) : blockOf(requests);
     if (payload === null) throw new Error('the blocks are too large to be joined');
     const entry = entryAfter(this.log.last, { payload, timeMs: nowMs + this.everyMs * this.exports.length });
     this.exports.push(requests);

@@ -18,7 +18,7 @@ test('of names that are made of ids, some are told apart, and the total of each 
   for (const spans of windows) sums.add(hourRows.of(rowsOf(spans)));
   const inHour = windows.flat().map((span) => ({ ...span, startMs: fromMs }));
   const due = scanned(
-    inHour.map((span, at) => ({ ...span, isOthers: span.service === 'shop' && Math.floor(at / 2) >= 4_096 })),
+    inHour.map((span, at) => ({ ...span, isOverflow: span.service === 'shop' && Math.floor(at / 2) >= 4_096 })),
   );
   const sum = sums.note()();
   expect(toldBy(sum)).toEqual(due);

@@ -1,6 +1,6 @@
 /** Spans in plain words, the rows of a block that has them, and what a full scan counts. The scan shares no code with the product. */
 import fc from 'fast-check';
-import { BlockRollups } from '../../../src/store/blocks/block-rows.ts';
+import { BlockRollups } from '../../../src/store/blocks/block-rollups.ts';
 import type { Rollups } from '../../../src/store/blocks/rollups.ts';
 import { ByteWriter, VarintReader } from '../../../src/store/varint.ts';
 
@@ -13,7 +13,7 @@ export interface PlainSpan {
   readonly kind: number;
   readonly status: number;
   readonly isRoot: boolean;
-  readonly isOthers: boolean;
+  readonly isOverflow: boolean;
   readonly startMs: number;
   readonly durationNs: number;
 }
@@ -39,7 +39,7 @@ export const anySpan: fc.Arbitrary<PlainSpan> = fc.record({
   kind: fc.constantFrom(2, 3, 7),
   status: fc.constantFrom(0, 2),
   isRoot: fc.boolean(),
-  isOthers: fc.boolean(),
+  isOverflow: fc.boolean(),
   startMs: anyStart,
   durationNs: anyDuration,
 });
@@ -52,7 +52,7 @@ export const spanOf = (changes: Partial<PlainSpan>): PlainSpan => ({
   kind: 2,
   status: 0,
   isRoot: false,
-  isOthers: false,
+  isOverflow: false,
   startMs: nowMs,
   durationNs: 1_000,
   ...changes,
@@ -72,8 +72,8 @@ export type Counted = Record<string, { readonly longestUs: number; readonly buck
 
 function keyOf(minute: number, labels: Omit<PlainSpan, 'startMs' | 'durationNs'> | null): string {
   if (labels === null || labels.service === null) return `${minute} any`;
-  const { service, version, operation, to, kind, status, isRoot, isOthers } = labels;
-  const names = isOthers ? 'others' : [version, operation, to];
+  const { service, version, operation, to, kind, status, isRoot, isOverflow } = labels;
+  const names = isOverflow ? 'others' : [version, operation, to];
   return `${minute} ${JSON.stringify([service, names, kind, status, isRoot])}`;
 }
 
@@ -121,7 +121,7 @@ export function rowsOf(spans: readonly PlainSpan[]): BlockRollups {
   const names = (name: 'service' | 'version' | 'operation' | 'to'): Uint32Array =>
     Uint32Array.from(series, (one) => numberOf(one[name] ?? ''));
   // Every series has a place of its own.
-  const [placeService, placeVersion, operation, address] = [
+  const [deploymentService, deploymentVersion, operation, address] = [
     names('service'),
     names('version'),
     names('operation'),
@@ -131,14 +131,14 @@ export function rowsOf(spans: readonly PlainSpan[]): BlockRollups {
   writer.strings([...texts.keys()]);
   let end = 0;
   const columns = {
-    placeService,
-    placeVersion,
-    place: Uint32Array.from(series.keys()),
+    deploymentService,
+    deploymentVersion,
+    deployment: Uint32Array.from(series.keys()),
     operation,
     address,
     bits: Uint8Array.from(
       series,
-      ({ kind, status, isRoot, isOthers }) => kind + 8 * status + 32 * Number(isRoot) + 192 * Number(isOthers),
+      ({ kind, status, isRoot, isOverflow }) => kind + 8 * status + 32 * Number(isRoot) + 192 * Number(isOverflow),
     ),
     series: Uint32Array.from(rows, (row) => row.series),
     minute: Uint32Array.from(rows, ({ minute }) => minute),

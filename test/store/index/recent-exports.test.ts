@@ -88,10 +88,10 @@ test('a gateway joins an export with others when it comes again', () => {
 });
 
 describe('a list of exports', () => {
-  const one = { name: (2 ** 45 - 1) as Fingerprint, spans: 131_071, isRest: false, isSecondTry: true };
+  const one = { fingerprint: (2 ** 45 - 1) as Fingerprint, spans: 131_071, isContinuation: false, isSecondTry: true };
 
   test('keeps names, numbers and what a gateway said', () => {
-    const exports = [one, { name: 1 as Fingerprint, spans: 1, isRest: true, isSecondTry: false }];
+    const exports = [one, { fingerprint: 1 as Fingerprint, spans: 1, isContinuation: true, isSecondTry: false }];
     expect(decodeExports(encodeExports(exports))).toEqual(exports);
     expect(encodeExports(exports)).toHaveLength(16);
   });
@@ -115,7 +115,7 @@ describe('a list of exports', () => {
 test('what comes again after more than ten minutes is new; what a gateway sent to two cells is not', () => {
   const recent = new RecentExports();
   const list = (isSecondTry = false): Uint8Array =>
-    encodeExports([{ name: 7 as Fingerprint, spans: 5, isRest: false, isSecondTry }]);
+    encodeExports([{ fingerprint: 7 as Fingerprint, spans: 5, isContinuation: false, isSecondTry }]);
   expect(recent.add(asIndex(1), nowMs, list())).toEqual([]);
   expect(recent.add(asIndex(2), nowMs + 600_000, list())).toEqual([{ block: 2, before: 1, spans: 5 }]);
   expect(recent.add(asIndex(3), nowMs + 1_200_001, list())).toEqual([]);

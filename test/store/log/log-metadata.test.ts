@@ -24,8 +24,8 @@ test('a record may name a later own block than this node has applied: the earlie
 test('a record names the own blocks up to its last entry, and none behind it', () => {
   const facts = new LogMetadataTracker();
   for (const number of [1, 2, 3]) facts.merge(factsAt(number, number * 10));
-  expect(facts.upTo(asIndex(5)).early).toEqual({});
-  expect(facts.upTo(asIndex(25))).toEqual(factsAt(2, 20));
-  expect(facts.upTo(asIndex(30))).toEqual(factsAt(3, 30));
+  expect(facts.snapshotAt(asIndex(5)).early).toEqual({});
+  expect(facts.snapshotAt(asIndex(25))).toEqual(factsAt(2, 20));
+  expect(facts.snapshotAt(asIndex(30))).toEqual(factsAt(3, 30));
   expect(facts.current).toEqual(factsAt(3, 30));
 });

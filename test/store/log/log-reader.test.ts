@@ -131,7 +131,7 @@ describe('who is asked', () => {
     const readings = [stage.read(5), stage.read(5)];
     await stage.runFor(2 * limits.repairRetryMs + fewMs);
     expect(stage.asked).toEqual(['n3 5 at 0', 'n2 5 at 1', 'n3 5 at 2']);
-    expect([stage.repair.damaged, stage.repair.repairedCount]).toEqual([1, 0]);
+    expect([stage.repair.corruptCount, stage.repair.repairedCount]).toEqual([1, 0]);
     stage.repair.receive(n2, stage.entry(5));
     // The answer comes twice.
     stage.repair.receive(n2, stage.entry(5));
@@ -142,7 +142,7 @@ describe('who is asked', () => {
       { hash: stage.entry(5).hash },
       { hash: stage.entry(5).hash },
     ]);
-    expect([stage.repair.damaged, stage.repair.repairedCount, stage.asked.length]).toEqual([0, 1, 3]);
+    expect([stage.repair.corruptCount, stage.repair.repairedCount, stage.asked.length]).toEqual([0, 1, 3]);
     expect(stage.log).toEqual([
       'warn: a log entry is damaged on this node, which gets it from another node by itself',
       'info: a damaged log entry was repaired',
@@ -238,7 +238,7 @@ describe('who is asked', () => {
     expect(stage.log.filter((line) => line.startsWith('error'))).toEqual([
       'error: no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
     ]);
-    expect(stage.repair.damaged).toBe(1);
+    expect(stage.repair.corruptCount).toBe(1);
   });
 
   test('for so many entries at a time; an answer makes room for the next', async () => {
@@ -281,7 +281,7 @@ describe('who is asked', () => {
     stage.flip(6);
     stage.repair.receive(n3, stage.entry(5));
     await stage.runFor(fewMs);
-    expect([stage.failure, stage.repair.damaged, reading.ended]).toEqual([null, 2, null]);
+    expect([stage.failure, stage.repair.corruptCount, reading.ended]).toEqual([null, 2, null]);
     stage.repair.receive(n3, stage.entry(6));
     await stage.runFor(fewMs);
     stage.repair.receive(n3, stage.entry(5));
@@ -297,7 +297,7 @@ describe('who is asked', () => {
     const reading = stage.read(5);
     await stage.runFor(limits.repairRetryMs);
     expect(reading.ended).toMatchObject({ name: 'DamagedError', index: 5 });
-    expect([stage.asked, stage.repair.damaged]).toEqual([[], 0]);
+    expect([stage.asked, stage.repair.corruptCount]).toEqual([[], 0]);
   });
 
   test('nobody for an entry that is whole when it is looked at again', async () => {
@@ -311,7 +311,7 @@ describe('who is asked', () => {
     stage.put(stage.entry(6));
     await stage.runFor(2 * limits.repairRetryMs);
     expect(reading.ended).toMatchObject({ hash: stage.entry(5).hash });
-    expect([stage.asked.length, stage.repair.damaged, stage.repair.repairedCount]).toEqual([1, 0, 0]);
+    expect([stage.asked.length, stage.repair.corruptCount, stage.repair.repairedCount]).toEqual([1, 0, 0]);
   });
 });
 
@@ -333,7 +333,7 @@ describe('what is believed', () => {
     for (const entry of notMine) stage.repair.receive(n2, entry);
     await stage.runFor(fewMs);
     expect(stage.machine.disk.entries('log')).toEqual(before);
-    expect([stage.repair.damaged, stage.failure]).toEqual([1, null]);
+    expect([stage.repair.corruptCount, stage.failure]).toEqual([1, null]);
   });
 
   test('no entry of another term than Raft knows it to be of', async () => {
@@ -344,7 +344,7 @@ describe('what is believed', () => {
     stage.termAt = () => asTerm(2);
     stage.repair.receive(n2, stage.entry(5));
     await stage.runFor(fewMs);
-    expect([stage.repair.damaged, stage.repair.repairedCount]).toEqual([1, 0]);
+    expect([stage.repair.corruptCount, stage.repair.repairedCount]).toEqual([1, 0]);
     expect(stage.log.at(-1)).toBe(
       'warn: another node sent a wrong copy of a damaged log entry. This node drops it and asks again',
     );
@@ -435,7 +435,7 @@ describe('a question of another node', () => {
     expect(await answerOf(stage, 0)).toBeNull();
     expect(await answerOf(stage, 13)).toBeNull();
     expect(await answerOf(stage, 5, stage.entry(5).hash)).toBeNull();
-    expect(stage.repair.damaged).toBe(1);
+    expect(stage.repair.corruptCount).toBe(1);
     stage.repair.close();
     expect(await answerOf(stage, 6, stage.entry(6).hash)).not.toBeNull();
   });

@@ -5,9 +5,9 @@
 import { MiB } from '../../../common/units.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { Codec } from '../../../platform/codec.ts';
-import { BlockReader, type OpenSlices } from '../../../store/blocks/block-reader.ts';
+import { BlockReader, type SliceRange } from '../../../store/blocks/block-reader.ts';
 import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
-import { none, type Scope, scopeAt, ScopeTable } from '../../../store/blocks/scope-table.ts';
+import { none, type Scope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../../store/blocks/span-cursor.ts';
 
 /** A span: the message in raw[start, end). */
@@ -139,7 +139,7 @@ export async function* rowGroupsOf(
   for await (const piece of pieces) {
     let numbers: number[] = [];
     for (const { raw, start, end, scope, scopes } of piece) {
-      numbers[scope] ??= group.scopeNumber(scopeAt(scopes, scope));
+      numbers[scope] ??= group.scopeNumber(getScope(scopes, scope));
       group.add(raw, start, end, numbers[scope]);
       if (group.length < groupSpans && group.bytes < groupBytes) continue;
       yield group.finish();
@@ -163,7 +163,7 @@ export async function* spansOfBlocks(
   for await (const payload of blocks) yield spansOfBlock(payload, options);
 }
 
-type RawSpans = Pick<OpenSlices, 'raw' | 'start' | 'end'>;
+type RawSpans = Pick<SliceRange, 'raw' | 'start' | 'end'>;
 
 /** A copy, which does not keep the traces beside it in memory. */
 const alone = ({ raw, start, end }: RawSpans): RawSpans => ({

@@ -4,7 +4,7 @@
  */
 import { boolTag, doubleTag, integerTag, keyTag, textTag, valueTag } from '../../../otlp/span-tags';
 import {
-  boolType, doubleType, fewValuesMax, integerType, nameBytesMax, rareEntryBytes, textType,
+  boolType, doubleType, maxLowCardinalityPairs, integerType, maxNameBytes, rareEntryBytes, stringType,
 } from '../summary-numbers';
 import { at, factor, hashOf, readVarint, skip } from './bytes';
 import { nameSlots, none, numberOf } from './names';
@@ -123,7 +123,7 @@ function readShortest(from: usize): i32 {
 function canonicalType(start: usize, end: usize): i32 {
   if (start >= end) return 0;
   const tag = load<u8>(start);
-  if (tag === textTag) return <i32>(start + 1 < end && readShortest(start + 1) === <i32>(end - at)) * textType;
+  if (tag === textTag) return <i32>(start + 1 < end && readShortest(start + 1) === <i32>(end - at)) * stringType;
   if (tag === doubleTag) return <i32>(start + 9 === end) * doubleType;
   if (start + 1 >= end) return 0;
   if (tag === boolTag) return <i32>(start + 2 === end && load<u8>(start + 1) <= 1) * boolType;
@@ -170,7 +170,7 @@ export function filterHash(start: usize, end: usize): i32 {
 /** The number of an attribute name, or -1. */
 @inline
 function nameOf(start: usize, end: usize, hash: u64): i32 {
-  const isLong = <i32>(end - start) > nameBytesMax;
+  const isLong = <i32>(end - start) > maxNameBytes;
   const number = isLong
     ? none
     : numberOf(start, end, hash, 0, namesSize, attributeNames, attributeTexts, attributeSlots);
@@ -189,10 +189,10 @@ export function addName(start: usize, end: usize, bits: i32): void {
   noteTypes(nameOf(start, end, hashOf(start, end, 0)), bits);
 }
 
-/** Attributes in a rare form: start, end and service of each. `summariser.ts` adds their values one by one. */
+/** Attributes in a rare form: start, end and service of each. `summarizer.ts` adds their values one by one. */
 export let rare: usize = 0;
 let rareRoom: i32 = 0;
-/** `summariser.ts` sets it back to 0. */
+/** `summarizer.ts` sets it back to 0. */
 export let rareSize: i32 = 0;
 
 /** Adds the KeyValue in [start, end). */
@@ -206,7 +206,7 @@ export function addAttribute(start: usize, end: usize, service: i32): void {
 function addNew(start: usize, end: usize, service: i32, hash: u64): void {
   if (isShortText(start, end)) {
     const key = start + 2;
-    addAs(key, key + load<u8>(start + 1), textType, service, hash);
+    addAs(key, key + load<u8>(start + 1), stringType, service, hash);
   } else if (isCanonical(start, end)) addAs(keyStart, keyEnd, type, service, hash);
   else addRare(start, end, service);
 }
@@ -258,7 +258,7 @@ export function addAttributes(start: usize, end: usize, attributesTag: u32, serv
 
 @inline
 function hasFewValues(name: i32): bool {
-  return name !== none && load<i32>(pairsOfName + (<usize>name << 2)) <= fewValuesMax;
+  return name !== none && load<i32>(pairsOfName + (<usize>name << 2)) <= maxLowCardinalityPairs;
 }
 
 /** The number of pairs that the filter also keeps by service. */

@@ -1,7 +1,7 @@
 /**
  * Tables of names. A table numbers them 0, 1, 2... in the order they come in, and keeps the first `nameBytesMax` bytes of each.
  */
-import { nameBytesMax, nameEntryBytes } from '../summary-numbers';
+import { maxNameBytes, nameEntryBytes } from '../summary-numbers';
 import { isEqual } from './bytes';
 
 /** In the place of a number: there is none. */
@@ -29,7 +29,7 @@ export function numberOf(
   start: usize, end: usize, hash: u64, label: u64, size: i32, names: usize, texts: usize, slots: usize,
 ): i32 {
   const length = <i32>(end - start);
-  const kept = min(length, nameBytesMax);
+  const kept = min(length, maxNameBytes);
   let slot = <i32>(hash >> 20) & (nameSlots - 1);
   for (;;) {
     const number = <i32>load<u16>(slots + (<usize>slot << 1)) - 1;

@@ -11,7 +11,7 @@ import {
   parentSpanIdTag, startTimeTag, statusCodeTag, statusTag,
 } from '../../../otlp/span-tags';
 import {
-  anyPlace, durationBuckets, labelsPerPlace, nameBytesMax, nameEntryBytes, otherAddress, rootBit, statusBit,
+  anyDeployment, durationBuckets, labelsPerDeployment, maxNameBytes, nameEntryBytes, overflowAddress, rootBit, statusBit,
 } from '../summary-numbers';
 import { addAttribute, addAttributes, beginAttributes } from './attributes';
 import { at, hashOf, readVarint, skip } from './bytes';
@@ -90,7 +90,7 @@ export function addEnvelope(start: usize, end: usize, attributesTag: u32, servic
 let addressesOf: usize = 0;
 let servicesRoom: i32 = 0;
 
-/** Adds the next scope. `place` can also be `anyPlace` or `otherPlace`. */
+/** Adds the next scope. `place` can also be `anyDeployment` or `overflowDeployment`. */
 export function addScope(service: i32, place: i32): void {
   if (scopesSize === scopesRoom) {
     const before = scopes;
@@ -247,34 +247,34 @@ function count(
   let series: i32 = 0;
   if (scope.place >= 0) {
     const address = addressStart === addressEnd ? 0 : addressOf(scope.service);
-    const label = (<u64>address << 32) | <u64>(<u32>scope.place * labelsPerPlace + bits);
+    const label = (<u64>address << 32) | <u64>(<u32>scope.place * labelsPerDeployment + bits);
     const hash = hashOf(nameStart, nameEnd, label);
     const name = numberOf(nameStart, nameEnd, hash, label, seriesSize, seriesNames, seriesTexts, seriesSlots);
     if (name === seriesSize) {
       seriesSize += 1;
       const entry = changetype<Name>(seriesNames + <usize>name * nameEntryBytes);
-      entry.wholeHash = entry.length > nameBytesMax ? <i32>hashOf(nameStart, nameEnd, 0) : 0;
+      entry.wholeHash = entry.length > maxNameBytes ? <i32>hashOf(nameStart, nameEnd, 0) : 0;
     }
     series = name + 1;
   }
   if (!hasRows) countInSeries(series, ns);
   else {
     // Series that have no place in the table are "others" of their service, and have numbers below zero.
-    const isOther = series === 0 && scope.place !== anyPlace;
-    countInRow(isOther ? -1 - (scope.service * labelsPerPlace + <i32>bits) : series, startNs, ns, frameBit);
+    const isOther = series === 0 && scope.place !== anyDeployment;
+    countInRow(isOther ? -1 - (scope.service * labelsPerDeployment + <i32>bits) : series, startNs, ns, frameBit);
   }
 }
 
 /** The number of the called address + 1, or `otherAddress`. */
 function addressOf(service: i32): u32 {
   const length = <i32>(addressEnd - addressStart);
-  if (length > nameBytesMax) return otherAddress;
+  if (length > maxNameBytes) return overflowAddress;
   const known = addressesOf + <usize>service;
   // A full table only finds what it has.
   const size = load<u8>(known) === addressesMax ? namesMax : addressesSize;
   const hash = hashOf(addressStart, addressEnd, service);
   const number = numberOf(addressStart, addressEnd, hash, service, size, addressNames, addressTexts, addressSlots);
-  if (number === none) return otherAddress;
+  if (number === none) return overflowAddress;
   if (number === addressesSize) {
     addressesSize += 1;
     store<u8>(known, load<u8>(known) + 1);

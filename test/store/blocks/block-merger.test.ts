@@ -7,10 +7,10 @@ import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
 import { readBlockHeader } from '../../../src/store/blocks/block-format.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { BlockJoiner, blockIdsOf } from '../../../src/store/blocks/join-blocks.ts';
+import { BlockMerger, readAllBlockIds } from '../../../src/store/blocks/block-merger.ts';
 import { anyExports, exportOf, type SpanText, spansInSlices } from '../exports.ts';
 
-const joiner = new BlockJoiner(realCodec);
+const joiner = new BlockMerger(realCodec);
 
 /** One block for each export, each of another node. */
 const blocksOf = (exports: readonly (readonly SpanText[])[]): SealedBlock[] =>
@@ -44,7 +44,7 @@ test('hold the same spans under the same traces, and name all blocks', () => {
       const reader = new BlockReader(joined, realCodec);
       expect(spansOf([joined])).toEqual(spansOf(payloads));
       expect(new Set(reader.fingerprints()).size).toBe([...reader.fingerprints()].length);
-      expect(blockIdsOf(joined)).toEqual(blocks.map(({ id }) => id));
+      expect(readAllBlockIds(joined)).toEqual(blocks.map(({ id }) => id));
       const headers = payloads.map((payload) => readBlockHeader(payload));
       const least = headers.map(({ minStartUnixNano }) => minStartUnixNano).toSorted((a, b) => (a < b ? -1 : 1))[0];
       const most = headers.map(({ maxEndUnixNano }) => maxEndUnixNano).toSorted((a, b) => (a > b ? -1 : 1))[0];
@@ -63,7 +63,7 @@ test('are left apart when they do not fit into one frame', () => {
   const span: SpanText = { trace: 1, resource: 'r', scope: 's', text, startNs: 1, endNs: 2 };
   const payloads = blocksOf([[span], [span]]).map(({ payload }) => payload);
   expect(joiner.join(payloads)).toBeNull();
-  expect(payloads.map((payload) => blockIdsOf(payload).length)).toEqual([1, 1]);
+  expect(payloads.map((payload) => readAllBlockIds(payload).length)).toEqual([1, 1]);
 });
 
 test('are left apart when one of them cannot be read: its builder must not stop the leader', () => {

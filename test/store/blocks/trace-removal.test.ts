@@ -6,12 +6,12 @@ import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { runToCompletion } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
-import { nameOwnBlock, ownBlockNameOf } from '../../../src/store/blocks/block-format.ts';
+import { setLocalBlockId, readLocalBlockId } from '../../../src/store/blocks/block-format.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { BlockJoiner, blockIdsOf } from '../../../src/store/blocks/join-blocks.ts';
-import { Summarizer } from '../../../src/store/blocks/summariser.ts';
-import { type TraceSet, withoutTraces } from '../../../src/store/blocks/without-traces.ts';
+import { BlockMerger, readAllBlockIds } from '../../../src/store/blocks/block-merger.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
+import { type TraceSet, withoutTraces } from '../../../src/store/blocks/trace-removal.ts';
 import { anyExports, exportOf, type SpanText, spansInSlices, traceIdOf } from '../exports.ts';
 
 /** `alsoSuspects`: traces that share a fingerprint with one of them. */
@@ -60,7 +60,7 @@ test('a block keeps exactly the spans of all other traces, in their order, and i
       expect(reader.header.traceCount).toBe(new Set(reader.fingerprints()).size);
       expect(reader.exportList).toEqual(was.exportList);
       expect(reader.hasSummary).toBe(was.hasSummary);
-      expect(runToCompletion(reader.checkingSummary(new Summarizer()))).toBe(true);
+      expect(runToCompletion(reader.verifySummary(new Summarizer()))).toBe(true);
     }),
     { numRuns: 30 },
   );
@@ -91,17 +91,17 @@ test('nothing is left of what only these traces had, also in their resource and 
   expect(Buffer.concat(raw).includes('gone')).toBe(false);
   expect(Buffer.concat(raw).includes('kept')).toBe(true);
   const summary = reader.summary(new Summarizer(), 0);
-  expect(summary.spans.reduce((sum, spans) => sum + spans, 0)).toBe(2);
+  expect(summary.spanCounts.reduce((sum, spans) => sum + spans, 0)).toBe(2);
 });
 
 test('a block without any spans left can be read, and keeps the names by which its nodes know it', () => {
   const own = blockOf([[spanOf(1, 'gone')]]);
   const name = { origin: 'cd'.repeat(8), start: 3, number: 4 };
-  nameOwnBlock(own, name);
+  setLocalBlockId(own, name);
   const empty = without(own, [1]);
   expect(spansOf(empty)).toEqual([]);
-  expect(ownBlockNameOf(empty)).toEqual(name);
+  expect(readLocalBlockId(empty)).toEqual(name);
   const joined =
-    new BlockJoiner(realCodec).join([own, blockOf([[spanOf(2, 'kept')]])]) ?? expect.fail('they are small');
-  expect(blockIdsOf(without(joined, [1, 2]))).toEqual(blockIdsOf(joined));
+    new BlockMerger(realCodec).join([own, blockOf([[spanOf(2, 'kept')]])]) ?? expect.fail('they are small');
+  expect(readAllBlockIds(without(joined, [1, 2]))).toEqual(readAllBlockIds(joined));
 });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { encodeSummary } from '../../../src/store/blocks/block-summary.ts';
-import { Summarizer } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -18,7 +18,7 @@ test('the builder and the index make equal summaries', () => {
     if (!reader.hasSummary) continue;
     const stored = reader.summary(summariser, timeMs);
     formats.add(stored.format);
-    const job = reader.summarising(summariser, timeMs, stored.format);
+    const job = reader.summarizeIncrementally(summariser, timeMs, stored.format);
     let step = job.next();
     while (step.done !== true) step = job.next();
     expect(encodeSummary(step.value, simCodec)).toEqual(encodeSummary(stored, simCodec));

@@ -6,10 +6,10 @@ import { runToCompletion } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { BlockSummary, labelsOf } from '../../../src/store/blocks/block-summary.ts';
-import { BlockJoiner } from '../../../src/store/blocks/join-blocks.ts';
+import { BlockSummary, getSeriesLabels } from '../../../src/store/blocks/block-summary.ts';
+import { BlockMerger } from '../../../src/store/blocks/block-merger.ts';
 import { toFineBucket, type RollupLabels, type Rollups } from '../../../src/store/blocks/rollups.ts';
-import { Summarizer } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { spanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -32,21 +32,21 @@ function blockOf(requests: readonly Uint8Array[], frameRawBytesTarget = limits.f
 }
 
 function rowsIn(payload: Uint8Array): Rollups {
-  const { rows } = new BlockReader(payload, realCodec).summary(summariser, nowMs);
-  if (rows === null) throw new Error('the summary has no rows');
-  return rows;
+  const { rollups } = new BlockReader(payload, realCodec).summary(summariser, nowMs);
+  if (rollups === null) throw new Error('the summary has no rows');
+  return rollups;
 }
 
 interface FoundRow extends ScannedRow {
-  readonly isOthers: boolean;
+  readonly isOverflow: boolean;
 }
 
 function foundRows({ labels, rows }: Rollups): FoundRow[] {
   return Array.from(rows, ({ minute, series, longestUs, buckets, counts }) => {
-    const { service, version, operation, to, kind, status, isRoot, isOthers } = labels[series] as RollupLabels;
+    const { service, version, operation, to, kind, status, isRoot, isOverflow } = labels[series] as RollupLabels;
     const counted = new Map(Array.from(buckets, (bucket, at) => [bucket, counts[at] as number]));
     const bits = bitsOf(kind, status, isRoot);
-    return { service, version, operation, to, bits, minute, longestUs, buckets: counted, isOthers };
+    return { service, version, operation, to, bits, minute, longestUs, buckets: counted, isOverflow };
   });
 }
 
@@ -74,14 +74,14 @@ const plain = ({ service, version, operation, to, bits, minute, longestUs, bucke
 function expectRight(payload: Uint8Array, requests: readonly Uint8Array[]): FoundRow[] {
   const scanned = scannedRows(requests);
   const found = foundRows(rowsIn(payload));
-  const named = found.filter(({ isOthers }) => !isOthers);
+  const named = found.filter(({ isOverflow }) => !isOverflow);
   for (const row of named) {
     const due = scanned.get(nameOf(row));
     expect(plain(row)).toEqual(due === undefined ? undefined : plain(due));
   }
   expect(new Set(named.map(nameOf)).size).toBe(named.length);
   expect(totals(found)).toEqual(totals(scanned.values()));
-  const others = found.filter(({ isOthers }) => isOthers);
+  const others = found.filter(({ isOverflow }) => isOverflow);
   if (others.length === 0) expect(named).toHaveLength(scanned.size);
   return others;
 }
@@ -112,7 +112,7 @@ describe('rows are those of a full scan', () => {
   test('blocks that were joined', () => {
     const random = new SeededRandom(3);
     const requests = exportsOf(random, 3, 20, few);
-    const joined = new BlockJoiner(realCodec).join(requests.map((request) => blockOf([request])));
+    const joined = new BlockMerger(realCodec).join(requests.map((request) => blockOf([request])));
     expect(expectRight(joined ?? new Uint8Array(0), requests)).toEqual([]);
   });
 });
@@ -151,7 +151,7 @@ describe('what has no place in the table', () => {
     expect(foundRows(rowsIn(payload)).filter(({ service }) => service === 'shop')).toMatchObject([{ to: 'host-69' }]);
     // Searches still know the operation of all of them.
     const { columns } = new BlockReader(payload, realCodec).summary(summariser, nowMs);
-    expect([1, 2].map((series) => labelsOf(columns, series)?.operation)).toEqual(['GET', 'GET']);
+    expect([1, 2].map((series) => getSeriesLabels(columns, series)?.operation)).toEqual(['GET', 'GET']);
     expect(columns.frames).toHaveLength(3);
   });
 
@@ -188,7 +188,7 @@ test('a damaged table is refused, or still makes sense', () => {
       const damaged = Uint8Array.from(table);
       damaged[at] = (damaged[at] as number) ^ change;
       try {
-        const { labels, rows } = new BlockSummary(2, damaged, filter).rows as Rollups;
+        const { labels, rows } = new BlockSummary(2, damaged, filter).rollups as Rollups;
         for (const { series, buckets, counts } of rows) {
           expect(labels[series]).toBeDefined();
           expect(buckets.length).toBe(counts.length);
@@ -200,7 +200,7 @@ test('a damaged table is refused, or still makes sense', () => {
     }
   expect(refused).toBeGreaterThan(table.length / 4);
   for (let end = 0; end < table.length; end += 1)
-    expect(() => new BlockSummary(2, table.subarray(0, end), filter).rows).toThrow(CorruptionError);
+    expect(() => new BlockSummary(2, table.subarray(0, end), filter).rollups).toThrow(CorruptionError);
 });
 
 test.each([1, 2] as const)('the summary of a block in format %i is compared with its spans', (format) => {
@@ -208,11 +208,11 @@ test.each([1, 2] as const)('the summary of a block in format %i is compared with
   const payloadOf = (requests: readonly Uint8Array[]): Uint8Array => {
     for (const request of requests) builder.add(request, walkExportSync(request, limits));
     const { payload } = builder.seal(1, nowMs, format);
-    builder.reuse();
+    builder.tryReset();
     return payload;
   };
   const isRight = (payload: Uint8Array): boolean =>
-    runToCompletion(new BlockReader(payload, realCodec).checkingSummary(summariser));
+    runToCompletion(new BlockReader(payload, realCodec).verifySummary(summariser));
   const requests = exportsOf(new SeededRandom(5), 6, 20, few);
   expect(isRight(payloadOf(requests))).toBe(true);
   // A summariser that overlooks the last frame.

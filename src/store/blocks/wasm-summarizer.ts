@@ -1,11 +1,11 @@
-/** Runs wasm/summarise.ts, which says what its functions do. */
+/** The host side of wasm/summarise.ts, which documents the exported functions and globals. */
 import { summarizeWasm } from '../../common/program-files.ts';
 import { loadWebAssembly } from '../../platform/web-assembly.ts';
 import { toDataView } from '../record.ts';
 
 type Address = number;
 
-interface Functions {
+interface WasmFunctions {
   readonly begin: (firstNearMs: number, lastNearMs: number, withRows: boolean) => void;
   readonly readResource: (start: Address, end: Address) => void;
   readonly addScope: (service: number, place: number) => void;
@@ -20,7 +20,7 @@ interface Functions {
   readonly roomFor: (bytes: number) => Address;
 }
 
-type Numbers =
+type WasmGlobal =
   | ('seriesNames' | 'seriesTexts' | 'seriesSize' | 'longestNs' | 'frames')
   | ('counts' | 'firstBucket' | 'endBucket')
   | ('serviceStart' | 'serviceEnd' | 'versionStart' | 'versionEnd' | 'addressNames' | 'addressTexts')
@@ -28,41 +28,42 @@ type Numbers =
   | ('attributeNames' | 'attributeTexts' | 'namesSize' | 'hasMoreNames' | 'types' | 'pairsOfName')
   | ('pairsSize' | 'spans' | 'rare' | 'rareSize');
 
-type Exports = Functions & { readonly [name in Numbers]: { value: number } } & {
+type WasmExports = WasmFunctions & { readonly [name in WasmGlobal]: { value: number } } & {
   readonly [time in 'nearMin' | 'nearMax' | 'farMin' | 'farMax']: { readonly value: bigint };
 } & { readonly memory: { readonly buffer: ArrayBuffer } };
 
 const instantiate = loadWebAssembly(summarizeWasm);
 
-export class SummaryCore {
-  readonly wasm = instantiate() as Exports;
+export class WasmSummarizer {
+  readonly wasm = instantiate() as WasmExports;
   #view = toDataView(new Uint8Array(this.wasm.memory.buffer));
 
-  /** All of the memory. A later call may move it: ask again. */
+  /** A view of the whole memory. Any call into WebAssembly can invalidate it, so do not cache it. */
   get view(): DataView {
     const { buffer } = this.wasm.memory;
     if (this.#view.buffer !== buffer) this.#view = new DataView(buffer);
     return this.#view;
   }
 
-  /** The bytes in [start, start + length), until the next call. */
+  /** Returns a view of [start, start + length), which is valid until the next call into WebAssembly. */
   bytes(start: Address, length: number): Uint8Array {
     return new Uint8Array(this.wasm.memory.buffer, start, length);
   }
 
-  /** Copies bytes to where a function can read them, until the next `put`. */
+  /** Copies bytes into the input buffer and returns their address. The next `put` overwrites them. */
   put(bytes: Uint8Array): Address {
     const start = this.wasm.roomFor(bytes.length);
     this.bytes(start, bytes.length).set(bytes);
     return start;
   }
 
-  // Each has megabytes of memory and gigabytes of addresses, so they are used again. A block that is never finished keeps its own.
-  static readonly #free: SummaryCore[] = [];
-  static take(): SummaryCore {
-    return SummaryCore.#free.pop() ?? new SummaryCore();
+  // Instances are pooled, because each uses megabytes of memory and gigabytes of address space. An instance whose
+  // summary is never finished does not return to the pool.
+  static readonly #pool: WasmSummarizer[] = [];
+  static acquire(): WasmSummarizer {
+    return WasmSummarizer.#pool.pop() ?? new WasmSummarizer();
   }
-  giveBack(): void {
-    SummaryCore.#free.push(this);
+  release(): void {
+    WasmSummarizer.#pool.push(this);
   }
 }

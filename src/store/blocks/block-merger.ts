@@ -1,0 +1,140 @@
+/**
+ * Merges small blocks from several nodes into one, so that every node stores and indexes fewer blocks. The merged block
+ * keeps all the original IDs, so the node that built each one can still find it in its log (rule C2).
+ */
+import { limits } from '../../common/limits.ts';
+import type { Codec } from '../../platform/codec.ts';
+import { digestBytes } from '../../platform/digest.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { getUint64, toHex, setUint64, toDataView } from '../record.ts';
+import { encodeBlock, type Uint64 } from './block-encoding.ts';
+import { formatBlockId, readBlockId, headerOffsets, sectionHeadBytes, sectionTags } from './block-format.ts';
+import { BlockReader, type Slice } from './block-reader.ts';
+import { FingerprintTable } from './fingerprint.ts';
+import { FrameWriter } from './frame-writer.ts';
+import { none, ScopeTable } from './scope-table.ts';
+import { SpanCursor } from './span-cursor.ts';
+
+/** The size of a boot ID and a counter. */
+const idBytes = digestBytes + 8;
+
+/** A slice of an input block, with the mapping from its scope IDs to those of the merged block. */
+interface RemappedSlice extends Slice {
+  readonly scopeIds: readonly number[];
+}
+
+export class BlockMerger {
+  readonly #codec: Codec;
+  readonly #frameBuffer = Buffer.allocUnsafeSlow(limits.frameRawBytesTarget);
+
+  constructor(codec: Codec) {
+    this.#codec = codec;
+  }
+
+  /**
+   * Returns one block with all spans regrouped by trace. Returns null if they do not fit into one frame, because
+   * merging would then save nothing. Also returns null if a block is corrupt, because a faulty follower must not stop
+   * the leader.
+   */
+  join(payloads: readonly Uint8Array[]): Uint8Array | null {
+    try {
+      return this.#merge(payloads);
+    } catch (error) {
+      if (error instanceof CorruptionError) return null;
+      throw error;
+    }
+  }
+
+  #merge(payloads: readonly Uint8Array[]): Uint8Array | null {
+    // Skip parsing if even the compressed blocks are too large.
+    if (payloads.reduce((sum, { length }) => sum + length, 0) > limits.frameRawBytesTarget) return null;
+    const readers = payloads.map((payload) => new BlockReader(payload, this.#codec));
+    const rawBytes = readers.reduce((sum, { rawBytes: bytes }) => sum + bytes, 0);
+    if (rawBytes > limits.frameRawBytesTarget || readers.some(({ frameCount }) => frameCount > 1)) return null;
+    const [scopes, traces] = [new ScopeTable(), new FingerprintTable()];
+    const slices: RemappedSlice[][] = [];
+    for (const reader of readers) {
+      const scopeIds = reader.scopes.map((scope) => {
+        const existing = scopes.find(scope);
+        return existing === none ? scopes.add(scope) : existing;
+      });
+      for (const slice of reader.slices()) (slices[traces.add(slice.fingerprint)] ??= []).push({ ...slice, scopeIds });
+    }
+    const frames = new FrameWriter(this.#codec, limits.frameRawBytesTarget, this.#frameBuffer);
+    for (const [trace, traceSlices] of slices.entries()) {
+      for (const slice of traceSlices) copySpans(slice, frames);
+      frames.endSlice(trace);
+    }
+    frames.finish(scopes.scopes);
+    const headers = payloads.map((payload) => toDataView(payload));
+    const exportList = Buffer.concat(readers.map((reader) => reader.exportList));
+    const [first] = headers as [DataView, ...DataView[]];
+    return encodeBlock({
+      bootId: toHex(new Uint8Array(first.buffer, first.byteOffset + headerOffsets.bootId, digestBytes)),
+      counter: getUint64(first, headerOffsets.counter),
+      spanCount: headers.reduce((sum, header) => sum + header.getUint32(headerOffsets.spanCount), 0),
+      minStart: findExtreme(headers, headerOffsets.minStart, (a, b) => a < b),
+      maxEnd: findExtreme(headers, headerOffsets.maxEnd, (a, b) => a > b),
+      traces,
+      frames,
+      extraSections: [
+        [sectionTags.mergedIds, encodeIds(payloads.slice(1))],
+        ...(exportList.length === 0 ? [] : [[sectionTags.exports, exportList] as const]),
+      ],
+    });
+  }
+}
+
+function copySpans({ raw, start, end, scopeIds }: RemappedSlice, frames: FrameWriter): void {
+  const source = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
+  for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
+    const scope = scopeIds[cursor.scope];
+    if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
+    frames.span(scope, source, cursor.start, cursor.end);
+  }
+}
+
+function findExtreme(
+  headers: readonly DataView[],
+  offset: number,
+  isBetter: (a: bigint, b: bigint) => boolean,
+): Uint64 {
+  const values = headers.map((header) => header.getBigUint64(offset));
+  const best = values.reduce((current, value) => (isBetter(value, current) ? value : current));
+  return { high: Number(best >> 32n), low: Number(best & 0xffff_ffffn) };
+}
+
+function encodeIds(payloads: readonly Uint8Array[]): Uint8Array {
+  const section = new Uint8Array(payloads.length * idBytes);
+  for (const [i, payload] of payloads.entries()) {
+    section.set(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes), i * idBytes);
+    setUint64(toDataView(section), i * idBytes + digestBytes, getUint64(toDataView(payload), headerOffsets.counter));
+  }
+  return section;
+}
+
+/**
+ * Returns the block's ID, followed by the IDs of the blocks merged into it. Throws `CorruptionError` if the payload is
+ * not a block.
+ */
+export function readAllBlockIds(payload: Uint8Array): string[] {
+  const ids = [readBlockId(payload)];
+  const view = toDataView(payload);
+  const directoryEnd = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
+  let offset: number = headerOffsets.end;
+  while (offset + sectionHeadBytes <= directoryEnd) {
+    const start = offset + sectionHeadBytes;
+    const end = start + view.getUint32(offset + 1);
+    if (view.getUint8(offset) === sectionTags.mergedIds) {
+      for (let idOffset = start; idOffset + idBytes <= end; idOffset += idBytes)
+        ids.push(
+          formatBlockId(
+            toHex(payload.subarray(idOffset, idOffset + digestBytes)),
+            getUint64(view, idOffset + digestBytes),
+          ),
+        );
+    }
+    offset = end;
+  }
+  return ids;
+}

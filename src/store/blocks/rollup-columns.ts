@@ -1,0 +1,158 @@
+/** The series and rollup rows of a format 2 summary, in the columnar layout described at `sectionTags.summary`. */
+import { CorruptionError } from '../storage-errors.ts';
+import type { ByteWriter, VarintReader } from '../varint.ts';
+import { fineBucketCount } from './rollups.ts';
+
+export interface SummaryRollupColumns {
+  /** Per deployment, which is a pair of service and version: the string IDs of both. */
+  readonly deploymentService: Uint32Array;
+  readonly deploymentVersion: Uint32Array;
+  /**
+   * Per series: its deployment, and the string IDs of its operation and called address. Series 0 is the catch-all, and
+   * has no rows if it has no spans.
+   */
+  readonly deployment: Uint32Array;
+  readonly operation: Uint32Array;
+  readonly address: Uint32Array;
+  /**
+   * Per series: its `labelBits`, its longest duration (see `toDurationStep`) and its frame mask (see
+   * `SeriesColumns.frames`).
+   */
+  readonly bits: Uint8Array;
+  readonly longest: Uint8Array;
+  readonly frames: Uint8Array;
+  /** Per row: its series, its minute since the Unix epoch, and its longest duration, rounded up. */
+  readonly series: Uint32Array;
+  readonly minute: Uint32Array;
+  readonly longestUs: Float64Array;
+  /** Per row: the end of its range in `bucket` and `counts`. The range starts where that of the previous row ends. */
+  readonly bucketsEnd: Uint32Array;
+  /** The fine bucket numbers, ascending within each row, and their span counts. */
+  readonly bucket: Uint16Array;
+  readonly counts: Uint32Array;
+}
+
+/** The columns that rollups need. Only searches use the other two. */
+export type RollupColumns = Omit<SummaryRollupColumns, 'longest' | 'frames'>;
+
+const minuteMs = 60_000;
+/** An exclusive upper bound on the minute of any span timestamp. */
+const minutesEnd = 2 ** 29;
+const twoPow32 = 2 ** 32;
+
+/** Minutes are stored relative to this one. */
+const getBaseMinute = (blockTimeMs: number): number => Math.min(minutesEnd, Math.floor(blockTimeMs / minuteMs));
+
+export function writeRollupColumns(table: ByteWriter, columns: SummaryRollupColumns, blockTimeMs: number): void {
+  const { deployment, deploymentService, series, minute, longestUs, bucketsEnd, bucket } = columns;
+  table.varint(deploymentService.length);
+  table.varints(deploymentService);
+  table.varints(columns.deploymentVersion);
+  table.varint(deployment.length);
+  for (const column of [deployment, columns.operation, columns.address]) table.varints(column);
+  for (const column of [columns.bits, columns.longest, columns.frames]) table.put(column);
+  table.varint(series.length);
+  table.varints(series);
+  const blockMinute = getBaseMinute(blockTimeMs);
+  // Zigzag encoding. Nearly all minutes are shortly before the block time.
+  table.varints(
+    minute.map((rowMinute) =>
+      rowMinute <= blockMinute ? 2 * (blockMinute - rowMinute) : 2 * (rowMinute - blockMinute) - 1,
+    ),
+  );
+  // The high part is almost always zero, because 2^32 microseconds is 71 minutes.
+  for (let row = 0; row < longestUs.length; row += 1) table.varint((longestUs[row] as number) % twoPow32);
+  for (let row = 0; row < longestUs.length; row += 1) table.varint(Math.floor((longestUs[row] as number) / twoPow32));
+  table.varints(bucketsEnd.map((end, row) => end - getBucketsStart(bucketsEnd, row)));
+  for (let row = 0; row < bucketsEnd.length; row += 1) {
+    let previous = 0;
+    for (let i = getBucketsStart(bucketsEnd, row); i < (bucketsEnd[row] as number); i += 1) {
+      table.varint((bucket[i] as number) - previous);
+      previous = bucket[i] as number;
+    }
+  }
+  table.varints(columns.counts);
+}
+
+export const getBucketsStart = (bucketsEnd: Uint32Array, row: number): number =>
+  row === 0 ? 0 : (bucketsEnd[row - 1] as number);
+
+/** The inverse of `writeRollupColumns`. Check the result with `validateRollupColumns`. */
+export function readRollupColumns(reader: VarintReader, blockTimeMs: number): SummaryRollupColumns {
+  const deploymentCount = reader.next();
+  const [deploymentService, deploymentVersion] = [reader.uint32s(deploymentCount), reader.uint32s(deploymentCount)];
+  const seriesCount = reader.next();
+  const [deployment, operation, address] = [
+    reader.uint32s(seriesCount),
+    reader.uint32s(seriesCount),
+    reader.uint32s(seriesCount),
+  ];
+  const [bits, longest, frames] = [reader.take(seriesCount), reader.take(seriesCount), reader.take(seriesCount)];
+  const rowCount = reader.next();
+  const [series, minute] = [reader.uint32s(rowCount), reader.uint32s(rowCount)];
+  const [longestLow, longestHigh, bucketsEnd] = [
+    reader.uint32s(rowCount),
+    reader.uint32s(rowCount),
+    reader.uint32s(rowCount),
+  ];
+  const longestUs = new Float64Array(bucketsEnd.length);
+  const blockMinute = getBaseMinute(blockTimeMs);
+  let end = 0;
+  for (let row = 0; row < bucketsEnd.length; row += 1) {
+    const zigzag = minute[row] as number;
+    minute[row] = zigzag % 2 === 0 ? blockMinute - zigzag / 2 : blockMinute + (zigzag + 1) / 2;
+    longestUs[row] = (longestHigh[row] as number) * twoPow32 + (longestLow[row] as number);
+    end += bucketsEnd[row] as number;
+    bucketsEnd[row] = end;
+  }
+  const [bucket, counts] = [reader.uint16s(end), reader.uint32s(end)];
+  for (let row = 0, i = 0; row < bucketsEnd.length && reader.ok; row += 1) {
+    let previous = 0;
+    for (; i < (bucketsEnd[row] as number); i += 1) bucket[i] = previous += bucket[i] as number;
+  }
+  return {
+    deploymentService,
+    deploymentVersion,
+    deployment,
+    operation,
+    address,
+    bits,
+    longest,
+    frames,
+    series,
+    minute,
+    longestUs,
+    bucketsEnd,
+    bucket,
+    counts,
+  };
+}
+
+/** Whether every row has at least one bucket, and its buckets are valid and strictly ascending. */
+function areAscending(bucketsEnd: Uint32Array, bucket: Uint16Array): boolean {
+  let i = 0;
+  for (let row = 0; row < bucketsEnd.length; row += 1) {
+    const end = bucketsEnd[row] as number;
+    if (i >= end || (bucket[end - 1] as number) >= fineBucketCount) return false;
+    for (i += 1; i < end; i += 1) if ((bucket[i - 1] as number) >= (bucket[i] as number)) return false;
+  }
+  return true;
+}
+
+/** Throws `CorruptionError` if an ID or value is out of range. */
+export function validateRollupColumns(columns: RollupColumns, stringCount: number, location: string): void {
+  const { deploymentService, deploymentVersion, deployment, operation, address, series, minute, bucketsEnd, bucket } =
+    columns;
+  const areBelow = (numbers: Uint16Array | Uint32Array, end: number): boolean => {
+    for (let i = 0; i < numbers.length; i += 1) if ((numbers[i] as number) >= end) return false;
+    return true;
+  };
+  const isValid =
+    [deploymentService, deploymentVersion, operation, address].every((numbers) => areBelow(numbers, stringCount)) &&
+    // The catch-all series has no deployment.
+    areBelow(deployment.subarray(1), deploymentService.length) &&
+    areBelow(series, deployment.length) &&
+    areBelow(minute, minutesEnd) &&
+    areAscending(bucketsEnd, bucket);
+  if (!isValid) throw new CorruptionError(location, 'its rows make no sense');
+}

@@ -1,0 +1,313 @@
+/**
+ * Computes the summary of a block from its uncompressed frames. Every ingested span goes through this code, so the
+ * per-span work runs in WebAssembly (wasm/summarise.ts).
+ */
+import { nsPerMs } from '../../common/units.ts';
+import { resourceAttributesTag, scopeAttributesTag } from '../../otlp/span-fields.ts';
+import type { ByteWriter } from '../varint.ts';
+import {
+  BlockSummary,
+  labelBits,
+  highCardinalityFlag,
+  nearRangeMs,
+  latestSummaryFormat,
+  emptyTimeRange,
+  type SummaryFormat,
+  type TimeRange,
+  writeTable,
+} from './block-summary.ts';
+import { readWasmRollups, type WasmSeries } from './wasm-rollups.ts';
+import { mix32 } from './fingerprint.ts';
+import { NameTable } from './name-table.ts';
+import { writeRollupColumns } from './rollup-columns.ts';
+import type { Scope } from './scope-table.ts';
+import { writeSeries } from './series-columns.ts';
+import { WasmSummarizer } from './wasm-summarizer.ts';
+import {
+  anyDeployment,
+  durationBuckets,
+  maxLowCardinalityPairs,
+  labelsPerDeployment,
+  maxNameBytes,
+  nameEntryBytes,
+  overflowDeployment,
+  rareEntryBytes,
+} from './summary-numbers.ts';
+import { computeShardBytes, filterShards } from './value-filter.ts';
+import { canonicalizeAttribute } from './canonical-value.ts';
+
+/** The maximum size of the filter, as a fraction of the uncompressed block. */
+const maxFilterRatio = 1 / 32;
+
+export class Summarizer {
+  /** Held from `begin` until `finish`. */
+  #instance: WasmSummarizer | null = null;
+  readonly #services = new NameTable();
+  /** Indexed by service ID. */
+  #serviceHashes: number[] = [];
+  /** Service versions, each labeled with its service ID. */
+  readonly #deployments = new NameTable();
+  /** The string table, which holds all names except attribute names. */
+  readonly #strings = new NameTable();
+  #scopeCount = 0;
+  /** Keyed by identity, because scopes with the same resource share its byte array. */
+  readonly #resources = new Map<Uint8Array, ResourceIds>();
+  #format: SummaryFormat = latestSummaryFormat;
+  #blockTimeMs = 0;
+  #rawBytes = 0;
+
+  /** Starts a new summary, reusing the memory of the previous one. */
+  begin(blockTimeMs: number, format: SummaryFormat): void {
+    this.#instance ??= WasmSummarizer.acquire();
+    this.#instance.wasm.begin(blockTimeMs - nearRangeMs.before, blockTimeMs + nearRangeMs.after, format === 2);
+    this.#format = format;
+    this.#services.clear();
+    this.#deployments.clear();
+    this.#serviceHashes = [];
+    this.#scopeCount = 0;
+    this.#resources.clear();
+    this.#blockTimeMs = blockTimeMs;
+    this.#rawBytes = 0;
+  }
+
+  get #activeInstance(): WasmSummarizer {
+    if (this.#instance === null) throw new Error('a summary begins with `begin`');
+    return this.#instance;
+  }
+
+  /** Adds the next frame, whose slices are raw[0, end). `scopes` are the block's scopes, indexed by ID. */
+  add(raw: Uint8Array, end: number, scopes: readonly Scope[]): void {
+    const instance = this.#activeInstance;
+    if (this.#scopeCount < scopes.length) this.#addScopes(scopes.slice(this.#scopeCount));
+    this.#scopeCount = scopes.length;
+    this.#rawBytes += end;
+    const start = instance.put(end === raw.length ? raw : raw.subarray(0, end));
+    instance.wasm.addFrame(start, start + end);
+    this.#addNonCanonical(raw, start);
+  }
+
+  /** Copies all scopes in one call, because a block can have a scope for every few spans. */
+  #addScopes(scopes: readonly Scope[]): void {
+    const instance = this.#activeInstance;
+    const { wasm } = instance;
+    const bytes = Buffer.concat(scopes.flatMap(({ resourceBytes, scopeBytes }) => [resourceBytes, scopeBytes]));
+    let address = instance.put(bytes);
+    const start = address;
+    for (const { resourceBytes, scopeBytes } of scopes) {
+      const scopeAddress = address + resourceBytes.length;
+      let ids = this.#resources.get(resourceBytes);
+      if (ids === undefined) {
+        ids = this.#resolveResource(address, scopeAddress);
+        this.#resources.set(resourceBytes, ids);
+        wasm.addEnvelope(address, scopeAddress, resourceAttributesTag, ids.service);
+      }
+      address = scopeAddress + scopeBytes.length;
+      wasm.addScope(ids.service, ids.deployment);
+      wasm.addEnvelope(scopeAddress, address, scopeAttributesTag, ids.service);
+    }
+    this.#addNonCanonical(bytes, start);
+  }
+
+  /** Returns the service and deployment of the resource at [start, end) in WebAssembly memory. */
+  #resolveResource(start: number, end: number): ResourceIds {
+    const { wasm, view } = this.#activeInstance;
+    wasm.readResource(start, end);
+    const service = this.#internService(view, wasm.serviceStart.value, wasm.serviceEnd.value);
+    if (this.#services.getLength(service) > maxNameBytes) return { service, deployment: anyDeployment };
+    if (this.#format === 1) return { service, deployment: service };
+    const [from, to] = [wasm.versionStart.value, wasm.versionEnd.value];
+    return {
+      service,
+      deployment: to - from > maxNameBytes ? overflowDeployment : this.#deployments.add(view, from, to, service),
+    };
+  }
+
+  /** Returns the ID of the service whose name is in [start, end) of `view`. */
+  #internService(view: DataView, start: number, end: number): number {
+    const service = this.#services.add(view, start, end);
+    if (service === this.#serviceHashes.length)
+      this.#serviceHashes.push(hashServiceName(new Uint8Array(view.buffer, view.byteOffset + start, end - start)));
+    return service;
+  }
+
+  /**
+   * Adds each value of the attributes that WebAssembly deferred because they are arrays or not canonical. `bytes` had
+   * been copied to the address `start`.
+   */
+  #addNonCanonical(bytes: Uint8Array, start: number): void {
+    const instance = this.#activeInstance;
+    const { rare, rareSize } = instance.wasm;
+    if (rareSize.value === 0) return;
+    const attributes = Array.from({ length: rareSize.value }, (_, i) => {
+      const address = rare.value + i * rareEntryBytes;
+      const readField = (offset: number): number => instance.view.getUint32(address + offset, true);
+      return { from: readField(0) - start, to: readField(4) - start, service: readField(8) };
+    });
+    rareSize.value = 0;
+    for (const { from, to, service } of attributes) {
+      const { key, types, messages } = canonicalizeAttribute(bytes, from, to);
+      const keyAddress = instance.put(key);
+      instance.wasm.addName(keyAddress, keyAddress + key.length, types);
+      for (const { message } of messages) {
+        const address = instance.put(message);
+        instance.wasm.addAttribute(address, address + message.length, service);
+      }
+    }
+  }
+
+  /** Returns the summary of all frames added since `begin`. */
+  finish(): BlockSummary {
+    const instance = this.#activeInstance;
+    const { wasm, view } = instance;
+    const strings = this.#strings;
+    strings.clear();
+    const serviceStringIds = Uint32Array.from(this.#serviceHashes, (_, serviceId) =>
+      this.#services.getLength(serviceId) > maxNameBytes ? 0 : strings.addFrom(this.#services, serviceId),
+    );
+    const series = this.#readSeries(instance);
+    const names = wasm.namesSize.value;
+    const pairsOfName = new Int32Array(view.buffer, wasm.pairsOfName.value, names);
+    const nameFlags = instance
+      .bytes(wasm.types.value, names)
+      .map((types, name) => types | ((pairsOfName[name] as number) > maxLowCardinalityPairs ? highCardinalityFlag : 0));
+    const table = writeTable({
+      blockTimeMs: this.#blockTimeMs,
+      near: toTimeRange(wasm.nearMin, wasm.nearMax),
+      far: toTimeRange(wasm.farMin, wasm.farMax),
+      writeSeries: (writer) => {
+        if (this.#format === 1) writeFormat1Series(writer, instance, series, serviceStringIds);
+        else {
+          wasm.closeRows();
+          const rollups = readWasmRollups(instance, series, {
+            serviceStringIds,
+            deployments: this.#deployments,
+            strings,
+          });
+          writeRollupColumns(writer, rollups, this.#blockTimeMs);
+        }
+      },
+      strings,
+      names: { size: names, writeTo: (writer) => writeNames(writer, instance) },
+      nameFlags,
+      hasMoreNames: wasm.hasMoreNames.value !== 0,
+    });
+    const summary = new BlockSummary(this.#format, table, this.#buildFilter(instance));
+    instance.release();
+    this.#instance = null;
+    return summary;
+  }
+
+  /** Reads the series from the WebAssembly table, and adds their operations to the string table. */
+  #readSeries({ wasm, view }: WasmSummarizer): WasmSeries {
+    const count = wasm.seriesSize.value + 1;
+    const [deployment, operation, address] = [new Uint32Array(count), new Uint32Array(count), new Uint32Array(count)];
+    const bits = new Uint8Array(count);
+    // Hoisted, because reading a WebAssembly global is a function call.
+    const [firstEntry, firstString] = [wasm.seriesNames.value, wasm.seriesTexts.value];
+    for (let series = 1; series < count; series += 1) {
+      const entry = firstEntry + (series - 1) * nameEntryBytes;
+      const label = view.getUint32(entry + 8, true);
+      const length = view.getInt32(entry + 16, true);
+      const stringStart = firstString + (series - 1) * maxNameBytes;
+      deployment[series] = Math.floor(label / labelsPerDeployment);
+      // In format 2, different names get different IDs even if their truncated prefixes are equal. See
+      // `toSearchSeries`.
+      const fullHash = this.#format === 1 ? 0 : view.getInt32(entry + 20, true);
+      operation[series] = this.#strings.add(view, stringStart, stringStart + Math.min(length, maxNameBytes), fullHash);
+      address[series] = view.getUint32(entry + 12, true);
+      bits[series] = (label % labelsPerDeployment) | (Number(length > maxNameBytes) << labelBits.truncated);
+    }
+    return { deployment, operation, address, bits };
+  }
+
+  #buildFilter(instance: WasmSummarizer): BlockSummary['filter'] {
+    const { wasm } = instance;
+    // Low-cardinality attributes are inserted twice: with and without their service. Assume that in a block with
+    // several services, each such attribute is shared by two.
+    const hashCount = wasm.pairsSize.value + wasm.countFew() / Math.min(2, this.#services.size);
+    const shardBytes = computeShardBytes(hashCount, this.#rawBytes * maxFilterRatio);
+    const salt = mix32(wasm.spans.value ^ Math.floor(this.#blockTimeMs)) | 0;
+    const hashBytes = 4 * this.#serviceHashes.length;
+    const filterBytes = shardBytes * filterShards;
+    const buffer = Buffer.allocUnsafe(hashBytes + filterBytes).fill(0);
+    for (const [service, hash] of this.#serviceHashes.entries()) buffer.writeUInt32LE(hash >>> 0, 4 * service);
+    const address = instance.put(buffer);
+    wasm.fillFilter(address + hashBytes, shardBytes, salt, address);
+    return { salt, bytes: instance.bytes(address + hashBytes, filterBytes).slice() };
+  }
+}
+
+interface ResourceIds {
+  readonly service: number;
+  /** The deployment ID, `anyDeployment` or `overflowDeployment`. In format 1, the service ID. */
+  readonly deployment: number;
+}
+
+/** Format 1 has no versions, so the deployment column holds service IDs. */
+function writeFormat1Series(
+  writer: ByteWriter,
+  instance: WasmSummarizer,
+  series: WasmSeries,
+  serviceTexts: Uint32Array,
+): void {
+  const { wasm, view } = instance;
+  const { deployment, operation, bits } = series;
+  const seriesCount = deployment.length;
+  const firstBucket = instance.bytes(wasm.firstBucket.value, seriesCount);
+  const endBucket = instance.bytes(wasm.endBucket.value, seriesCount);
+  if (endBucket[0] === 0) firstBucket[0] = 0;
+  writeSeries(writer, {
+    seriesCount,
+    service: deployment.map((service, i) => (i === 0 ? 0 : (serviceTexts[service] as number))),
+    operation,
+    bits,
+    longestNs: new Float64Array(view.buffer, wasm.longestNs.value, seriesCount),
+    frames: instance.bytes(wasm.frames.value, seriesCount),
+    firstBucket,
+    endBucket,
+    counts: new Uint32Array(view.buffer, wasm.counts.value, seriesCount * durationBuckets),
+  });
+}
+
+/** Writes the attribute names in the layout of `ByteWriter.strings`. */
+function writeNames(writer: ByteWriter, instance: WasmSummarizer): void {
+  const { wasm, view } = instance;
+  const entries = wasm.attributeNames.value;
+  const nameBytes = instance.bytes(wasm.attributeTexts.value, wasm.namesSize.value * maxNameBytes);
+  const count = nameBytes.length / maxNameBytes;
+  const lengths = new Uint32Array(count);
+  for (let name = 0; name < count; name += 1) lengths[name] = view.getInt32(entries + name * nameEntryBytes + 16, true);
+  writer.varint(count);
+  writer.varints(lengths);
+  for (let name = 0; name < count; name += 1)
+    writer.put(nameBytes.subarray(name * maxNameBytes, name * maxNameBytes + (lengths[name] as number)));
+}
+
+/** `min` and `max` are unsigned nanoseconds, which WebAssembly exposes as signed 64-bit integers. */
+function toTimeRange(min: { readonly value: bigint }, max: { readonly value: bigint }): TimeRange {
+  const [minNs, maxNs] = [BigInt.asUintN(64, min.value), BigInt.asUintN(64, max.value)];
+  return minNs > maxNs ? emptyTimeRange : { min: Number(minNs / nsPerMs), max: Number(maxNs / nsPerMs) };
+}
+
+/** Returns the 32-bit hash that block filters store for a canonical KeyValue message. */
+export function hashAttribute(message: Uint8Array): number {
+  const instance = WasmSummarizer.acquire();
+  const i = instance.put(message);
+  const hash = instance.wasm.filterHash(i, i + message.length);
+  instance.release();
+  return hash;
+}
+
+/** Returns the hash that block filters use for a service name. It is never 0. */
+export function hashServiceName(name: Uint8Array): number {
+  let hash = name.length + 1;
+  for (const byte of name) hash = Math.imul(hash ^ byte, 0x01000193);
+  return mix32(hash) || 1;
+}
+
+/** Returns the power-of-two bucket of a duration (see `durationBuckets`). */
+export function getDurationBucket(ns: number): number {
+  if (ns <= 1) return 0;
+  const high = Math.floor((ns - 1) / 0x1_0000_0000);
+  return high > 0 ? 64 - Math.clz32(high) : 32 - Math.clz32(ns - 1);
+}

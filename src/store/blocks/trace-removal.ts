@@ -1,0 +1,136 @@
+/**
+ * Removes traces from a stored block. Everything else is preserved: the block's IDs, exports and times, and the bytes
+ * of all other spans. Removal is composable, byte for byte:
+ *
+ *   without(without(block, A), B) = without(block, A + B)
+ *
+ * Every node therefore produces the same block, however many times it has purged it before. Unaffected frames keep
+ * their compressed bytes. Scope IDs are stable: a scope that is no longer used becomes empty. The result may have no
+ * spans.
+ */
+import type { Codec } from '../../platform/codec.ts';
+import { runToCompletion } from '../../platform/executor.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import { digestBytes } from '../../platform/digest.ts';
+import { getUint64, toHex, toDataView } from '../record.ts';
+import { encodeBlock, type Uint64 } from './block-encoding.ts';
+import { headerOffsets } from './block-format.ts';
+import { BlockReader, type Slice } from './block-reader.ts';
+import { encodeSummary } from './block-summary.ts';
+import { type Fingerprint, FingerprintTable } from './fingerprint.ts';
+import { type ClosedFrame, encodeScopes } from './frame-writer.ts';
+import { type Scope, getScope } from './scope-table.ts';
+import { SpanCursor } from './span-cursor.ts';
+import { Summarizer } from './summarizer.ts';
+
+/** The traces to remove. */
+export interface TraceSet {
+  /** Tests the 16-byte ID that starts at `offset` in `traceId`. */
+  has(traceId: Uint8Array, offset?: number): boolean;
+  /** Returns false if no trace in the set has this fingerprint. */
+  hasFingerprint(fingerprint: Fingerprint): boolean;
+}
+
+/** The slices of a frame that remain after the removal. */
+interface FilteredFrame {
+  readonly slices: readonly { readonly fingerprint: Fingerprint; readonly bytes: Uint8Array }[];
+  readonly spans: number;
+  readonly isChanged: boolean;
+}
+
+const emptyScope: Scope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
+
+/** Checks only the block's directory, without decompressing. Fingerprint collisions can cause false positives. */
+export function mayContainTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): boolean {
+  return new BlockReader(payload, codec).mayContainAny(traces);
+}
+
+/**
+ * Returns the block without these traces, or `payload` itself if it contains none of them. Throws `CorruptionError`.
+ */
+export function withoutTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Uint8Array {
+  return runToCompletion(removeTraces(payload, traces, codec));
+}
+
+/** Like `withoutTraces`, but yields after each frame. */
+export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Generator<void, Uint8Array, void> {
+  if (!mayContainTraces(payload, traces, codec)) return payload;
+  const reader = new BlockReader(payload, codec);
+  const usedScopes = new Set<number>();
+  const filtered: FilteredFrame[] = [];
+  for (let frame = 0; frame < reader.frameCount; frame += 1) {
+    filtered.push(filterFrame(reader.frameSlices(frame), traces, usedScopes));
+    yield;
+  }
+  if (!filtered.some(({ isChanged }) => isChanged)) return payload;
+
+  const scopes = reader.scopes.map((scope, id) => (usedScopes.has(id) ? scope : emptyScope));
+  const summary = reader.storedSummary;
+  const summarizer = summary === null ? null : new Summarizer();
+  if (summary !== null) summarizer?.begin(summary.blockTimeMs, summary.format);
+  const closed: ClosedFrame[] = [];
+  const fingerprints = new FingerprintTable();
+  const sliceTraces: number[] = [];
+  const sliceLengths: number[] = [];
+  for (const [frame, { slices, isChanged }] of filtered.entries()) {
+    const isLast = frame === reader.frameCount - 1;
+    if (slices.length === 0 && !isLast) continue;
+    for (const { fingerprint, bytes } of slices) {
+      sliceTraces.push(fingerprints.add(fingerprint));
+      sliceLengths.push(bytes.length);
+    }
+    const raw = Buffer.concat(slices.map(({ bytes }) => bytes));
+    summarizer?.add(raw, raw.length, scopes);
+    // The last frame ends with the scopes.
+    if (isLast || isChanged) {
+      const frameBytes = isLast ? Buffer.concat([raw, encodeScopes(scopes)]) : raw;
+      closed.push({ rawBytes: frameBytes.length, compressed: codec.compress(frameBytes), slices: slices.length });
+    } else closed.push(reader.closedFrame(frame));
+    yield;
+  }
+  const view = toDataView(payload);
+  return encodeBlock({
+    bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes)),
+    counter: getUint64(view, headerOffsets.counter),
+    flags: view.getUint8(headerOffsets.flags),
+    spanCount: filtered.reduce((sum, { spans }) => sum + spans, 0),
+    minStart: readUint64(view, headerOffsets.minStart),
+    maxEnd: readUint64(view, headerOffsets.maxEnd),
+    traces: fingerprints,
+    frames: { closed, sliceTraces, sliceLengths },
+    extraSections: [...(summarizer === null ? [] : encodeSummary(summarizer.finish(), codec)), ...reader.otherSections],
+  });
+}
+
+function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<number>): FilteredFrame {
+  const fields = new SpanFields();
+  const retained: FilteredFrame['slices'][number][] = [];
+  let spans = 0;
+  let isChanged = false;
+  for (const { fingerprint, raw, start, end, scopes } of slices) {
+    const isCandidate = traces.hasFingerprint(fingerprint);
+    const pieces: Uint8Array[] = [];
+    let from = start;
+    for (const cursor = new SpanCursor(raw, start, end); cursor.next(); from = cursor.end) {
+      if (isCandidate) {
+        fields.read(raw, cursor.start, cursor.end);
+        if (traces.has(raw, fields.traceIdOffset)) {
+          isChanged = true;
+          continue;
+        }
+        pieces.push(raw.subarray(from, cursor.end));
+      }
+      getScope(scopes, cursor.scope);
+      usedScopes.add(cursor.scope);
+      spans += 1;
+    }
+    const bytes = isCandidate ? Buffer.concat(pieces) : raw.subarray(start, end);
+    if (bytes.length > 0) retained.push({ fingerprint, bytes });
+  }
+  return { slices: retained, spans, isChanged };
+}
+
+const readUint64 = (view: DataView, offset: number): Uint64 => ({
+  high: view.getUint32(offset),
+  low: view.getUint32(offset + 4),
+});
