@@ -1,13 +1,13 @@
 /**
- * The attributes of a block: which names it has, with which types of values, and each value once for each service. From these it makes
- * the filter, by which a search skips blocks without a value. value-filter.ts reads it.
+ * Collects a block's attributes: their names, the value types of each name, and each distinct (service, value) pair.
+ * The pairs are then inserted into the Bloom filter that lets searches skip the block (see value-filter.ts).
  */
 import { boolTag, doubleTag, integerTag, keyTag, textTag, valueTag } from '../../../otlp/span-tags';
 import {
   boolType, doubleType, maxLowCardinalityPairs, integerType, maxNameBytes, rareEntryBytes, stringType,
 } from '../summary-numbers';
-import { at, factor, hashOf, readVarint, skip } from './bytes';
-import { nameSlots, none, numberOf } from './names';
+import { cursor, multiplier, hashBytes, readVarint, skipValue } from './bytes';
+import { nameSlots, none, internName } from './names';
 
 export const attributeNames: usize = memory.data(24 * 1_024, 8);
 export const attributeTexts: usize = memory.data(128 * 1_024, 8);
@@ -20,7 +20,7 @@ export const pairsOfName: usize = memory.data(4 * 1_024, 8);
 export let namesSize: i32 = 0;
 export let hasMoreNames: bool = false;
 
-/** A pair: its hash for the filter, and the numbers of its attribute name and its service. */
+/** A distinct attribute value of a service: its filter hash, attribute name ID and service ID. */
 @unmanaged
 class Pair {
   hash: u32;
@@ -29,24 +29,27 @@ class Pair {
 }
 const pairBytes: usize = 12;
 
-const slotsMin: i32 = 8_192;
+const minSlots: i32 = 8_192;
 let pairs: usize = 0;
-let pairsRoom: i32 = 0;
+let pairsCapacity: i32 = 0;
 export let pairsSize: i32 = 0;
-/** The keys of all pairs, and of all attributes in a rare form. At most half of the slots is taken; 0 is free. */
+/**
+ * A hash set of the pairs and non-canonical attributes seen so far. The load factor is at most 0.5, and 0 marks an
+ * empty slot.
+ */
 let keys: usize = 0;
-let keysRoom: i32 = 0;
+let keysCapacity: i32 = 0;
 let keysMask: i32 = 0;
 let keysSize: i32 = 0;
 
-/** Adds a key, and returns whether it is new. */
+/** Returns whether the key was new. */
 @inline
-function isNew(key: u64): bool {
+function insertKey(key: u64): bool {
   let slot = <i32>(key >> 32) & keysMask;
   for (;;) {
-    const taken = load<u64>(keys + (<usize>slot << 3));
-    if (taken === key) return false;
-    if (taken === 0) break;
+    const existing = load<u64>(keys + (<usize>slot << 3));
+    if (existing === key) return false;
+    if (existing === 0) break;
     slot = (slot + 1) & keysMask;
   }
   store<u64>(keys + (<usize>slot << 3), key);
@@ -56,29 +59,29 @@ function isNew(key: u64): bool {
 }
 
 function growKeys(): void {
-  const before = keys;
+  const oldKeys = keys;
   const size = keysMask + 1;
-  keysRoom = 2 * size;
-  keysMask = keysRoom - 1;
-  keys = heap.alloc(<usize>keysRoom << 3);
-  memory.fill(keys, 0, <usize>keysRoom << 3);
-  for (let from = before; from < before + (<usize>size << 3); from += 8) {
+  keysCapacity = 2 * size;
+  keysMask = keysCapacity - 1;
+  keys = heap.alloc(<usize>keysCapacity << 3);
+  memory.fill(keys, 0, <usize>keysCapacity << 3);
+  for (let from = oldKeys; from < oldKeys + (<usize>size << 3); from += 8) {
     const key = load<u64>(from);
     if (key === 0) continue;
     let slot = <i32>(key >> 32) & keysMask;
     while (load<u64>(keys + (<usize>slot << 3)) !== 0) slot = (slot + 1) & keysMask;
     store<u64>(keys + (<usize>slot << 3), key);
   }
-  heap.free(before);
+  heap.free(oldKeys);
 }
 
 function addPair(hash: u32, name: i32, service: i32): void {
-  if (pairsSize === pairsRoom) {
-    const before = pairs;
-    pairsRoom = max(4_096, 2 * pairsRoom);
-    pairs = heap.alloc(<usize>pairsRoom * pairBytes);
-    memory.copy(pairs, before, <usize>pairsSize * pairBytes);
-    if (before !== 0) heap.free(before);
+  if (pairsSize === pairsCapacity) {
+    const oldPairs = pairs;
+    pairsCapacity = max(4_096, 2 * pairsCapacity);
+    pairs = heap.alloc(<usize>pairsCapacity * pairBytes);
+    memory.copy(pairs, oldPairs, <usize>pairsSize * pairBytes);
+    if (oldPairs !== 0) heap.free(oldPairs);
   }
   const pair = changetype<Pair>(pairs + <usize>pairsSize * pairBytes);
   pair.hash = hash;
@@ -89,21 +92,21 @@ function addPair(hash: u32, name: i32, service: i32): void {
   const count = pairsOfName + (<usize>name << 2);
   store<i32>(count, load<i32>(count) + 1);
 }
-/** Forgets the last block, and keeps the memory. */
-export function beginAttributes(): void {
+/** Clears the state of the previous block and keeps its memory. */
+export function resetAttributes(): void {
   memory.fill(types, 0, <usize>namesSize);
   memory.fill(pairsOfName, 0, 4 * <usize>namesSize);
   memory.fill(attributeSlots, 0, 2 * nameSlots);
-  // As many slots as the last block had use for.
-  let slotsWanted = slotsMin;
-  while (slotsWanted < 2 * keysSize) slotsWanted <<= 1;
-  if (slotsWanted > keysRoom) {
+  // Size the table for the number of keys in the previous block.
+  let slotCount = minSlots;
+  while (slotCount < 2 * keysSize) slotCount <<= 1;
+  if (slotCount > keysCapacity) {
     if (keys !== 0) heap.free(keys);
-    keysRoom = slotsWanted;
-    keys = heap.alloc(<usize>keysRoom << 3);
+    keysCapacity = slotCount;
+    keys = heap.alloc(<usize>keysCapacity << 3);
   }
-  keysMask = slotsWanted - 1;
-  memory.fill(keys, 0, <usize>slotsWanted << 3);
+  keysMask = slotCount - 1;
+  memory.fill(keys, 0, <usize>slotCount << 3);
   keysSize = 0;
   namesSize = 0;
   pairsSize = 0;
@@ -111,194 +114,197 @@ export function beginAttributes(): void {
   hasMoreNames = false;
 }
 
-/** Reads a length that must be in its shortest form, or returns -1. */
+/** Reads a length varint. Returns -1 if its encoding is not minimal. */
 @inline
-function readShortest(from: usize): i32 {
+function readMinimalLength(from: usize): i32 {
   const value = <i32>readVarint(from);
-  return at > from + 1 && load<u8>(at - 1) === 0 ? -1 : value;
+  return cursor > from + 1 && load<u8>(cursor - 1) === 0 ? -1 : value;
 }
 
-/** The types of an AnyValue in [start, end), if it is a single value in canonical form; otherwise 0. */
+/** Returns the type of the AnyValue in [start, end) if it is a canonically encoded scalar, and 0 otherwise. */
 @inline
-function canonicalType(start: usize, end: usize): i32 {
+function getCanonicalType(start: usize, end: usize): i32 {
   if (start >= end) return 0;
   const tag = load<u8>(start);
-  if (tag === textTag) return <i32>(start + 1 < end && readShortest(start + 1) === <i32>(end - at)) * stringType;
+  if (tag === textTag) return <i32>(start + 1 < end && readMinimalLength(start + 1) === <i32>(end - cursor)) * stringType;
   if (tag === doubleTag) return <i32>(start + 9 === end) * doubleType;
   if (start + 1 >= end) return 0;
   if (tag === boolTag) return <i32>(start + 2 === end && load<u8>(start + 1) <= 1) * boolType;
   if (tag !== integerTag) return 0;
   readVarint(start + 1);
-  return <i32>(at === end && (end === start + 2 || load<u8>(end - 1) !== 0)) * integerType;
+  return <i32>(cursor === end && (end === start + 2 || load<u8>(end - 1) !== 0)) * integerType;
 }
 
-/** What `isCanonical` has found: the key, and the type of the value. */
+/** The outputs of `isCanonical`: the key's range and the value's type. */
 let keyStart: usize = 0;
 let keyEnd: usize = 0;
 let type: i32 = 0;
 
-/** Whether the KeyValue in [start, end) is a key and a single value in canonical form. */
+/** Whether the KeyValue in [start, end) is a key and a scalar value in canonical encoding. */
 @inline
 function isCanonical(start: usize, end: usize): bool {
   if (start + 4 > end || load<u8>(start) !== keyTag) return false;
-  const keyLength = readShortest(start + 1);
-  keyStart = at;
+  const keyLength = readMinimalLength(start + 1);
+  keyStart = cursor;
   keyEnd = keyStart + keyLength;
   if (keyLength < 0 || keyEnd + 2 >= end || load<u8>(keyEnd) !== valueTag) return false;
-  const length = readShortest(keyEnd + 1);
-  if (length < 0 || at + length !== end) return false;
-  type = canonicalType(at, end);
+  const length = readMinimalLength(keyEnd + 1);
+  if (length < 0 || cursor + length !== end) return false;
+  type = getCanonicalType(cursor, end);
   return type !== 0;
 }
 
 /**
- * The hash of the KeyValue in [start, end). All doubles of a key share one, because hardly any search is for the exact value of
- * a double.
+ * Hashes the KeyValue in [start, end). All doubles with the same key share one hash, because searches rarely test a
+ * double for equality.
  */
 @inline
-function attributeHash(start: usize, end: usize): u64 {
-  // The tag and the length of the value, and the tag in it.
+function hashAttribute(start: usize, end: usize): u64 {
+  // 0x0912 is the value field's tag and length, which precede the double's tag.
   const isDouble = end - start > 11 && load<u8>(end - 9) === doubleTag && load<u16>(end - 11) === 0x0912;
-  return hashOf(start, isDouble ? end - 8 : end, 0);
+  return hashBytes(start, isDouble ? end - 8 : end, 0);
 }
 
-/** What the filter keeps of a canonical KeyValue. */
+/** Returns the hash that the filter stores for a canonical KeyValue. */
 export function filterHash(start: usize, end: usize): i32 {
-  return <i32>attributeHash(start, end);
+  return <i32>hashAttribute(start, end);
 }
 
-/** The number of an attribute name, or -1. */
+/** Returns the ID of an attribute name, or -1 if the name is too long or the table is full. */
 @inline
-function nameOf(start: usize, end: usize, hash: u64): i32 {
+function internAttributeName(start: usize, end: usize, hash: u64): i32 {
   const isLong = <i32>(end - start) > maxNameBytes;
-  const number = isLong
+  const id = isLong
     ? none
-    : numberOf(start, end, hash, 0, namesSize, attributeNames, attributeTexts, attributeSlots);
-  if (number === namesSize) namesSize += 1;
-  if (number === none) hasMoreNames = true;
-  return number;
+    : internName(start, end, hash, 0, namesSize, attributeNames, attributeTexts, attributeSlots);
+  if (id === namesSize) namesSize += 1;
+  if (id === none) hasMoreNames = true;
+  return id;
 }
 
 @inline
-function noteTypes(name: i32, bits: i32): void {
+function addTypes(name: i32, bits: i32): void {
   if (name !== none) store<u8>(types + name, load<u8>(types + name) | <u8>bits);
 }
 
-/** Says that the attribute name in [start, end) has values of these types. */
+/** Records that the attribute name in [start, end) has values of the types in `bits`. */
 export function addName(start: usize, end: usize, bits: i32): void {
-  noteTypes(nameOf(start, end, hashOf(start, end, 0)), bits);
+  addTypes(internAttributeName(start, end, hashBytes(start, end, 0)), bits);
 }
 
-/** Attributes in a rare form: start, end and service of each. `summarizer.ts` adds their values one by one. */
+/**
+ * The start, end and service of each attribute that is an array or is not canonical. The host (summarizer.ts) adds
+ * their values individually.
+ */
 export let rare: usize = 0;
-let rareRoom: i32 = 0;
-/** `summarizer.ts` sets it back to 0. */
+let rareCapacity: i32 = 0;
+/** The host resets this count to 0. */
 export let rareSize: i32 = 0;
 
 /** Adds the KeyValue in [start, end). */
 @inline
 export function addAttribute(start: usize, end: usize, service: i32): void {
-  const hash = attributeHash(start, end);
-  const key = (hash ^ (<u64>(service + 1) * factor)) | 1;
-  if (isNew(key)) addNew(start, end, service, hash);
+  const hash = hashAttribute(start, end);
+  const key = (hash ^ (<u64>(service + 1) * multiplier)) | 1;
+  if (insertKey(key)) addNewAttribute(start, end, service, hash);
 }
 
-function addNew(start: usize, end: usize, service: i32, hash: u64): void {
-  if (isShortText(start, end)) {
+function addNewAttribute(start: usize, end: usize, service: i32, hash: u64): void {
+  if (isShortString(start, end)) {
     const key = start + 2;
-    addAs(key, key + load<u8>(start + 1), stringType, service, hash);
-  } else if (isCanonical(start, end)) addAs(keyStart, keyEnd, type, service, hash);
+    addCanonical(key, key + load<u8>(start + 1), stringType, service, hash);
+  } else if (isCanonical(start, end)) addCanonical(keyStart, keyEnd, type, service, hash);
   else addRare(start, end, service);
 }
 
-/** Whether the KeyValue is canonical, its value a text, and all lengths one byte. Most new values are. */
+/** Fast path for the most common case: a canonical KeyValue with a string value and single-byte lengths. */
 @inline
-function isShortText(start: usize, end: usize): bool {
+function isShortString(start: usize, end: usize): bool {
   const value = start + 2 + load<u8>(start + 1);
   if (value + 4 > end || end - start >= 0x80) return false;
-  // The two tags and the two lengths of the value.
+  // Compare the value's two tags and two lengths in one load.
   const length = <u32>(end - value - 4);
   return load<u8>(start) === keyTag && load<u32>(value) === (0x000a0012 | ((length + 2) << 8) | (length << 24));
 }
 
 @inline
-function addAs(keyStart: usize, keyEnd: usize, type: i32, service: i32, hash: u64): void {
-  const name = nameOf(keyStart, keyEnd, hashOf(keyStart, keyEnd, 0));
-  noteTypes(name, type);
+function addCanonical(keyStart: usize, keyEnd: usize, type: i32, service: i32, hash: u64): void {
+  const name = internAttributeName(keyStart, keyEnd, hashBytes(keyStart, keyEnd, 0));
+  addTypes(name, type);
   addPair(<u32>hash, name, service);
 }
 
 function addRare(start: usize, end: usize, service: i32): void {
-  if (rareSize === rareRoom) {
-    const before = rare;
-    rareRoom = max(64, 2 * rareRoom);
-    rare = heap.alloc(<usize>rareRoom * rareEntryBytes);
-    memory.copy(rare, before, <usize>rareSize * rareEntryBytes);
-    if (before !== 0) heap.free(before);
+  if (rareSize === rareCapacity) {
+    const oldEntries = rare;
+    rareCapacity = max(64, 2 * rareCapacity);
+    rare = heap.alloc(<usize>rareCapacity * rareEntryBytes);
+    memory.copy(rare, oldEntries, <usize>rareSize * rareEntryBytes);
+    if (oldEntries !== 0) heap.free(oldEntries);
   }
-  const to = rare + <usize>rareSize * rareEntryBytes;
-  store<u32>(to, <u32>start);
-  store<u32>(to + 4, <u32>end);
-  store<i32>(to + 8, service);
+  const entry = rare + <usize>rareSize * rareEntryBytes;
+  store<u32>(entry, <u32>start);
+  store<u32>(entry + 4, <u32>end);
+  store<i32>(entry + 8, service);
   rareSize += 1;
 }
 
-/** Adds the attributes of the message in [start, end), which have this tag. */
+/** Adds the fields with `attributesTag` in the message in [start, end). */
 export function addAttributes(start: usize, end: usize, attributesTag: u32, service: i32): void {
   let field = start;
   while (field < end) {
     const tag = <u32>readVarint(field);
-    const value = at;
-    field = skip(tag, value);
+    const value = cursor;
+    field = skipValue(tag, value);
     if (tag !== attributesTag) continue;
     readVarint(value);
-    addAttribute(at, field, service);
+    addAttribute(cursor, field, service);
   }
 }
 
 @inline
-function hasFewValues(name: i32): bool {
+function isLowCardinality(name: i32): bool {
   return name !== none && load<i32>(pairsOfName + (<usize>name << 2)) <= maxLowCardinalityPairs;
 }
 
-/** The number of pairs that the filter also keeps by service. */
+/** Returns the number of low-cardinality pairs, which the filter also indexes by service. */
 export function countFew(): i32 {
-  let few = 0;
+  let total = 0;
   for (let pair = 0; pair < pairsSize; pair += 1)
-    few += <i32>hasFewValues(changetype<Pair>(pairs + <usize>pair * pairBytes).name);
-  return few;
+    total += <i32>isLowCardinality(changetype<Pair>(pairs + <usize>pair * pairBytes).name);
+  return total;
 }
 
 /**
- * Writes the filter at `filter`: 16 shards of `shardBytes` each, all zero before. `serviceHashes`: 32 bits per service.
- * value-filter.ts reads it.
+ * Fills the filter at `filter`, which must be 16 zeroed shards of `shardBytes` each. `serviceHashes` points to one u32
+ * per service. The probes must match those in value-filter.ts.
  */
 export function fillFilter(filter: usize, shardBytes: i32, salt: u32, serviceHashes: usize): void {
   for (let index = 0; index < pairsSize; index += 1) {
     const pair = changetype<Pair>(pairs + <usize>index * pairBytes);
     const shard = filter + <usize>(pair.hash >> 28) * shardBytes;
-    setBits(shard, shardBytes, mixed(pair.hash ^ salt));
-    if (hasFewValues(pair.name))
-      setBits(shard, shardBytes, mixed(pair.hash ^ load<u32>(serviceHashes + (<usize>pair.service << 2)) ^ salt));
+    setBits(shard, shardBytes, mix32(pair.hash ^ salt));
+    if (isLowCardinality(pair.name))
+      setBits(shard, shardBytes, mix32(pair.hash ^ load<u32>(serviceHashes + (<usize>pair.service << 2)) ^ salt));
   }
 }
 
 const probes: u32 = 5;
 
 @inline
-function setBits(shard: usize, shardBytes: i32, mix: u32): void {
-  const step = (mix >> 16) | 1;
+function setBits(shard: usize, shardBytes: i32, mixedHash: u32): void {
+  const step = (mixedHash >> 16) | 1;
   for (let probe: u32 = 0; probe < probes; probe += 1) {
-    const place = ((mix & 0xffff) + probe * step) & 0xffff;
-    const bit = (place * <u32>(shardBytes << 3)) >> 16;
+    const position = ((mixedHash & 0xffff) + probe * step) & 0xffff;
+    const bit = (position * <u32>(shardBytes << 3)) >> 16;
     const byte = shard + (bit >> 3);
     store<u8>(byte, load<u8>(byte) | <u8>(<u32>1 << (bit & 7)));
   }
 }
 
-/** The finalizer of MurmurHash3. */
+/** The 32-bit finalizer of MurmurHash3. */
 @inline
-function mixed(value: u32): u32 {
+function mix32(value: u32): u32 {
   let bits = (value ^ (value >> 16)) * 0x85ebca6b;
   bits = (bits ^ (bits >> 13)) * 0xc2b2ae35;
   return bits ^ (bits >> 16);

@@ -1,50 +1,50 @@
 /**
- * Reads bytes in place: fields of protobuf messages, hashes, comparisons. Stored spans were checked, so all of their fields are
- * whole.
+ * In-place protobuf parsing, hashing and comparison. There are no bounds checks, because stored spans have already been
+ * validated.
  */
 
-/** Where the last `readVarint` ended. */
-export let at: usize = 0;
+/** The address after the most recently read varint. */
+export let cursor: usize = 0;
 
-/** The varint at `from`. */
+/** Reads the varint at `from` and sets `cursor`. */
 @inline
 export function readVarint(from: usize): u64 {
   let byte = <u64>load<u8>(from);
-  at = from + 1;
+  cursor = from + 1;
   if (byte < 0x80) return byte;
   let value = byte & 0x7f;
   for (let shift: u64 = 7; byte >= 0x80 && shift < 70; shift += 7) {
-    byte = load<u8>(at);
-    at += 1;
+    byte = load<u8>(cursor);
+    cursor += 1;
     value |= (byte & 0x7f) << shift;
   }
   return value;
 }
 
-/** The end of a value of another type than bytes. */
-export function skip(tag: u32, value: usize): usize {
+/** Returns the end of the field value that starts at `value`. */
+export function skipValue(tag: u32, value: usize): usize {
   if ((tag & 7) === 0) {
     readVarint(value);
-    return at;
+    return cursor;
   }
   if ((tag & 7) === 1) return value + 8;
   if ((tag & 7) === 5) return value + 4;
   if ((tag & 7) === 2) {
     const length = <usize>readVarint(value);
-    return at + length;
+    return cursor + length;
   }
   return skipGroup(value);
 }
 
-/** The end of a group, an old form that a span may have in fields that nobody knows. */
+/** Returns the end of a group, a deprecated wire type that can occur in unknown fields. */
 function skipGroup(start: usize): usize {
   let field = start;
   for (let depth = 1; depth > 0; ) {
     const tag = <u32>readVarint(field);
-    field = at;
+    field = cursor;
     if ((tag & 7) === 3) depth += 1;
     else if ((tag & 7) === 4) depth -= 1;
-    else field = skip(tag, at);
+    else field = skipValue(tag, cursor);
   }
   return field;
 }
@@ -53,44 +53,44 @@ function skipGroup(start: usize): usize {
 export function isEqual(left: usize, right: usize, length: i32): bool {
   if (length < 8) {
     if (length < 4) {
-      for (let at: usize = 0; <i32>at < length; at += 1) if (load<u8>(left + at) !== load<u8>(right + at)) return false;
+      for (let offset: usize = 0; <i32>offset < length; offset += 1) if (load<u8>(left + offset) !== load<u8>(right + offset)) return false;
       return true;
     }
     const last = <usize>length - 4;
     return load<u32>(left) === load<u32>(right) && load<u32>(left + last) === load<u32>(right + last);
   }
-  // The last eight bytes, some of them perhaps for the second time.
+  // The last eight bytes may overlap the previous ones.
   const last = <usize>length - 8;
-  for (let at: usize = 0; at < last; at += 8) if (load<u64>(left + at) !== load<u64>(right + at)) return false;
+  for (let offset: usize = 0; offset < last; offset += 8) if (load<u64>(left + offset) !== load<u64>(right + offset)) return false;
   return load<u64>(left + last) === load<u64>(right + last);
 }
 
-export const factor: u64 = 0x9e3779b97f4a7c15;
-const otherFactor: u64 = 0xd6e8feb86659fd93;
+export const multiplier: u64 = 0x9e3779b97f4a7c15;
+const secondMultiplier: u64 = 0xd6e8feb86659fd93;
 
-/** The hash of the bytes in [start, end). Some of them may take part twice. */
+/** Hashes the bytes in [start, end). The final load may overlap earlier ones. */
 @inline
-export function hashOf(start: usize, end: usize, seed: u64): u64 {
+export function hashBytes(start: usize, end: usize, seed: u64): u64 {
   const length = end - start;
-  let hash = (seed ^ length) * factor;
+  let hash = (seed ^ length) * multiplier;
   if (length > 16) {
-    let other = hash;
+    let secondLane = hash;
     const last = end - 16;
-    for (let at = start; at < last; at += 16) {
-      hash = (hash ^ load<u64>(at)) * factor;
-      other = (other ^ load<u64>(at + 8)) * otherFactor;
+    for (let address = start; address < last; address += 16) {
+      hash = (hash ^ load<u64>(address)) * multiplier;
+      secondLane = (secondLane ^ load<u64>(address + 8)) * secondMultiplier;
       hash ^= hash >> 32;
-      other ^= other >> 29;
+      secondLane ^= secondLane >> 29;
     }
     hash ^= load<u64>(last);
-    other ^= load<u64>(last + 8);
-    hash += other * otherFactor;
-  } else if (length >= 8) hash = (hash ^ load<u64>(start)) * factor ^ load<u64>(end - 8) * otherFactor;
+    secondLane ^= load<u64>(last + 8);
+    hash += secondLane * secondMultiplier;
+  } else if (length >= 8) hash = (hash ^ load<u64>(start)) * multiplier ^ load<u64>(end - 8) * secondMultiplier;
   else if (length >= 4) hash ^= <u64>load<u32>(start) | (<u64>load<u32>(end - 4) << 32);
-  else for (let at = start; at < end; at += 1) hash = (hash << 8) ^ (hash >> 56) ^ load<u8>(at);
+  else for (let address = start; address < end; address += 1) hash = (hash << 8) ^ (hash >> 56) ^ load<u8>(address);
   hash ^= hash >> 32;
-  hash *= factor;
+  hash *= multiplier;
   hash ^= hash >> 29;
-  hash *= otherFactor;
+  hash *= secondMultiplier;
   return hash ^ (hash >> 32);
 }

@@ -1,51 +1,55 @@
 /**
- * Tables of names. A table numbers them 0, 1, 2... in the order they come in, and keeps the first `nameBytesMax` bytes of each.
+ * Interning tables. A table assigns dense IDs to names in insertion order, and stores the first `maxNameBytes` bytes of
+ * each.
  */
 import { maxNameBytes, nameEntryBytes } from '../summary-numbers';
 import { isEqual } from './bytes';
 
-/** In the place of a number: there is none. */
+/** The sentinel for a missing ID. */
 export const none: i32 = -1;
 
-/** Names in a table: series in a block, and names of attributes. */
-export const namesMax: i32 = 1_024;
+/** The capacity of a table, which limits a block's series and attribute names. */
+export const maxNames: i32 = 1_024;
 
-/** An entry of a table. */
+/** A table entry. */
 @unmanaged
 export class Name {
   hash: u64;
   label: u64;
   length: i32;
-  /** Of operations: tells names apart of which only the equal beginning is kept. */
-  wholeHash: i32;
+  /** For operations: the hash of the whole name, which distinguishes names with the same truncated prefix. */
+  fullHash: i32;
 }
 
-/** A slot has the number of a name + 1, or 0. A quarter of the slots is taken at most. */
+/** Each slot holds an ID plus one, or 0 if it is empty. The load factor is at most 0.25. */
 export const nameSlots: i32 = 4_096;
 
-/** The number of the text in [start, end) with this label. `size` is that of the table, which is full at 1,024 names. */
+/**
+ * Returns the ID of the string in [start, end) with this label. `size` is the current size of the table. A new name
+ * gets the ID `size`, or `none` if the table is full.
+ */
 @inline
-export function numberOf(
-  start: usize, end: usize, hash: u64, label: u64, size: i32, names: usize, texts: usize, slots: usize,
+export function internName(
+  start: usize, end: usize, hash: u64, label: u64, size: i32, names: usize, strings: usize, slots: usize,
 ): i32 {
   const length = <i32>(end - start);
-  const kept = min(length, maxNameBytes);
+  const storedLength = min(length, maxNameBytes);
   let slot = <i32>(hash >> 20) & (nameSlots - 1);
   for (;;) {
-    const number = <i32>load<u16>(slots + (<usize>slot << 1)) - 1;
-    if (number === none) break;
-    const name = changetype<Name>(names + <usize>number * nameEntryBytes);
+    const id = <i32>load<u16>(slots + (<usize>slot << 1)) - 1;
+    if (id === none) break;
+    const name = changetype<Name>(names + <usize>id * nameEntryBytes);
     if (name.hash === hash && name.label === label && name.length === length) {
-      if (isEqual(texts + (<usize>number << 7), start, kept)) return number;
+      if (isEqual(strings + (<usize>id << 7), start, storedLength)) return id;
     }
     slot = (slot + 1) & (nameSlots - 1);
   }
-  if (size === namesMax) return none;
+  if (size === maxNames) return none;
   const name = changetype<Name>(names + <usize>size * nameEntryBytes);
   name.hash = hash;
   name.length = length;
   name.label = label;
-  memory.copy(texts + (<usize>size << 7), start, kept);
+  memory.copy(strings + (<usize>size << 7), start, storedLength);
   store<u16>(slots + (<usize>slot << 1), size + 1);
   return size;
 }

@@ -1,9 +1,10 @@
 /**
- * The part of `Summarizer` that looks at every span and every attribute. It is AssemblyScript: TypeScript with the numbers of
- * WebAssembly. `make install` compiles it. The same work takes twice the CPU time in JavaScript.
+ * The per-span and per-attribute work of `Summarizer`, written in AssemblyScript and compiled to WebAssembly by
+ * `make install`. The same work takes twice as much CPU time in JavaScript.
  *
- * A block takes these calls, in this order: `begin`; `addScope` for each of its scopes; `addFrame` for each frame; `countFew`;
- * `fillFilter`. Addresses count from the start of the memory. The tables of names never move; `roomFor` says where to put bytes.
+ * For each block, the host calls `begin`, `addScope` for each scope, `addFrame` for each frame, `countFew` and
+ * `fillFilter`, in that order. Addresses are offsets into linear memory. The name tables have fixed addresses, and
+ * `roomFor` returns the buffer for input bytes. The host refers to all exports by name (see wasm-summarizer.ts).
  */
 
 import {
@@ -13,11 +14,11 @@ import {
 import {
   anyDeployment, durationBuckets, labelsPerDeployment, maxNameBytes, nameEntryBytes, overflowAddress, rootBit, statusBit,
 } from '../summary-numbers';
-import { addAttribute, addAttributes, beginAttributes } from './attributes';
-import { at, hashOf, readVarint, skip } from './bytes';
-import { Name, namesMax, nameSlots, none, numberOf } from './names';
-import { beginRows, countInRow } from './rows';
-import { addressEnd, addressStart, forgetAddress, hasAddress, noteAddress } from './texts';
+import { addAttribute, addAttributes, resetAttributes } from './attributes';
+import { cursor, hashBytes, readVarint, skipValue } from './bytes';
+import { Name, maxNames, nameSlots, none, internName } from './names';
+import { resetRows, countInRow } from './rows';
+import { addressEnd, addressStart, resetAddress, canHaveAddress, matchAddressAttribute } from './texts';
 
 export {
   addAttribute, addName, attributeNames, attributeTexts, countFew, fillFilter, filterHash, hasMoreNames, namesSize, pairsOfName,
@@ -26,39 +27,41 @@ export {
 export { closeRows, codeCounts, codes, codesSize, rows, rowsSize } from './rows';
 export { readResource, serviceEnd, serviceStart, versionEnd, versionStart } from './texts';
 
-/** Called addresses of a service in a block. Spans with further ones are "others" of the service. */
-const addressesMax: u8 = 64;
+/** The limit on a service's called addresses in one block. Spans with additional addresses go to an overflow series. */
+const maxAddressesPerService: u8 = 64;
 
-/** Of operations. Names with other labels are other names. */
+/** The table of series, keyed by operation name and label. */
 export const seriesNames: usize = memory.data(24 * 1_024, 8);
 export const seriesTexts: usize = memory.data(128 * 1_024, 8);
 const seriesSlots: usize = memory.data(2 * 4_096, 8);
-/** Of called addresses. Their label is the service. */
+/** The table of called addresses, labeled with their service. */
 export const addressNames: usize = memory.data(24 * 1_024, 8);
 export const addressTexts: usize = memory.data(128 * 1_024, 8);
 const addressSlots: usize = memory.data(2 * 4_096, 8);
 
-// Per series, which is number 0 for any labels, and otherwise that of its name + 1. Only in format 1: format 2 has rows.
+// Per series, in format 1 only; format 2 uses rollup rows. Series 0 is the catch-all, and any other series is its table
+// ID plus one.
 export const longestNs: usize = memory.data(8 * 1_025, 8);
 export const frames: usize = memory.data(1_025, 8);
 export const counts: usize = memory.data(4 * 65 * 1_025, 8);
-/** The buckets of `counts` in use are [first, end). */
+/** The buckets in use in `counts` are [firstBucket, endBucket). */
 export const firstBucket: usize = memory.data(1_025, 8);
 export const endBucket: usize = memory.data(1_025, 8);
 
-/** Whether versions and called addresses tell series apart, and spans are counted in rows: format 2. */
+/** True in format 2, which distinguishes series by version and called address, and counts spans in rollup rows. */
 let hasRows: bool = false;
 export let seriesSize: i32 = 0;
 let addressesSize: i32 = 0;
-// When spans start, in ns since the Unix epoch: those near the block time, and all others. There are none if min > max.
+// The range of span start times near the block time, and of all others, in ns since the Unix epoch. A range is empty if
+// min > max.
 export let nearMin: u64 = 0;
 export let nearMax: u64 = 0;
 export let farMin: u64 = 0;
 export let farMax: u64 = 0;
 export let spans: i32 = 0;
-/** Near starts are in [nearFrom, nearTo) ns. */
-let nearFrom: u64 = 0;
-let nearTo: u64 = 0;
+/** A start time is near if it is in [nearStartNs, nearEndNs). */
+let nearStartNs: u64 = 0;
+let nearEndNs: u64 = 0;
 let frameBit: i32 = 1;
 
 // ---- Scopes
@@ -66,66 +69,66 @@ let frameBit: i32 = 1;
 @unmanaged
 class Scope {
   service: i32;
-  /** The service with its version. */
-  place: i32;
+  /** Identifies the pair of service and version. */
+  deployment: i32;
 }
 let scopes: usize = 0;
-let scopesRoom: i32 = 0;
+let scopesCapacity: i32 = 0;
 let scopesSize: i32 = 0;
 
-/** Adds the attributes of what stands in field 1 of [start, end): a resource or a scope. */
+/** Adds the attributes of the resource or scope in field 1 of the message in [start, end). */
 export function addEnvelope(start: usize, end: usize, attributesTag: u32, service: i32): void {
   let field = start;
   while (field < end) {
     const tag = <u32>readVarint(field);
-    const value = at;
-    field = skip(tag, value);
+    const value = cursor;
+    field = skipValue(tag, value);
     if (tag !== envelopeTag) continue;
     readVarint(value);
-    addAttributes(at, field, attributesTag, service);
+    addAttributes(cursor, field, attributesTag, service);
   }
 }
 
-/** Per service: its called addresses in the table. */
-let addressesOf: usize = 0;
-let servicesRoom: i32 = 0;
+/** Per service: the number of its called addresses in the table. */
+let addressCounts: usize = 0;
+let servicesCapacity: i32 = 0;
 
-/** Adds the next scope. `place` can also be `anyDeployment` or `overflowDeployment`. */
-export function addScope(service: i32, place: i32): void {
-  if (scopesSize === scopesRoom) {
-    const before = scopes;
-    scopesRoom = max(256, 2 * scopesRoom);
-    scopes = heap.alloc(<usize>scopesRoom << 3);
-    memory.copy(scopes, before, <usize>scopesSize << 3);
-    if (before !== 0) heap.free(before);
+/** Adds the next scope. `deployment` can also be `anyDeployment` or `overflowDeployment`. */
+export function addScope(service: i32, deployment: i32): void {
+  if (scopesSize === scopesCapacity) {
+    const oldScopes = scopes;
+    scopesCapacity = max(256, 2 * scopesCapacity);
+    scopes = heap.alloc(<usize>scopesCapacity << 3);
+    memory.copy(scopes, oldScopes, <usize>scopesSize << 3);
+    if (oldScopes !== 0) heap.free(oldScopes);
   }
   const scope = changetype<Scope>(scopes + (<usize>scopesSize << 3));
   scope.service = service;
-  scope.place = place;
+  scope.place = deployment;
   scopesSize += 1;
-  if (service >= servicesRoom) growServices(service);
+  if (service >= servicesCapacity) growServices(service);
 }
 
 function growServices(service: i32): void {
-  const before = addressesOf;
-  const size = servicesRoom;
-  servicesRoom = max(256, 2 * (service + 1));
-  addressesOf = heap.alloc(<usize>servicesRoom);
-  memory.fill(addressesOf, 0, <usize>servicesRoom);
-  memory.copy(addressesOf, before, <usize>size);
-  if (before !== 0) heap.free(before);
+  const oldCounts = addressCounts;
+  const size = servicesCapacity;
+  servicesCapacity = max(256, 2 * (service + 1));
+  addressCounts = heap.alloc(<usize>servicesCapacity);
+  memory.fill(addressCounts, 0, <usize>servicesCapacity);
+  memory.copy(addressCounts, oldCounts, <usize>size);
+  if (oldCounts !== 0) heap.free(oldCounts);
 }
 
 // ---- Spans
 
-/** Adds the frame in [start, end): spans, each after its scope number and its length. */
+/** Adds the frame in [start, end), in which each span is preceded by its scope ID and length. */
 export function addFrame(start: usize, end: usize): void {
   let from = start;
   while (from < end) {
     const scope = <usize>readVarint(from);
-    const length = <usize>readVarint(at);
-    from = at + length;
-    addSpan(at, from, changetype<Scope>(scopes + (scope << 3)));
+    const length = <usize>readVarint(cursor);
+    from = cursor + length;
+    addSpan(cursor, from, changetype<Scope>(scopes + (scope << 3)));
   }
   frameBit = frameBit === 0x80 ? 1 : frameBit << 1;
 }
@@ -141,26 +144,26 @@ function addSpan(start: usize, end: usize, scope: Scope): void {
   let nameEnd = start;
   let isCall = false;
   let hasAttributes = false;
-  forgetAddress();
+  resetAddress();
   let field = start;
   while (field < end) {
     let tag: u32 = load<u8>(field);
     let value = field + 2;
     let length: usize = load<u8>(field + 1);
-    // Tags and lengths are a byte each, but for `flags` and long texts.
+    // Tags and lengths take one byte each, except for `flags` and long strings.
     if (tag >= 0x80 || (length >= 0x80 && (tag & 7) === 2)) {
       tag = <u32>readVarint(field);
-      value = at;
+      value = cursor;
       if ((tag & 7) === 2) {
         length = <usize>readVarint(value);
-        value = at;
+        value = cursor;
       }
     }
     if (tag === attributesTag) {
       field = value + length;
       addAttribute(value, field, service);
       hasAttributes = true;
-      if (isCall) noteAddress(value, field, kind);
+      if (isCall) matchAddressAttribute(value, field, kind);
     } else if ((tag & 7) === 2) {
       field = value + length;
       if (tag === nameTag) {
@@ -169,7 +172,7 @@ function addSpan(start: usize, end: usize, scope: Scope): void {
       } else if (tag === parentSpanIdTag) isRoot = isZero(value, field);
       else if (tag === eventsTag) addAttributes(value, field, eventAttributesTag, service);
       else if (tag === linksTag) addAttributes(value, field, linkAttributesTag, service);
-      else if (tag === statusTag) status = statusIn(value, field, status);
+      else if (tag === statusTag) status = readStatusCode(value, field, status);
     } else if (tag === startTimeTag) {
       startNs = load<u64>(field + 1);
       field += 9;
@@ -178,45 +181,46 @@ function addSpan(start: usize, end: usize, scope: Scope): void {
       field += 9;
     } else if (tag === kindTag) {
       kind = <u32>readVarint(field + 1);
-      field = at;
-      isCall = hasRows && hasAddress(kind);
-      // Fields can come in any order, and the kind says which attributes count.
+      field = cursor;
+      isCall = hasRows && canHaveAddress(kind);
+      // Fields can be in any order, and the kind determines which attributes are addresses, so rescan the earlier
+      // attributes.
       if (hasAttributes) findAddress(start, field, isCall ? kind : 0);
     } else if ((tag & 7) === 5 && tag >= 0x80) field = value + 4;
     else {
       readVarint(field);
-      field = skip(tag, at);
+      field = skipValue(tag, cursor);
     }
   }
   spans += 1;
-  noteStart(startNs);
-  count(scope, nameStart, nameEnd, kind, status, isRoot, startNs, endNs > startNs ? endNs - startNs : 0);
+  recordStartTime(startNs);
+  countSpan(scope, nameStart, nameEnd, kind, status, isRoot, startNs, endNs > startNs ? endNs - startNs : 0);
 }
 
-/** Finds the called address in the fields of a span in [start, end). `kind`: 0 if it has none. */
+/** Finds the called address in the span fields in [start, end). `kind` is 0 if the span cannot have one. */
 function findAddress(start: usize, end: usize, kind: u32): void {
-  forgetAddress();
+  resetAddress();
   if (kind === 0) return;
   let field = start;
   while (field < end) {
     const tag = <u32>readVarint(field);
-    const value = at;
-    field = skip(tag, value);
+    const value = cursor;
+    field = skipValue(tag, value);
     if (tag !== attributesTag) continue;
     readVarint(value);
-    noteAddress(at, field, kind);
+    matchAddressAttribute(cursor, field, kind);
   }
 }
 
-function statusIn(start: usize, end: usize, before: u32): u32 {
-  let status = before;
+function readStatusCode(start: usize, end: usize, previousStatus: u32): u32 {
+  let status = previousStatus;
   let field = start;
   while (field < end) {
     const tag = <u32>readVarint(field);
     if (tag === statusCodeTag) {
-      status = <u32>readVarint(at);
-      field = at;
-    } else field = skip(tag, at);
+      status = <u32>readVarint(cursor);
+      field = cursor;
+    } else field = skipValue(tag, cursor);
   }
   return status;
 }
@@ -229,8 +233,8 @@ function isZero(start: usize, end: usize): bool {
 }
 
 @inline
-function noteStart(ns: u64): void {
-  if (ns >= nearFrom && ns < nearTo) {
+function recordStartTime(ns: u64): void {
+  if (ns >= nearStartNs && ns < nearEndNs) {
     nearMin = min(nearMin, ns);
     nearMax = max(nearMax, ns);
   } else {
@@ -240,46 +244,47 @@ function noteStart(ns: u64): void {
 }
 
 @inline
-function count(
+function countSpan(
   scope: Scope, nameStart: usize, nameEnd: usize, kind: u32, status: u32, isRoot: bool, startNs: u64, ns: u64,
 ): void {
   const bits = min(kind, 7) | (min(status, 3) << statusBit) | (<u32>isRoot << rootBit);
   let series: i32 = 0;
-  if (scope.place >= 0) {
-    const address = addressStart === addressEnd ? 0 : addressOf(scope.service);
-    const label = (<u64>address << 32) | <u64>(<u32>scope.place * labelsPerDeployment + bits);
-    const hash = hashOf(nameStart, nameEnd, label);
-    const name = numberOf(nameStart, nameEnd, hash, label, seriesSize, seriesNames, seriesTexts, seriesSlots);
+  if (scope.deployment >= 0) {
+    const address = addressStart === addressEnd ? 0 : internAddress(scope.service);
+    const label = (<u64>address << 32) | <u64>(<u32>scope.deployment * labelsPerDeployment + bits);
+    const hash = hashBytes(nameStart, nameEnd, label);
+    const name = internName(nameStart, nameEnd, hash, label, seriesSize, seriesNames, seriesTexts, seriesSlots);
     if (name === seriesSize) {
       seriesSize += 1;
       const entry = changetype<Name>(seriesNames + <usize>name * nameEntryBytes);
-      entry.wholeHash = entry.length > maxNameBytes ? <i32>hashOf(nameStart, nameEnd, 0) : 0;
+      entry.fullHash = entry.length > maxNameBytes ? <i32>hashBytes(nameStart, nameEnd, 0) : 0;
     }
     series = name + 1;
   }
   if (!hasRows) countInSeries(series, ns);
   else {
-    // Series that have no place in the table are "others" of their service, and have numbers below zero.
-    const isOther = series === 0 && scope.place !== anyDeployment;
-    countInRow(isOther ? -1 - (scope.service * labelsPerDeployment + <i32>bits) : series, startNs, ns, frameBit);
+    // A series that does not fit into the table is counted in an overflow series of its service, which has a negative
+    // ID.
+    const isOverflow = series === 0 && scope.deployment !== anyDeployment;
+    countInRow(isOverflow ? -1 - (scope.service * labelsPerDeployment + <i32>bits) : series, startNs, ns, frameBit);
   }
 }
 
-/** The number of the called address + 1, or `otherAddress`. */
-function addressOf(service: i32): u32 {
+/** Returns the ID of the current called address plus one, or `overflowAddress`. */
+function internAddress(service: i32): u32 {
   const length = <i32>(addressEnd - addressStart);
   if (length > maxNameBytes) return overflowAddress;
-  const known = addressesOf + <usize>service;
-  // A full table only finds what it has.
-  const size = load<u8>(known) === addressesMax ? namesMax : addressesSize;
-  const hash = hashOf(addressStart, addressEnd, service);
-  const number = numberOf(addressStart, addressEnd, hash, service, size, addressNames, addressTexts, addressSlots);
-  if (number === none) return overflowAddress;
-  if (number === addressesSize) {
+  const serviceCount = addressCounts + <usize>service;
+  // Once the service reaches its limit, treat the table as full, so that only existing addresses are found.
+  const size = load<u8>(serviceCount) === maxAddressesPerService ? maxNames : addressesSize;
+  const hash = hashBytes(addressStart, addressEnd, service);
+  const id = internName(addressStart, addressEnd, hash, service, size, addressNames, addressTexts, addressSlots);
+  if (id === none) return overflowAddress;
+  if (id === addressesSize) {
     addressesSize += 1;
-    store<u8>(known, load<u8>(known) + 1);
+    store<u8>(serviceCount, load<u8>(serviceCount) + 1);
   }
-  return number + 1;
+  return id + 1;
 }
 
 @inline
@@ -287,7 +292,7 @@ function countInSeries(series: usize, ns: u64): void {
   const longest = longestNs + (series << 3);
   if (<f64>ns > load<f64>(longest)) store<f64>(longest, <f64>ns);
   store<u8>(frames + series, load<u8>(frames + series) | <u8>frameBit);
-  // Bucket k has (2^(k-1), 2^k] ns, bucket 0 up to 1 ns.
+  // Bucket k covers (2^(k-1), 2^k] ns, and bucket 0 covers up to 1 ns.
   const bucket = ns <= 1 ? 0 : 64 - <usize>clz<u64>(ns - 1);
   const counter = counts + ((series * durationBuckets + bucket) << 2);
   store<u32>(counter, load<u32>(counter) + 1);
@@ -297,49 +302,49 @@ function countInSeries(series: usize, ns: u64): void {
 
 const nsPerMs: u64 = 1_000_000;
 
-// ---- One block
+// ---- Starting a block
 
 /**
- * Forgets the last block, and keeps the memory. Spans that start in [firstNear, lastNear] ms are near the block time. `withRows`:
- * the summary has format 2.
+ * Clears the state of the previous block and keeps its memory. Spans that start in [firstNearMs, lastNearMs] are near
+ * the block time. `withRows` selects format 2.
  */
-export function begin(firstNear: f64, lastNear: f64, withRows: bool): void {
+export function begin(firstNearMs: f64, lastNearMs: f64, withRows: bool): void {
   hasRows = withRows;
   if (withRows) {
-    beginRows();
+    resetRows();
     memory.fill(addressSlots, 0, 2 * nameSlots);
-    memory.fill(addressesOf, 0, <usize>servicesRoom);
+    memory.fill(addressCounts, 0, <usize>servicesCapacity);
     addressesSize = 0;
   }
   memory.fill(longestNs, 0, 8 * <usize>(seriesSize + 1));
   memory.fill(frames, 0, <usize>(seriesSize + 1));
   memory.fill(counts, 0, 4 * <usize>(durationBuckets * (seriesSize + 1)));
-  memory.fill(firstBucket, <u8>durationBuckets, <usize>(namesMax + 1));
-  memory.fill(endBucket, 0, <usize>(namesMax + 1));
+  memory.fill(firstBucket, <u8>durationBuckets, <usize>(maxNames + 1));
+  memory.fill(endBucket, 0, <usize>(maxNames + 1));
   memory.fill(seriesSlots, 0, 2 * nameSlots);
-  beginAttributes();
+  resetAttributes();
   seriesSize = 0;
   scopesSize = 0;
   spans = 0;
   frameBit = 1;
-  nearFrom = <u64>firstNear * nsPerMs;
-  nearTo = (<u64>lastNear + 1) * nsPerMs;
+  nearStartNs = <u64>firstNearMs * nsPerMs;
+  nearEndNs = (<u64>lastNearMs + 1) * nsPerMs;
   nearMin = u64.MAX_VALUE;
   nearMax = 0;
   farMin = u64.MAX_VALUE;
   farMax = 0;
 }
 
-let room: usize = 0;
-let roomBytes: usize = 0;
+let inputBuffer: usize = 0;
+let inputCapacity: usize = 0;
 
-/** Where to put that many bytes, for the next call. */
+/** Returns the address of an input buffer of at least `bytes` bytes, to be filled before the next call. */
 export function roomFor(bytes: usize): usize {
-  if (bytes > roomBytes) {
-    if (room !== 0) heap.free(room);
-    roomBytes = max(<usize>65_536, bytes);
-    // Eight more, so that a read of eight bytes that begins at the last byte stays inside.
-    room = heap.alloc(roomBytes + 8);
+  if (bytes > inputCapacity) {
+    if (inputBuffer !== 0) heap.free(inputBuffer);
+    inputCapacity = max(<usize>65_536, bytes);
+    // The padding keeps an eight-byte load at the last byte within bounds.
+    inputBuffer = heap.alloc(inputCapacity + 8);
   }
-  return room;
+  return inputBuffer;
 }

@@ -1,55 +1,56 @@
 /**
- * Finds the texts that say where a span belongs: the service and the version in a resource, and the called address in a span.
+ * Extracts the string labels of a series: the service name and version from a resource, and the called address from a
+ * span.
  */
 import { envelopeTag, keyTag, resourceAttributesTag, textTag, valueTag } from '../../../otlp/span-tags';
-import { at, isEqual, readVarint, skip } from './bytes';
+import { cursor, isEqual, readVarint, skipValue } from './bytes';
 
-/** The fields of AnyValue that exclude one another are 1 to 7. */
+/** Fields 1 to 7 of AnyValue form its oneof. */
 const lastValueField: u32 = 7;
 
-// What `readAttribute` has found. A value that is no text counts as an empty one.
+// The outputs of `readAttribute`. A value that is not a string is treated as empty.
 let keyStart: usize = 0;
 let keyEnd: usize = 0;
-let textStart: usize = 0;
-let textEnd: usize = 0;
+let stringStart: usize = 0;
+let stringEnd: usize = 0;
 
-/** Reads the KeyValue in [start, end), whose fields can have any order. Of equal fields, the last one counts. */
+/** Reads the KeyValue in [start, end). Its fields can be in any order, and the last occurrence of a field wins. */
 function readAttribute(start: usize, end: usize): void {
-  keyStart = keyEnd = textStart = textEnd = start;
+  keyStart = keyEnd = stringStart = stringEnd = start;
   let field = start;
   while (field < end) {
     const tag = <u32>readVarint(field);
-    const value = at;
-    field = skip(tag, value);
+    const value = cursor;
+    field = skipValue(tag, value);
     if (tag !== keyTag && tag !== valueTag) continue;
     readVarint(value);
-    if (tag === valueTag) readText(at, field);
+    if (tag === valueTag) readStringValue(cursor, field);
     else {
-      keyStart = at;
+      keyStart = cursor;
       keyEnd = field;
     }
   }
 }
 
 /** Reads the AnyValue in [start, end). */
-function readText(start: usize, end: usize): void {
-  textStart = textEnd = start;
+function readStringValue(start: usize, end: usize): void {
+  stringStart = stringEnd = start;
   let field = start;
   while (field < end) {
     const tag = <u32>readVarint(field);
-    const value = at;
-    field = skip(tag, value);
+    const value = cursor;
+    field = skipValue(tag, value);
     if (tag >>> 3 > lastValueField) continue;
-    textStart = textEnd = field;
+    stringStart = stringEnd = field;
     if (tag !== textTag) continue;
     readVarint(value);
-    textStart = at;
+    stringStart = cursor;
   }
 }
 
-/** Whether the KeyValue begins with a key of another length, as nearly all do. */
+/** Fast rejection: true if the KeyValue starts with a key of a different length, as nearly all do. */
 @inline
-function hasOtherLength(start: usize, length: i32): bool {
+function hasDifferentKeyLength(start: usize, length: i32): bool {
   return load<u8>(start) === keyTag && <i32>load<u8>(start + 1) !== length;
 }
 
@@ -57,70 +58,73 @@ function hasOtherLength(start: usize, length: i32): bool {
 
 const serviceKey: usize = memory.data(16);
 const versionKey: usize = memory.data(16);
-const serviceKeyLength = writeText('service.name', serviceKey);
-const versionKeyLength = writeText('service.version', versionKey);
+const serviceKeyLength = writeAscii('service.name', serviceKey);
+const versionKeyLength = writeAscii('service.version', versionKey);
 
-/** Writes an ASCII text, and returns its length. */
-function writeText(text: string, to: usize): i32 {
-  for (let at = 0; at < text.length; at += 1) store<u8>(to + at, text.charCodeAt(at));
-  return text.length;
+/** Writes an ASCII string and returns its length. */
+function writeAscii(value: string, to: usize): i32 {
+  for (let i = 0; i < value.length; i += 1) store<u8>(to + i, value.charCodeAt(i));
+  return value.length;
 }
 
-// What `readResource` has found.
+// The outputs of `readResource`.
 export let serviceStart: usize = 0;
 export let serviceEnd: usize = 0;
 export let versionStart: usize = 0;
 export let versionEnd: usize = 0;
 
-/** Finds `service.name` and `service.version` in the resource in [start, end). Empty: there is none, or it is no text. */
+/**
+ * Finds `service.name` and `service.version` in the resource in [start, end). A range is empty if the attribute is
+ * missing or not a string.
+ */
 export function readResource(start: usize, end: usize): void {
   serviceStart = serviceEnd = versionStart = versionEnd = start;
   let field = start;
   while (field < end) {
     const tag = <u32>readVarint(field);
-    let attribute = at;
-    field = skip(tag, attribute);
+    let attribute = cursor;
+    field = skipValue(tag, attribute);
     if (tag !== envelopeTag) continue;
     readVarint(attribute);
-    attribute = at;
+    attribute = cursor;
     while (attribute < field) {
       const tag = <u32>readVarint(attribute);
-      const value = at;
-      attribute = skip(tag, value);
+      const value = cursor;
+      attribute = skipValue(tag, value);
       if (tag !== resourceAttributesTag) continue;
       readVarint(value);
-      noteOrigin(at, attribute);
+      matchResourceAttribute(cursor, attribute);
     }
   }
 }
 
 @inline
-function noteOrigin(start: usize, end: usize): void {
-  if (hasOtherLength(start, serviceKeyLength) && hasOtherLength(start, versionKeyLength)) return;
+function matchResourceAttribute(start: usize, end: usize): void {
+  if (hasDifferentKeyLength(start, serviceKeyLength) && hasDifferentKeyLength(start, versionKeyLength)) return;
   readAttribute(start, end);
   const length = <i32>(keyEnd - keyStart);
   if (length === serviceKeyLength && isEqual(serviceKey, keyStart, length)) {
-    serviceStart = textStart;
-    serviceEnd = textEnd;
+    serviceStart = stringStart;
+    serviceEnd = stringEnd;
   } else if (length === versionKeyLength && isEqual(versionKey, keyStart, length)) {
-    versionStart = textStart;
-    versionEnd = textEnd;
+    versionStart = stringStart;
+    versionEnd = stringEnd;
   }
 }
 
 // ---- Called addresses
 
-const producer: u32 = 4;
-const consumer: u32 = 5;
-const client: u32 = 3;
+const producerKind: u32 = 4;
+const consumerKind: u32 = 5;
+const clientKind: u32 = 3;
 
-/** Keys of addresses, by length: no two have the same. */
+/** The attribute keys that hold addresses, indexed by length. All of them have different lengths. */
 const addressKeys: usize = memory.data(32 * 32);
-/** By length of the key: how well it names what was called. 0: no key of an address has this length. */
+/** The priority of each address key, indexed by length; higher is better. 0 means that no key has this length. */
 const ranks: usize = memory.data(256);
 
 function addKey(key: string, rank: u8): u8 {
-  writeText(key, addressKeys + (<usize>key.length << 5));
+  writeAscii(key, addressKeys + (<usize>key.length << 5));
   store<u8>(ranks + key.length, rank);
   return rank;
 }
@@ -128,34 +132,33 @@ function addKey(key: string, rank: u8): u8 {
 addKey('server.service.name', 9);
 addKey('service.peer.name', 8);
 addKey('peer.service', 7);
-const serverAddress = addKey('server.address', 6);
-const destination = addKey('messaging.destination.name', 5);
+const serverAddressRank = addKey('server.address', 6);
+const destinationRank = addKey('messaging.destination.name', 5);
 addKey('rpc.service', 4);
 addKey('net.peer.name', 3);
 addKey('http.host', 2);
-/** Of `server.address`, if it is an IP address. */
-const ipAddress: u8 = 1;
+/** The rank of `server.address` if its value is an IP address. */
+const ipAddressRank: u8 = 1;
 
 let addressRank: u8 = 0;
-/** The best address since `forgetAddress`; empty: there was none. */
+/** The best address found since `resetAddress`. The range is empty if there is none. */
 export let addressStart: usize = 0;
 export let addressEnd: usize = 0;
 
 @inline
-export function forgetAddress(): void {
+export function resetAddress(): void {
   addressRank = 0;
   addressStart = addressEnd = 0;
 }
 
-/** Whether spans of this kind can have a called address. */
 @inline
-export function hasAddress(kind: u32): bool {
-  return kind >= client && kind <= consumer;
+export function canHaveAddress(kind: u32): bool {
+  return kind >= clientKind && kind <= consumerKind;
 }
 
-/** Looks whether the attribute in [start, end) of a span of this kind is a better address. Of equal ones, the last one counts. */
+/** Uses the attribute in [start, end) as the span's address if it ranks at least as high as the current one. */
 @inline
-export function noteAddress(start: usize, end: usize, kind: u32): void {
+export function matchAddressAttribute(start: usize, end: usize, kind: u32): void {
   if (load<u8>(start) === keyTag && load<u8>(ranks + load<u8>(start + 1)) === 0) return;
   readAddress(start, end, kind);
 }
@@ -163,25 +166,28 @@ export function noteAddress(start: usize, end: usize, kind: u32): void {
 function readAddress(start: usize, end: usize, kind: u32): void {
   readAttribute(start, end);
   const length = keyEnd - keyStart;
-  if (length >= 32 || textStart === textEnd) return;
+  if (length >= 32 || stringStart === stringEnd) return;
   let rank = load<u8>(ranks + length);
   if (rank === 0 || !isEqual(addressKeys + (length << 5), keyStart, <i32>length)) return;
-  if (kind > producer && rank !== destination) return;
-  if (rank === serverAddress && isIp(textStart, textEnd)) rank = ipAddress;
+  if (kind > producerKind && rank !== destinationRank) return;
+  if (rank === serverAddressRank && isIp(stringStart, stringEnd)) rank = ipAddressRank;
   if (rank < addressRank) return;
   addressRank = rank;
-  addressStart = textStart;
-  addressEnd = textEnd;
+  addressStart = stringStart;
+  addressEnd = stringEnd;
 }
 
-/** An IPv6 address has two colons at least, and an IPv4 address no letters. No name of a host is like that. */
+/**
+ * An IPv6 address has at least two colons, and an IPv4 address has only digits and dots. Neither is true of a host
+ * name.
+ */
 function isIp(start: usize, end: usize): bool {
   let colons = 0;
-  let others = 0;
-  for (let at = start; at < end; at += 1) {
-    const byte = load<u8>(at);
+  let nonIpv4Chars = 0;
+  for (let address = start; address < end; address += 1) {
+    const byte = load<u8>(address);
     if (byte === 0x3a) colons += 1;
-    else if (byte !== 0x2e && (byte < 0x30 || byte > 0x39)) others += 1;
+    else if (byte !== 0x2e && (byte < 0x30 || byte > 0x39)) nonIpv4Chars += 1;
   }
-  return colons > 1 || others === 0;
+  return colons > 1 || nonIpv4Chars === 0;
 }
