@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { promisify } from 'node:util';
 import { spansKey } from '../../src/archive/file-name.ts';
-import { placeAt } from '../../src/archive/process/object-store/open-place.ts';
-import { readTrace } from '../../src/archive/process/parquet/read-trace.ts';
-import { archiveProcess } from '../../src/archive/process/writing-process.ts';
+import { openObjectStore } from '../../src/archive/process/object-store/store-ownership.ts';
+import { readTraceFromFile } from '../../src/archive/process/parquet/read-trace.ts';
+import { createWritingProcess } from '../../src/archive/process/writing-process.ts';
 import { limits } from '../../src/common/limits.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
@@ -48,7 +48,7 @@ const lookupCount = 20;
 
 export async function measureArchive(directory: string, spans: number): Promise<ArchiveResult> {
   const archive = join(directory, 'archive');
-  const worker = archiveProcess({ place: archive, directory: join(directory, 'scratch') });
+  const worker = createWritingProcess({ location: archive, directory: join(directory, 'scratch') });
   const workload = new OtlpWorkload({ seed: 4_711, batches, spansPerBatch: spansPerBlock, startMs });
   const blocks = Math.ceil(spans / spansPerBlock);
   const blocksPerFile = Math.ceil(spansPerFile / spansPerBlock);
@@ -120,7 +120,7 @@ async function measureLookups(
   { name, bytes }: ArchivedFile,
   traceIds: readonly Buffer[],
 ): Promise<number[]> {
-  const objectStore = placeAt(archive);
+  const objectStore = openObjectStore(archive);
   const file = {
     byteLength: bytes,
     slice: async (start: number, end = bytes): Promise<ArrayBuffer> =>
@@ -130,7 +130,7 @@ async function measureLookups(
   for (const traceId of traceIds) {
     const startedMs = performance.now();
     // All sampled traces are in the first row group.
-    if ((await readTrace(file, traceId, [0])) === null) throw new Error('the archive lacks a trace');
+    if ((await readTraceFromFile(file, traceId, [0])) === null) throw new Error('the archive lacks a trace');
     latenciesMs.push(performance.now() - startedMs);
   }
   return latenciesMs;

@@ -64,7 +64,7 @@ export interface ApiOptions extends ServerOptions {
     | 'latestEntryIndex'
     | 'proofs'
     | 'takeOverService'
-    | 'whole'
+    | 'loadFiles'
   >;
   readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf' | 'nodesBehind' | 'prepareSearch'>;
   /** The redaction flags of this node, or null if it has none. */

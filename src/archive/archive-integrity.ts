@@ -19,7 +19,7 @@ import { filterKey, spansKey } from './file-name.ts';
 
 export interface IntegrityOptions {
   /** The files that the journal lists. `files` may be incomplete; `loadFiles` waits for the full journal. */
-  readonly archive: { readonly files: readonly ArchivedFile[]; whole(): Promise<readonly ArchivedFile[]> };
+  readonly archive: { readonly files: readonly ArchivedFile[]; loadFiles(): Promise<readonly ArchivedFile[]> };
   /** Both are null without --archive. */
   readonly reader: Pick<ArchiveReader, 'verify' | 'inspect' | 'watch'> | null;
   readonly worker: Pick<ArchiveWorker, 'watch'> | null;
@@ -98,14 +98,14 @@ export class ArchiveIntegrity {
     const { clock } = this.#node.parts.platform;
     const deadlineMs = clock.monotonicMs() + pageDurationMs;
     // Files are ordered by hash, so that a cursor stays valid while files are added and removed.
-    const byHash = Map.groupBy(await this.#options.archive.whole(), ({ sha256 }) => sha256);
+    const byHash = Map.groupBy(await this.#options.archive.loadFiles(), ({ sha256 }) => sha256);
     const page = { files: 0, bytes: 0, faults: [] as FileFault[], next: null };
     for (const hash of [...byHash.keys()].sort()) {
       if (after !== null && hash <= after) continue;
       for (const file of byHash.get(hash) ?? []) {
         const faults = await reader.verify(file);
         // Refresh the list, because a file that has since expired or been rewritten is expected to be missing.
-        if (faults.length > 0) await this.#options.archive.whole();
+        if (faults.length > 0) await this.#options.archive.loadFiles();
         page.faults.push(...faults.filter(({ name }) => this.#filesByKey.has(name)));
         page.files += 1;
         page.bytes += file.bytes + file.filterBytes;
@@ -129,7 +129,7 @@ export class ArchiveIntegrity {
    */
   async inspect(pathOrName: string): Promise<FileInspection> {
     const reader = this.#requireReader();
-    await this.#options.archive.whole();
+    await this.#options.archive.loadFiles();
     const key = /(?:spans|filters)\/keep=.*$/.exec(pathOrName)?.[0] ?? spansKey(pathOrName);
     const file = this.#filesByKey.get(key);
     if (file === undefined)

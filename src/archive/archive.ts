@@ -68,7 +68,7 @@ export class Archive {
     this.#location = options?.location ?? null;
     this.#settings = options?.settings ?? null;
     this.#pollDelay = new Sleeper(node.parts.platform.clock);
-    this.proofs = new Prover(node, () => this.whole(), options?.reader ?? null);
+    this.proofs = new Prover(node, () => this.loadFiles(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
     this.#archiver = options && new Archiver(node, { ...options, acceptance: this.integrity.acceptance });
@@ -101,7 +101,7 @@ export class Archive {
    * Returns all live files. Rejects with `unavailable` if part of the journal is missing on this node and no peer
    * supplies it.
    */
-  async whole(): Promise<readonly ArchivedFile[]> {
+  async loadFiles(): Promise<readonly ArchivedFile[]> {
     const { journal, log } = this.#node.parts;
     const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);
     if (archive !== null) await journal.loadUpTo(archive);
@@ -203,7 +203,7 @@ export class Archive {
       slowChangeMessage,
     );
     // Load the journal, so that `holds` reflects the change.
-    await this.whole();
+    await this.loadFiles();
   }
 
   /** Starts the background work. Call this once the node is running. */

@@ -159,7 +159,7 @@ export class Archiver {
   /** The range that an operator may skip: the next due one, or everything up to an entry that no node can supply. */
   get skippableRange(): Pick<ArchiveRange, 'first' | 'last'> | null {
     const { nextDueRange } = this;
-    const nextIndex = this.#splitter?.next;
+    const nextIndex = this.#splitter?.nextIndex;
     if (nextDueRange !== null || nextIndex === undefined || this.#node.parts.entries.getRepairError(nextIndex) === null)
       return nextDueRange;
     return { first: asIndex(this.#archivedTo + 1), last: nextIndex };
@@ -271,7 +271,7 @@ export class Archiver {
     // The journal may have advanced in the meantime.
     if (getOwnership(this.#node.parts.journal.entries) !== 'owned') return;
     const [range] = splitter.dueRanges;
-    const dueTo = range?.last ?? asIndex(splitter.next - 1);
+    const dueTo = range?.last ?? asIndex(splitter.nextIndex - 1);
     this.#didPurgeLast = (range === undefined || !this.#didPurgeLast) && (await this.#purge(group, archive, dueTo));
     if (this.#didPurgeLast) return;
     if (range === undefined) {
@@ -340,9 +340,9 @@ export class Archiver {
   }
 
   /** Writes the first range that no follower is writing, and delegates the following ones. */
-  async #writeDueRanges(nextDueRange: readonly ArchiveRange[]): Promise<void> {
+  async #writeDueRanges(dueRanges: readonly ArchiveRange[]): Promise<void> {
     const timeoutMs = Math.max(minFollowerTimeoutMs, 2 * this.#lastWriteDurationMs);
-    const [localRange, ...otherRanges] = nextDueRange.filter(
+    const [localRange, ...otherRanges] = dueRanges.filter(
       (range) => !this.#writtenFiles.has(range.first) && !this.#delegator.isAssigned(range, timeoutMs),
     );
     // The very first file is written alone, because it validates the location. While the store is failing, only the
@@ -354,7 +354,7 @@ export class Archiver {
     if (this.#isStopped) return;
     const { platform, self } = this.#node.parts;
     const startedMs = platform.clock.monotonicMs();
-    const files = await this.#write(localRange, nextDueRange.length > 1);
+    const files = await this.#write(localRange, dueRanges.length > 1);
     this.#lastWriteDurationMs = Math.max(1, platform.clock.monotonicMs() - startedMs);
     this.#recordWritten(localRange, files, toNodeId(self), this.#lastWriteDurationMs);
   }
@@ -428,8 +428,8 @@ export class Archiver {
       });
     this.#splitter = splitter;
     this.#archivedTo = archive.to;
-    while (splitter.next <= applied && splitter.dueRanges.length < maxLookaheadRanges && !this.#isStopped) {
-      const batch = await this.#readEntries(splitter.next, applied).catch((error: unknown) => {
+    while (splitter.nextIndex <= applied && splitter.dueRanges.length < maxLookaheadRanges && !this.#isStopped) {
+      const batch = await this.#readEntries(splitter.nextIndex, applied).catch((error: unknown) => {
         if (splitter.dueRanges.length === 0) throw error;
         return null;
       });
@@ -500,9 +500,9 @@ export class Archiver {
    * Proposes an entry that only advances the log's time. Without new spans, no entry would otherwise mark the end of
    * the period, or of the minute after it.
    */
-  #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { next, awaitedTimeMs }: RangeSplitter): void {
+  #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { nextIndex, awaitedTimeMs }: RangeSplitter): void {
     const { lastTimeMs } = this.#node.parts.log;
-    const isIdle = next > replica.status.last && awaitedTimeMs !== null && lastTimeMs < awaitedTimeMs;
+    const isIdle = nextIndex > replica.status.last && awaitedTimeMs !== null && lastTimeMs < awaitedTimeMs;
     if (isIdle && expiry.entryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeTime();
   }
 

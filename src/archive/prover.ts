@@ -10,11 +10,11 @@ import { getClusterEpoch } from '../store/epoch.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
-import { chainBegin, chainHash, checkpointLine } from './proofs/checkpoint.ts';
-import { makeProof, type MadeProof, type ProofReader } from './proofs/make-proof.ts';
-import { hasTree } from './proofs/trees-in.ts';
+import { initialChainHash, extendChainHash, formatCheckpoint } from './proofs/checkpoint.ts';
+import { buildProof, type ProofResult, type ProofReader } from './proofs/build-proof.ts';
+import { hasTree } from './proofs/provable-files.ts';
 
-const noProof: MadeProof = { proof: null, spanIds: new Set(), lacksTree: false, skippedFiles: [] };
+const noProof: ProofResult = { proof: null, spanIds: new Set(), lacksTree: false, skippedFiles: [] };
 
 export class Prover {
   readonly #node: RaftNode;
@@ -38,8 +38,11 @@ export class Prover {
       );
     const { journal, log, platform } = this.#node.parts;
     const payloads = await journal.readPayloads();
-    const hash = payloads.reduce<Buffer>((previous, payload) => chainHash(previous, fullSha256(payload)), chainBegin);
-    return checkpointLine({
+    const hash = payloads.reduce<Buffer>(
+      (previous, payload) => extendChainHash(previous, fullSha256(payload)),
+      initialChainHash,
+    );
+    return formatCheckpoint({
       epoch: getClusterEpoch(log.clusterId ?? ''),
       entries: payloads.length,
       hash: hash.toString('hex'),
@@ -48,11 +51,11 @@ export class Prover {
   }
 
   /** The caller must ensure that the trace has not been deleted. */
-  async prove(traceId: Uint8Array): Promise<MadeProof & { readonly provableFromMs: number | null }> {
+  async prove(traceId: Uint8Array): Promise<ProofResult & { readonly provableFromMs: number | null }> {
     const files = await this.#loadFiles();
     const payloads = await this.#node.parts.journal.readPayloads();
     const result =
-      this.#reader === null ? noProof : await makeProof(traceId, { files, payloads, reader: this.#reader });
+      this.#reader === null ? noProof : await buildProof(traceId, { files, payloads, reader: this.#reader });
     return { ...result, provableFromMs: this.#provableFromMs };
   }
 

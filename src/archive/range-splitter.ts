@@ -55,7 +55,7 @@ export class RangeSplitter {
   }
 
   /** The index of the entry that `add` expects next. */
-  get next(): LogIndex {
+  get nextIndex(): LogIndex {
     return this.#nextIndex;
   }
   /** When the period of the open range ends, or null while it has no spans. */

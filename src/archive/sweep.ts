@@ -53,7 +53,7 @@ export interface SweepStore {
   list(prefix: string): AsyncIterable<{ readonly key: string }>;
   read(key: string, start: number, end: number): Promise<Uint8Array | null>;
   remove(key: string): Promise<void>;
-  removeLeftDrafts(isAll: boolean): Promise<void>;
+  removeStaleTempFiles(includeRecent: boolean): Promise<void>;
   removeVersions?(predicate: (key: string) => Promise<boolean>, newest: string | null): Promise<void>;
 }
 
@@ -64,7 +64,7 @@ const maxFilterBytes = 2 ** 30;
  * Deletes the files that the log will never list, including filters without a Parquet file. Throws `CorruptionError`.
  */
 export async function sweep(store: SweepStore, task: SweepTask): Promise<void> {
-  await store.removeLeftDrafts(task.completesDeletion ?? false);
+  await store.removeStaleTempFiles(task.completesDeletion ?? false);
   await removeMatching(store, (name) => isOrphan(store, name, task));
   const newest = [...task.names].at(-1);
   const isOrphanKey = async (key: string): Promise<boolean> => {

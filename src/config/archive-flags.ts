@@ -5,7 +5,7 @@ import { parseAge } from './flag-values.ts';
 import { InvalidValue } from './settings.ts';
 
 export interface ArchiveConfig {
-  readonly place: string;
+  readonly location: string;
   /** Interval between archive files. */
   readonly everyMs: number;
   /**

@@ -522,16 +522,16 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
 }
 
 function resolveArchiveConfig({
-  archive: place,
+  archive: location,
   'archive-every': everyMs,
   'archive-keep': keep,
   'archive-proofs': proofs,
   duckdb,
 }: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
   const defaultEveryMs = assertParsed(parseAge(storageSettings['archive-every'].default));
-  if (place !== undefined)
+  if (location !== undefined)
     return {
-      place,
+      location,
       everyMs: everyMs ?? defaultEveryMs,
       keep: keep ?? [],
       proofs: proofs ?? false,

@@ -117,7 +117,7 @@ export class TraceStore {
     });
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new Deletions(node);
-    this.#readable = archiveReader && { files: () => this.archive.whole(), reader: archiveReader };
+    this.#readable = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
     this.#resources = new ReadResources(node, () => this.#lookups);
     this.#large = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
     const { pace } = this.#resources;

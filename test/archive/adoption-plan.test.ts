@@ -30,10 +30,7 @@ const journalOf = (...steps: readonly object[]): readonly JournalEntry[] =>
 const written = { what: 'files', files: [fileNamed(known)] };
 const dropped = { what: 'adopt', names: [known], files: [] };
 
-function plan(
-  names: readonly string[],
-  { entries = journalOf(written), renames: shouldRename = false, nowMs = dateMs } = {},
-) {
+function plan(names: readonly string[], { entries = journalOf(written), shouldRename = false, nowMs = dateMs } = {}) {
   const owner = { cluster: 'c', writer: 'nodes' } as const;
   const survey = { owner, names, namesWithoutFilter: [], hasState: false, published: [], unreadableState: [] };
   const { adoptions, removed, missing } = planAdoption({
@@ -63,15 +60,15 @@ test.each<[string, Parameters<typeof plan>, Partial<ReturnType<typeof plan>>]>([
     {},
   ],
   ['a file that was missing returns', [[known], { entries: journalOf(written, dropped) }], { adopted: [known] }],
-  ['a known file is renamed', [[known], { renames: true }], { adopted: [`rename ${known}`] }],
+  ['a known file is renamed', [[known], { shouldRename: true }], { adopted: [`rename ${known}`] }],
   [
     'an interrupted copy is repeated',
-    [[toAdoptedName(known), known], { renames: true }],
+    [[toAdoptedName(known), known], { shouldRename: true }],
     { adopted: [`rename ${known}`] },
   ],
   [
     'an unrecorded rename is recorded',
-    [[toAdoptedName(known)], { renames: true }],
+    [[toAdoptedName(known)], { shouldRename: true }],
     { adopted: [toAdoptedName(known)] },
   ],
 ])('%s', (_, input, expected) => {

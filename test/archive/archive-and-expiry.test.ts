@@ -104,6 +104,7 @@ test.each([
   await cluster.runFor(10_000);
   expect([...worker.files.values()].map((entries) => entries.length)).toEqual([3, 1]);
   expect([...worker.beside.values()]).toEqual([[], []]);
-  const files = (await cluster.scheduler.complete(cluster.leader?.opened.archive.whole() ?? Promise.resolve([]))) ?? [];
+  const files =
+    (await cluster.scheduler.complete(cluster.leader?.opened.archive.loadFiles() ?? Promise.resolve([]))) ?? [];
   expect(files[1]?.first).toBe((files[0]?.last ?? 0) + 1);
 });

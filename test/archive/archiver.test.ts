@@ -70,7 +70,7 @@ test('each span is in one file, though leaders die', async () => {
   expect(cluster.spans).toHaveLength(12);
   expect(new Set(cluster.spans).size).toBe(12);
   const lists = await Promise.all(
-    cluster.nodes.map(({ opened }) => cluster.scheduler.complete(opened.archive.whole())),
+    cluster.nodes.map(({ opened }) => cluster.scheduler.complete(opened.archive.loadFiles())),
   );
   expect(lists[0]?.map(({ name }) => name)).toEqual([...cluster.place.files.keys()]);
   expect(lists[1]).toEqual(lists[0]);
@@ -97,7 +97,7 @@ test('while the place is away, nothing expires; then the archive catches up, and
 
   await cluster.start(away);
   await cluster.caughtUp();
-  const files = await cluster.scheduler.complete(away.opened.archive.whole());
+  const files = await cluster.scheduler.complete(away.opened.archive.loadFiles());
   expect(files.map(({ name }) => name)).toEqual([...place.files.keys()]);
 });
 
@@ -141,7 +141,9 @@ test('a file is deleted once its traces were kept for long enough, and not befor
   expect(files.filter((name) => old.includes(name))).toEqual([]);
   const { leader } = cluster;
   if (leader !== null)
-    expect((await cluster.scheduler.complete(leader.opened.archive.whole())).map(({ name }) => name)).toEqual(files);
+    expect((await cluster.scheduler.complete(leader.opened.archive.loadFiles())).map(({ name }) => name)).toEqual(
+      files,
+    );
 });
 
 test('a leader whose clock is wrong deletes no file, though a voter is down', async () => {
@@ -376,7 +378,7 @@ test('a deleted trace vanishes from all files, also from one that a dead leader 
   await cluster.runFor(3 * everyMs);
   // The trace was not archived yet when it was deleted, or it was: it is nowhere.
   expect(cluster.spans).toHaveLength(11);
-  const lists = await cluster.scheduler.complete(node.opened.archive.whole());
+  const lists = await cluster.scheduler.complete(node.opened.archive.loadFiles());
   expect(lists.map(({ name }) => name).toSorted()).toEqual([...place.files.keys()].toSorted());
 
   // An upload that was paused ends after the deletion.

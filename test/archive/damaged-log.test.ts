@@ -57,6 +57,6 @@ test('a list of files of which the copies are lost is read from the log', async 
   // No other node can send them.
   await cluster.start(cluster.nodes[0]);
   await cluster.runFor(1_000);
-  const files = await cluster.scheduler.complete(cluster.nodes[0].opened.archive.whole());
+  const files = await cluster.scheduler.complete(cluster.nodes[0].opened.archive.loadFiles());
   expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()]);
 });

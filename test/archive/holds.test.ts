@@ -92,7 +92,7 @@ test('a held trace outlives its files, also with spans that come later, and expi
   const held = cluster.filesWith(1);
   expect(held.map(parseHeldTraceId)).toEqual([idOf(1), idOf(1)]);
   for (const { opened } of cluster.nodes) {
-    const files = await cluster.scheduler.complete(opened.archive.whole());
+    const files = await cluster.scheduler.complete(opened.archive.loadFiles());
     expect(files.map(({ name }) => name)).toEqual(expect.arrayContaining([...held]));
     expect(opened.archive.holds).toMatchObject([{ traceId: idOf(1), ticket: 'case 12', by: 'ada' }]);
   }
@@ -187,7 +187,7 @@ test('the journal forgets old holds, and a new node learns of all that are left'
   await cluster.runFor(1_000);
   const left = ['case 10', 'case 20', 'case 30', 'case 40', 'case 50', 'case 60', 'case 70'];
   for (const { opened, disk } of cluster.nodes) {
-    await cluster.scheduler.complete(opened.archive.whole());
+    await cluster.scheduler.complete(opened.archive.loadFiles());
     expect(ticketsOf(opened.archive.holds)).toEqual(left);
     // Those before the newest list of all holds are gone.
     const copies = disk

@@ -34,7 +34,7 @@ export function createMemoryStore(files: MemoryFiles): SweepStore {
       await files.delay();
       files.remove(name);
     },
-    removeLeftDrafts: () => Promise.resolve(),
+    removeStaleTempFiles: () => Promise.resolve(),
   };
 }
 

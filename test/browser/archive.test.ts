@@ -15,7 +15,7 @@ let browser: TestBrowser;
 beforeAll(async () => {
   const duckdb = join(directory, 'duckdb');
   browser = await TestBrowser.start();
-  ({ node, traceIds } = await archivedNode({ place: join(directory, 'archive'), duckdb }));
+  ({ node, traceIds } = await archivedNode({ location: join(directory, 'archive'), duckdb }));
   fakeDuckDb(duckdb, traceIds);
 }, 120_000);
 afterAll(() => tearDown(browser, node));

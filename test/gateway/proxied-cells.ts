@@ -111,7 +111,7 @@ export class ProxiedCell {
   }
 }
 
-type ArchiveOverrides = Partial<Omit<ArchiveConfig, 'place'>> | null;
+type ArchiveOverrides = Partial<Omit<ArchiveConfig, 'location'>> | null;
 
 export class ProxiedCells<Name extends string> {
   readonly directory: string;
@@ -128,7 +128,7 @@ export class ProxiedCells<Name extends string> {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-proxied-cells-'));
     const cells = await Promise.all(
       Object.entries<ArchiveOverrides>(archives).map(async ([name, overrides]) => {
-        const defaults = { place: join(directory, name), everyMs: 3_600_000, keep: [], duckdb: null };
+        const defaults = { location: join(directory, name), everyMs: 3_600_000, keep: [], duckdb: null };
         return [name, await ProxiedCell.start(name, overrides && { ...defaults, ...overrides })];
       }),
     );

@@ -136,7 +136,7 @@ test('a node finds archived traces on an S3 server, by ID and with DuckDB', asyn
   expect((await client.fetch(`${endpoint}/traces`, { method: 'PUT' })).status).toBe(200);
   for (const [name, value] of Object.entries(environment)) vi.stubEnv(name, value);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const { node, traceIds } = await archivedNode({ place: 's3://traces/quorate', duckdb }, { traces: 3 });
+  const { node, traceIds } = await archivedNode({ location: 's3://traces/quorate', duckdb }, { traces: 3 });
   onTestFinished(async () => node.stop());
   const [traceId = ''] = traceIds;
   const lookup = await fetch(`${node.url}/api/v1/traces/${traceId}`);
@@ -162,7 +162,7 @@ test('a deletion removes old object versions, and reports those that Object Lock
   expect((await client.fetch(bucket, { method: 'PUT', headers: withLock })).status).toBe(200);
   for (const [name, value] of Object.entries(environment)) vi.stubEnv(name, value);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const { node, traceIds } = await archivedNode({ place: 's3://traces/quorate', duckdb: null }, { traces: 3 });
+  const { node, traceIds } = await archivedNode({ location: 's3://traces/quorate', duckdb: null }, { traces: 3 });
   onTestFinished(async () => node.stop());
   const listVersions = async (): Promise<string[]> => {
     const list = await (await client.fetch(`${bucket}?versions&prefix=quorate%2Fspans%2F`)).text();

@@ -6,9 +6,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { askDuckDb } from '../../src/archive/process/duckdb.ts';
-import { writeFile } from '../../src/archive/process/parquet/file-writer.ts';
-import { spansOfBlocks } from '../../src/archive/process/parquet/row-groups.ts';
+import { runDuckDbQuery } from '../../src/archive/process/duckdb.ts';
+import { writeParquetFile } from '../../src/archive/process/parquet/file-writer.ts';
+import { readSpanBatches } from '../../src/archive/process/parquet/row-groups.ts';
 import { buildSpanSql } from '../../src/archive/span-sql.ts';
 import type { SpanCondition } from '../../src/query/language/query.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
@@ -52,7 +52,9 @@ test.for(['bundled', 'installed'])(
           for (const { kind, payload } of log.entries) if (kind === 'block') yield payload;
         };
         expect(
-          await writeFile(file, spansOfBlocks(blocks(), { codec: simCodec, takes: null }), { groupSpans: 64 }),
+          await writeParquetFile(file, readSpanBatches(blocks(), { codec: simCodec, includesTrace: null }), {
+            maxGroupSpans: 64,
+          }),
         ).not.toBeNull();
         const traces = log.traces(0, log.entries.length);
         const generated = Array.from({ length: queries }, () => generateQuery(random, traces.flat()));
@@ -64,7 +66,7 @@ test.for(['bundled', 'installed'])(
         const candidates = new Set<string>();
         for (let from = 0; from < queries; from += queriesPerBatch) {
           const sql = statements.slice(from, from + queriesPerBatch).join(' UNION ALL ');
-          for (const [query, traceId] of await askDuckDb({ program, sql, directory, signal }))
+          for (const [query, traceId] of await runDuckDbQuery({ program, sql, directory, signal }))
             candidates.add(`${query} ${traceId}`);
         }
         for (const [query, { condition, time }] of generated.entries()) {

@@ -20,7 +20,7 @@ async function storeTrace({ url }: OneNode, random: SeededRandom): Promise<strin
 }
 
 export async function archivedNode(
-  config: Pick<ArchiveConfig, 'place' | 'duckdb'>,
+  config: Pick<ArchiveConfig, 'location' | 'duckdb'>,
   { seed = 1, traces = 1 } = {},
 ): Promise<{ readonly node: OneNode; readonly traceIds: readonly string[] }> {
   const archive = { everyMs: 1_000, keep: [], ...config };

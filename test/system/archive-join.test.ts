@@ -19,7 +19,7 @@ let traceIds: readonly (readonly string[])[];
 beforeAll(async () => {
   const archived = await Promise.all(
     duckdbs.map((duckdb, index) =>
-      archivedNode({ place: join(directory, `archive-${index}`), duckdb }, { seed: index + 1, traces: 2 }),
+      archivedNode({ location: join(directory, `archive-${index}`), duckdb }, { seed: index + 1, traces: 2 }),
     ),
   );
   traceIds = archived.map((cell) => cell.traceIds);

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
 import { spansKey } from '../../src/archive/file-name.ts';
-import { DirectoryPlace } from '../../src/archive/process/object-store/directory-place.ts';
-import { writeFiles } from '../../src/archive/process/range-writer.ts';
+import { DirectoryStore } from '../../src/archive/process/object-store/directory-store.ts';
+import { writeRangeFiles } from '../../src/archive/process/range-writer.ts';
 import { ReadingProcess } from '../../src/archive/process/reading-process.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
@@ -26,7 +26,7 @@ const random = new SeededRandom(1);
 const { traceId, body } = smallExport(random, { spans: 3 });
 const id = Buffer.from(traceId, 'hex');
 const reader = new ReadingProcess({
-  place: location,
+  location,
   duckdb: join(directory, 'duckdb'),
   directory: join(directory, 'node'),
 });
@@ -38,7 +38,7 @@ async function writeArchiveFile(exports: readonly Uint8Array[]): Promise<Archive
     index: asIndex(position + 1),
   }));
   const range = { epoch: '687f40c2', keep: [], first: asIndex(1), last: asIndex(entries.length), cleanTo: asIndex(0) };
-  const [file] = await writeFiles(new DirectoryPlace(location), realCodec, {
+  const [file] = await writeRangeFiles(new DirectoryStore(location), realCodec, {
     ...range,
     entries: () => streamOf(entries),
   });
@@ -118,7 +118,7 @@ test.runIf(process.platform === 'linux')(
     const program = join(directory, 'silent');
     silentDuckDb(program);
     const nodeDirectory = join(directory, 'stopped');
-    const stoppingReader = new ReadingProcess({ place: location, duckdb: program, directory: nodeDirectory });
+    const stoppingReader = new ReadingProcess({ location, duckdb: program, directory: nodeDirectory });
     const file = await writeArchiveFile([body]);
     const { signal } = new AbortController();
     const outcome = stoppingReader.findCandidates({ files: [file], where: 'true', limit: 1, signal }).then(

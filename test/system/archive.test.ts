@@ -6,8 +6,8 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parseFileRange } from '../../src/archive/file-name.ts';
-import { readTrace } from '../../src/archive/process/parquet/read-trace.ts';
-import { archiveProcess } from '../../src/archive/process/writing-process.ts';
+import { readTraceFromFile } from '../../src/archive/process/parquet/read-trace.ts';
+import { createWritingProcess } from '../../src/archive/process/writing-process.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { readSegment } from '../../src/store/log/log-segment.ts';
@@ -63,7 +63,7 @@ test(
     });
     for (const { traceId, body } of acked) {
       const id = Buffer.from(traceId, 'hex');
-      const copies = (await Promise.all(files.map((file) => readTrace(file, id, [0])))).filter(
+      const copies = (await Promise.all(files.map((file) => readTraceFromFile(file, id, [0])))).filter(
         (spans) => spans !== null,
       );
       expect(copies).toHaveLength(1);
@@ -73,7 +73,7 @@ test(
     // Archiving the same ranges from a follower's log must produce identical files.
     const follower = cluster.others((await cluster.leader()).id)[0] as QuorateClient;
     const secondLocation = join(directory, 'again');
-    const worker = archiveProcess({ place: secondLocation, directory: join(directory, 'drafts') });
+    const worker = createWritingProcess({ location: secondLocation, directory: join(directory, 'drafts') });
     try {
       const { clusterId } = await fetchStatus(follower);
       const entries: Entry[] = [];

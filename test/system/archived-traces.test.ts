@@ -17,7 +17,7 @@ import { trimLog } from '../support/trim-log.ts';
 const directory = directoryForTest('archived-traces', afterAll);
 const location = join(directory, 'archive');
 const duckdb = join(directory, 'duckdb');
-const archive = { place: location, everyMs: 1_000, keep: [], duckdb };
+const archive = { location, everyMs: 1_000, keep: [], duckdb };
 const random = new SeededRandom(4);
 const protobuf = 'application/x-protobuf';
 

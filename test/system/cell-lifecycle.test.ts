@@ -198,7 +198,7 @@ test('a flipped bit in the archive of one cell is reported by lookups and deleti
   const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
   const [intact, { node: corrupt, traceIds }] = await Promise.all([
     OneNode.start(),
-    archivedNode({ place: location, duckdb }),
+    archivedNode({ location, duckdb }),
   ]);
   onTestFinished(async () => void (await Promise.all([intact.stop(), corrupt.stop()])));
   const [traceId = ''] = traceIds;

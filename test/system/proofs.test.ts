@@ -13,7 +13,7 @@ const directory = directoryForTest('proofs', afterAll);
 const [proof, checkpoints] = ['trace.proof', 'auditor.txt'].map((name) => join(directory, name)) as [string, string];
 
 test('verifies a proof offline, even after another trace in the same file was deleted', async () => {
-  const archive = { place: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null, proofs: true };
+  const archive = { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null, proofs: true };
   const node = await OneNode.start({ archive });
   const quorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: node.url, TZ: 'UTC' });
   try {

@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { OwnershipStatus } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
-import { placeAt } from '../../src/archive/process/object-store/open-place.ts';
+import { openObjectStore } from '../../src/archive/process/object-store/store-ownership.ts';
 import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
@@ -115,7 +115,7 @@ class ArchivingNode {
   /** The file records are published after the holds and the deletions. */
   async waitUntilPublished(location: string): Promise<void> {
     const countRecords = async (): Promise<number> => {
-      const { published } = await readPublishedState(placeAt(location), '');
+      const { published } = await readPublishedState(openObjectStore(location), '');
       return published.flatMap((state) => (state.kind === 'files' ? state.files : [])).length;
     };
     await expect.poll(() => countRecords().catch(() => null)).toBe((await this.status()).files);

@@ -22,7 +22,7 @@ export async function holdRoutes(
 
   serve(routes.listHolds, async ({ query }) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
-    await archive.whole();
+    await archive.loadFiles();
     return { holds: archive.holds };
   });
 

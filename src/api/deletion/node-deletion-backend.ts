@@ -43,7 +43,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const { searches } = store.readsFor(null);
       const barrier = await deletions.prepareSearch();
       // Until the file list is fully loaded, the status may count only some of the files.
-      await archive.whole();
+      await archive.loadFiles();
       const { hasArchive } = await searches.reach(time);
       const { files = 0, holdsBack = false } = archive.status ?? {};
       if (!hasArchive && files > 0 && holdsBack)

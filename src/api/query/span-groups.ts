@@ -39,7 +39,7 @@ import type { routes } from '../v1/routes.ts';
 /** Throws `bad-request`. */
 export async function findGroups(
   reads: TraceReads,
-  query: QueryParameters<typeof routes.groupSpans>,
+  query: QueryParameters<typeof routes.maxGroupSpans>,
   nowMs: number,
   consistency: Consistency | null,
 ): Promise<StatisticsRead<GroupsResponse>> {

@@ -2,14 +2,14 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ArchiveOptions } from '../archiver.ts';
-import { ReadingProcess, searchesFolder } from './reading-process.ts';
-import { archiveProcess } from './writing-process.ts';
+import { ReadingProcess, searchesDirectory } from './reading-process.ts';
+import { createWritingProcess } from './writing-process.ts';
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { ignoreNotFound } from '../../platform/real/system-error.ts';
 
 export interface ArchiveProcessConfig {
-  readonly place: string;
+  readonly location: string;
   readonly everyMs: number;
   readonly keep: ArchiveOptions['settings']['keep'];
   readonly proofs?: boolean;
@@ -21,13 +21,13 @@ const writerDirectory = 'archive-drafts';
 const readerDirectory = 'archive';
 
 export function createArchiveOptions(
-  { place: location, everyMs, keep, proofs = false }: ArchiveProcessConfig,
+  { location, everyMs, keep, proofs = false }: ArchiveProcessConfig,
   dataDir: string,
 ): ArchiveOptions {
   return {
     location,
     settings: { everyMs, keep, ...(proofs ? { proofs } : {}) },
-    worker: archiveProcess({ place: location, directory: join(dataDir, writerDirectory) }),
+    worker: createWritingProcess({ location, directory: join(dataDir, writerDirectory) }),
   };
 }
 
@@ -39,9 +39,9 @@ export const createArchiveReader = (config: ArchiveProcessConfig, dataDir: strin
  * store is open, which guarantees that no other node uses the directory.
  */
 export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logger): Promise<void> {
-  for (const path of [join(dataDir, writerDirectory), join(dataDir, readerDirectory, searchesFolder)])
+  for (const path of [join(dataDir, writerDirectory), join(dataDir, readerDirectory, searchesDirectory)])
     try {
-      // The folder stays, because a new writer may be starting.
+      // Keep the directory itself, because a new writer may be starting.
       for (const name of (await readdir(path).catch(ignoreNotFound)) ?? [])
         await rm(join(path, name), { recursive: true, force: true });
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * Runs the SQL on standard input with the bundled DuckDB library, and then prints the file that the argument names. It is a process of
- * its own, so that a query can be killed, and its memory is returned afterward.
+ * Runs the SQL from standard input with the bundled DuckDB library, and then prints the file named by the first
+ * argument. This is a separate process, so that a query can be killed and its memory is released afterward.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';

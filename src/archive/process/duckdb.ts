@@ -13,43 +13,50 @@ import { QuorateError } from '../../common/errors.ts';
 import { duckDbBinding, duckDbWorker } from '../../common/program-files.ts';
 
 const memoryLimitMb = 150;
-/** Where DuckDB's own installer puts it. */
-const installed = join(homedir(), '.duckdb/cli/latest');
-const errorCharactersMax = 300;
+/** Where DuckDB's own installer puts the executable. */
+const installerDirectory = join(homedir(), '.duckdb/cli/latest');
+const maxErrorLength = 300;
 const resultFile = 'result.csv';
 
-/** Returns the path of an executable, or null for the bundled library. `given` is the value of `--duckdb`, or null. */
-export async function findDuckDb(given: string | null): Promise<string | null> {
-  if (given === null && existsSync(duckDbBinding)) return null;
-  const directories = [...(process.env['PATH'] ?? '').split(delimiter), installed].filter((path) => path !== '');
-  for (const path of given === null ? directories.map((directory) => join(directory, 'duckdb')) : [given])
-    if (await isProgram(path)) return path;
+/**
+ * Returns the path of an executable, or null for the bundled library. `configuredPath` is the value of `--duckdb`, or
+ * null.
+ */
+export async function findDuckDb(configuredPath: string | null): Promise<string | null> {
+  if (configuredPath === null && existsSync(duckDbBinding)) return null;
+  const directories = [...(process.env['PATH'] ?? '').split(delimiter), installerDirectory].filter(
+    (path) => path !== '',
+  );
+  for (const path of configuredPath === null
+    ? directories.map((directory) => join(directory, 'duckdb'))
+    : [configuredPath])
+    if (await isExecutable(path)) return path;
   throw new QuorateError(
     'conflict',
-    given === null
+    configuredPath === null
       ? 'a search of the archive needs DuckDB, and this node has none on its PATH: install it (https://duckdb.org/install), or name the program with --duckdb'
-      : `a search of the archive needs DuckDB, and ${given} is no program that this node may run: correct --duckdb`,
+      : `a search of the archive needs DuckDB, and ${configuredPath} is no program that this node may run: correct --duckdb`,
   );
 }
 
-const isProgram = (path: string): Promise<boolean> =>
+const isExecutable = (path: string): Promise<boolean> =>
   access(path, constants.X_OK).then(
     () => true,
     () => false,
   );
 
-export interface Question {
-  /** See `findDuckDb`. */
+export interface DuckDbQuery {
+  /** The result of `findDuckDb`. */
   readonly program: string | null;
-  /** One statement. */
+  /** A single statement. */
   readonly sql: string;
-  /** DuckDB may write there what does not fit into memory. */
+  /** The working directory, where DuckDB may spill data that does not fit in memory. */
   readonly directory: string;
   readonly signal: AbortSignal;
 }
 
-/** The rows of the answer, each with its values as text. They must have no commas. */
-export async function askDuckDb({ program, sql, directory, signal }: Question): Promise<string[][]> {
+/** Returns the result rows as strings. Values must not contain commas. */
+export async function runDuckDbQuery({ program, sql, directory, signal }: DuckDbQuery): Promise<string[][]> {
   signal.throwIfAborted();
   const settings = [
     'SET autoinstall_known_extensions = false',
@@ -69,36 +76,36 @@ export async function askDuckDb({ program, sql, directory, signal }: Question): 
       : [program, ['-init', '/dev/null', '-batch', '-bail', '-csv', '-noheader'], sql];
   const child = spawn(command, args, {
     cwd: directory,
-    // Credentials are none of its business.
+    // A minimal environment, so that DuckDB never sees credentials.
     env: { PATH: process.env['PATH'], HOME: directory, TZ: 'UTC' },
     stdio: 'pipe',
     detached: true,
   });
-  const end = (): void => {
-    // The program that pip installs starts the real one, so the whole group ends.
+  const kill = (): void => {
+    // Kill the whole process group, because the executable that pip installs is a wrapper around the real one.
     if (child.pid !== undefined && child.exitCode === null) process.kill(-child.pid, 'SIGKILL');
   };
-  signal.addEventListener('abort', end, { once: true });
-  const ended = new Promise<number | null>((resolve, reject) => {
+  signal.addEventListener('abort', kill, { once: true });
+  const exited = new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
     child.once('close', resolve);
   });
-  // It may end before it has read everything. Its error says why.
+  // DuckDB may exit before it has read all its input. It then reports the cause on stderr.
   child.stdin.on('error', () => undefined);
   child.stdin.end(`${[...settings, statement].join(';\n')};\n`);
-  const [code, rows, errors] = await Promise.all([ended, text(child.stdout), text(child.stderr)]);
-  signal.removeEventListener('abort', end);
+  const [code, rows, stderr] = await Promise.all([exited, text(child.stdout), text(child.stderr)]);
+  signal.removeEventListener('abort', kill);
   signal.throwIfAborted();
-  if (code !== 0 || /\berror:/i.test(errors)) throw refusalOf(errors);
+  if (code !== 0 || /\berror:/i.test(stderr)) throw toQueryError(stderr);
   return rows.split('\n').flatMap((line) => (line === '' ? [] : [line.split(',')]));
 }
 
-function refusalOf(errors: string): QuorateError {
-  if (/out of memory/i.test(errors))
+function toQueryError(stderr: string): QuorateError {
+  if (/out of memory/i.test(stderr))
     return new QuorateError(
       'too-large',
       'this search of the archive needs too much memory: add a service or an attribute, or choose a shorter time',
     );
-  const reason = errors.replaceAll(/\s+/g, ' ').trim().slice(0, errorCharactersMax);
+  const reason = stderr.replaceAll(/\s+/g, ' ').trim().slice(0, maxErrorLength);
   return new QuorateError('unavailable', `DuckDB could not search the archive (${reason}): retry, or update DuckDB`);
 }

@@ -1,4 +1,7 @@
-/** The work of the reading process: filters, lookups by trace ID, and searches with DuckDB. All of it reads verified bytes. */
+/**
+ * Implements the operations of the reading process: reading filters, looking up traces by ID, and searching with
+ * DuckDB. Spans are read only from verified bytes.
+ */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parquetMetadataAsync } from 'hyparquet';
@@ -14,86 +17,94 @@ import type {
 } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
-import { leavesOf } from './file-leaves.ts';
-import { askDuckDb, findDuckDb } from './duckdb.ts';
-import { buildTraceFilter, type FileBytes, readTrace } from './parquet/read-trace.ts';
+import { readMerkleLeaves } from './merkle-leaves.ts';
+import { runDuckDbQuery, findDuckDb } from './duckdb.ts';
+import { buildTraceFilter, type FileBytes, readTraceFromFile } from './parquet/read-trace.ts';
 import { copySparsely } from './parquet/sparse-copy.ts';
-import { filterObject, type RecordedObject, spansObject, type VerifiedFiles } from './object-store/verified-files.ts';
+import {
+  toFilterObject,
+  type RecordedObject,
+  toSpansObject,
+  type VerifiedFiles,
+} from './object-store/verified-files.ts';
 
-/** Row groups that were read last. Many traces of a search lie in the same one. */
-const keptBytesMax = 48 * MiB;
+/** Size of the cache of recently read row groups. Many traces of one search are in the same row group. */
+const maxCacheBytes = 48 * MiB;
 
 export interface FileReaderOptions {
   readonly files: VerifiedFiles;
-  /** The program; null: it is on the PATH. */
+  /** The path of the DuckDB executable, or null to find one automatically. */
   readonly duckdb: string | null;
-  /** A directory for copies of files while they are searched. */
-  readonly scratch: string;
+  /** Holds copies of files while they are being searched. */
+  readonly scratchDirectory: string;
 }
 
 export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves' | 'findCandidates' | 'inspect'> {
   readonly #options: FileReaderOptions;
-  readonly #kept = new BoundedCache<string, Promise<Uint8Array>>(keptBytesMax);
-  #reading: Promise<unknown> = Promise.resolve();
+  readonly #cache = new BoundedCache<string, Promise<Uint8Array>>(maxCacheBytes);
+  #readQueue: Promise<unknown> = Promise.resolve();
 
   constructor(options: FileReaderOptions) {
     this.#options = options;
   }
 
   /**
-   * The part of the filter that nodes take into their tables: which row groups may have a trace. If the stored filter has
-   * a fault, this part is derived from the Parquet file.
+   * Returns the prefix of the filter, which lists the traces of each row group for the trace index. If the stored
+   * filter is faulty, the prefix is rebuilt from the Parquet file.
    */
   async filter(file: ArchivedFile): Promise<Uint8Array> {
-    const filter = await this.#options.files.readWhole(filterObject(file)).catch((error: unknown) => {
+    const readFilter = await this.#options.files.readAll(toFilterObject(file)).catch((error: unknown) => {
       if (!(error instanceof ArchiveFileError)) throw error;
-      return buildTraceFilter(this.#bytesOf(file, false));
+      return buildTraceFilter(this.#openBytes(file, false));
     });
-    return filter.subarray(0, new FilterReader(filter, `the filter ${file.name}`).bytes);
+    return readFilter.subarray(0, new FilterReader(readFilter, `the filter ${file.name}`).bytes);
   }
 
-  /** One trace after the other: the rows of a few row groups would fill the memory. */
-  async readTrace(traceId: Uint8Array, places: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
-    // Before it is this lookup's turn, so that other lookups do not wait for the download of a large file.
-    await Promise.all(places.map(({ file }) => this.#options.files.prepare(spansObject(file))));
-    const found = this.#reading.then(() =>
-      Promise.all(places.map(({ file, groups }) => readTrace(this.#bytesOf(file, true), traceId, groups))),
+  /** Lookups run one at a time, because the decoded rows of a few row groups would exhaust memory. */
+  async readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
+    // Verify before queuing, so that other lookups do not wait for the download of a large file.
+    await Promise.all(locations.map(({ file }) => this.#options.files.prepare(toSpansObject(file))));
+    const messages = this.#readQueue.then(() =>
+      Promise.all(locations.map(({ file, groups }) => readTraceFromFile(this.#openBytes(file, true), traceId, groups))),
     );
-    this.#reading = found.catch(() => undefined);
-    return (await found).filter((message) => message !== null);
+    this.#readQueue = messages.catch(() => undefined);
+    return (await messages).filter((message) => message !== null);
   }
 
   readLeaves(file: ArchivedFile): Promise<Uint8Array | null> {
-    return leavesOf(this.#options.files, file);
+    return readMerkleLeaves(this.#options.files, file);
   }
 
-  /** The only call that reads unverified bytes. It returns nothing of their spans but the number. */
+  /** The only operation that reads unverified bytes. It reveals nothing about their spans except the count. */
   async inspect(file: ArchivedFile): Promise<StoredContents | null> {
     const { files } = this.#options;
-    const { key } = spansObject(file);
-    const found = await files.download(key, () => undefined);
-    if (found === null) return null;
-    const slice = async (start: number, end = found.bytes): Promise<ArrayBuffer> =>
-      new Uint8Array((await files.place.read(key, start, end)) ?? []).buffer;
-    const metadata = await parquetMetadataAsync({ byteLength: found.bytes, slice }).catch(() => null);
-    return { ...found, spans: metadata && Number(metadata.num_rows) };
+    const { key } = toSpansObject(file);
+    const checksum = await files.download(key, () => undefined);
+    if (checksum === null) return null;
+    const slice = async (start: number, end = checksum.bytes): Promise<ArrayBuffer> =>
+      new Uint8Array((await files.store.read(key, start, end)) ?? []).buffer;
+    const metadata = await parquetMetadataAsync({ byteLength: checksum.bytes, slice }).catch(() => null);
+    return { ...checksum, spans: metadata && Number(metadata.num_rows) };
   }
 
-  /** DuckDB reads copies of the columns that the condition needs, also for a directory, because it cannot verify a file. */
+  /**
+   * DuckDB cannot verify files, so it reads verified copies of the required columns, even if the archive is a local
+   * directory.
+   */
   async findCandidates({ files, where, limit, signal }: CandidateQuery): Promise<CandidateResult> {
     const program = await findDuckDb(this.#options.duckdb);
-    const { scratch } = this.#options;
-    await mkdir(scratch, { recursive: true });
-    const directory = await mkdtemp(join(scratch, 'search-'));
+    const { scratchDirectory } = this.#options;
+    await mkdir(scratchDirectory, { recursive: true });
+    const directory = await mkdtemp(join(scratchDirectory, 'search-'));
     try {
       const paths: string[] = [];
       const skipped: FileFault[] = [];
-      const isNeeded = (column: string): boolean => isUsed(column, where);
+      const isNeeded = (column: string): boolean => isColumnUsed(column, where);
       for (const file of files) {
         signal.throwIfAborted();
         const path = join(directory, `${file.name.replaceAll('/', ' ')}.parquet`);
         try {
-          await copySparsely(this.#bytesOf(file, false), path, { isNeeded, signal });
+          await copySparsely(this.#openBytes(file, false), path, { isNeeded, signal });
           paths.push(path);
         } catch (error) {
           if (!(error instanceof ArchiveFileError)) throw error;
@@ -101,11 +112,11 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
         }
       }
       if (paths.length === 0) return { traces: [], skipped };
-      const list = paths.map((path) => `'${path.replaceAll("'", "''")}'`).join(', ');
+      const pathList = paths.map((path) => `'${path.replaceAll("'", "''")}'`).join(', ');
       const sql = `SELECT TraceId, max(epoch_us(Timestamp)) AS newest
-        FROM read_parquet([${list}], hive_partitioning = false) WHERE ${where}
+        FROM read_parquet([${pathList}], hive_partitioning = false) WHERE ${where}
         GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${limit}`;
-      const rows = await askDuckDb({ program, sql, directory, signal });
+      const rows = await runDuckDbQuery({ program, sql, directory, signal });
       const traces = rows.map(([traceId = '', us = '0']) => ({
         traceId,
         newestNs: BigInt(us) * nsPerUs + nsPerUs - 1n,
@@ -116,29 +127,33 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     }
   }
 
-  #bytesOf(file: ArchivedFile, isKept: boolean): FileBytes {
-    const object = spansObject(file);
+  #openBytes(file: ArchivedFile, useCache: boolean): FileBytes {
+    const object = toSpansObject(file);
     return {
       byteLength: file.bytes,
       slice: async (start, end = file.bytes) => {
-        const found = await (isKept ? this.#keep(object, start, end) : this.#options.files.read(object, start, end));
-        return found.buffer.slice(found.byteOffset, found.byteOffset + found.length) as ArrayBuffer;
+        const bytes = await (useCache
+          ? this.#readCached(object, start, end)
+          : this.#options.files.read(object, start, end));
+        return bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.length) as ArrayBuffer;
       },
     };
   }
 
-  #keep(object: RecordedObject, start: number, end: number): Promise<Uint8Array> {
-    const name = `${object.sha256} ${start} ${end}`;
-    const cached = this.#kept.get(name);
+  #readCached(object: RecordedObject, start: number, end: number): Promise<Uint8Array> {
+    const cacheKey = `${object.sha256} ${start} ${end}`;
+    const cached = this.#cache.get(cacheKey);
     if (cached !== undefined) return cached;
-    // A copy, because a view would retain the whole blocks around a short range.
+    // Copy the range, because a view would retain the whole blocks that surround it.
     const bytes = this.#options.files.read(object, start, end).then((view) => new Uint8Array(view));
-    this.#kept.set(name, bytes, end - start);
-    bytes.catch(() => this.#kept.delete(name));
+    this.#cache.set(cacheKey, bytes, end - start);
+    bytes.catch(() => this.#cache.delete(cacheKey));
     return bytes;
   }
 }
 
-/** A text in the condition can have the name of a column, too. That costs only some bytes. */
-const isUsed = (column: string, where: string): boolean =>
+/**
+ * A string literal in the predicate can also match a column name, which only causes an unneeded column to be copied.
+ */
+const isColumnUsed = (column: string, where: string): boolean =>
   column === 'TraceId' || column === 'Timestamp' || where.includes(column);

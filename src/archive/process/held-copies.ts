@@ -1,4 +1,4 @@
-/** Copies held traces out of a file of the archive that expires, each into a file of its own. */
+/** Copies held traces out of an expiring archive file, each into a separate file. */
 import { dirname } from 'node:path';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
@@ -9,77 +9,79 @@ import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { filterKey, toHeldCopyName, spansKey, parseHeldTraceId } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { FileReader } from './file-reader.ts';
-import { writeFile } from './parquet/file-writer.ts';
+import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
-import { spansOfBlocks } from './parquet/row-groups.ts';
+import { readSpanBatches } from './parquet/row-groups.ts';
 import type { VerifiedFiles } from './object-store/verified-files.ts';
 
-/** A trace that the file does not have gives no copy. The same file gives the same bytes. */
-export async function copyTraces(
+/** Skips traces that the file does not contain. The same file always produces the same bytes. */
+export async function copyHeldTraces(
   files: VerifiedFiles,
   codec: Codec,
   file: ArchivedFile,
   traceIds: readonly string[],
 ): Promise<readonly ArchivedFile[]> {
-  const { place } = files;
-  const reader = readerOf(files);
+  const { store } = files;
+  const reader = createReader(files);
   const groups = new Map<Fingerprint, number[]>(
     traceIds.map((traceId) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
-  for (const [trace, group] of await tracesIn(reader, file)) groups.get(trace)?.push(group);
+  for (const [fingerprint, group] of await listTraces(reader, file)) groups.get(fingerprint)?.push(group);
   const copies: ArchivedFile[] = [];
   for (const traceId of traceIds) {
     const id = Buffer.from(traceId, 'hex');
-    const some = groups.get(computeFingerprint(id)) ?? [];
-    if (some.length === 0) continue;
-    const path = await place.draft();
-    const blocks = blocksOf(reader, codec, { file, id, groups: some });
-    const written = await writeFile(path, spansOfBlocks(blocks, { codec, takes: null }), {
+    const traceGroups = groups.get(computeFingerprint(id)) ?? [];
+    if (traceGroups.length === 0) continue;
+    const path = await store.createTempPath();
+    const blocks = readTraceBlocks(reader, codec, { file, id, groups: traceGroups });
+    const written = await writeParquetFile(path, readSpanBatches(blocks, { codec, includesTrace: null }), {
       proofs: file.tree !== undefined,
     });
     if (written === null) continue;
-    copies.push(await storeFile(place, { ...file, name: toHeldCopyName(file.name, traceId) }, { path, written }));
+    copies.push(await storeFile(store, { ...file, name: toHeldCopyName(file.name, traceId) }, { path, written }));
   }
   return copies;
 }
 
 /**
- * Deletes copies out of a file that has expired, if the log does not name them: while they were made, the leader died, or the trace was
- * released. `copies`: those that it names. Returns the keys that it deleted.
+ * Deletes the copies made from an expired file that the log does not list. They are left behind if the leader crashed,
+ * or the trace was released, while they were being made. `copies` names the listed ones. Returns the deleted keys.
  */
-export async function removeStrays(
+export async function removeOrphanedCopies(
   files: VerifiedFiles,
   file: ArchivedFile,
   copies: ReadonlySet<string>,
 ): Promise<readonly string[]> {
-  const { place } = files;
-  const beginning = toHeldCopyName(file.name, '');
-  const strays: string[] = [];
-  for await (const { key } of place.list(`${dirname(filterKey(beginning))}/`)) {
+  const { store } = files;
+  const prefix = toHeldCopyName(file.name, '');
+  const orphans: string[] = [];
+  for await (const { key } of store.list(`${dirname(filterKey(prefix))}/`)) {
     const name = key.replace(/^filters\/|\.filter$/g, '');
-    if (name.startsWith(beginning) && !copies.has(name)) strays.push(name);
+    if (name.startsWith(prefix) && !copies.has(name)) orphans.push(name);
   }
-  if (strays.length === 0) return [];
-  // A file with another rule can have the same range, and its copies may be about to get into the log.
-  const own = new Set<Fingerprint>();
-  for (const [trace] of await tracesIn(readerOf(files), file).catch(() => [])) own.add(trace);
-  const keys = strays
-    .filter((name) => own.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
+  if (orphans.length === 0) return [];
+  // Delete only copies of this file's traces. A file with another retention rule can have the same range, and its
+  // copies may be about to be recorded in the log.
+  const fileTraces = new Set<Fingerprint>();
+  for (const [fingerprint] of await listTraces(createReader(files), file).catch(() => [])) fileTraces.add(fingerprint);
+  const keys = orphans
+    .filter((name) => fileTraces.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
     .flatMap((name) => [spansKey(name), filterKey(name)]);
-  for (const key of keys) await place.remove(key);
+  for (const key of keys) await store.remove(key);
   return keys;
 }
 
-const readerOf = (files: VerifiedFiles): FileReader => new FileReader({ files, duckdb: null, scratch: '' });
+const createReader = (files: VerifiedFiles): FileReader =>
+  new FileReader({ files, duckdb: null, scratchDirectory: '' });
 
-const tracesIn = async (
+const listTraces = async (
   reader: FileReader,
   file: ArchivedFile,
 ): Promise<Iterable<readonly [trace: Fingerprint, group: number]>> =>
   new FilterReader(await reader.filter(file), `the filter ${file.name}`).traces();
 
-/** The spans of the trace, as blocks: one row group after the other, because a trace can be larger than the memory. */
-async function* blocksOf(
+/** Yields the trace's spans as blocks, one row group at a time, because a trace can be larger than memory. */
+async function* readTraceBlocks(
   reader: FileReader,
   codec: Codec,
   { file, id, groups }: { readonly file: ArchivedFile; readonly id: Uint8Array; readonly groups: readonly number[] },

@@ -1,7 +1,7 @@
 /**
- * Stores the owner's holds, deletions and file records below `state/` in the archive's location. An object is named
- * `EPOCH-KIND-CHECKSUM`, so it is written only when its content changes, and is verified when it is read. New objects are written before
- * old ones are removed. File records are split by day, so a new file rewrites only one small object.
+ * Stores the owner's holds, deletions and file records under `state/` in the object store. An object is named
+ * `EPOCH-KIND-CHECKSUM`, so it is written only when its content changes, and is verified when it is read. New objects
+ * are written before old ones are removed. File records are split by day, so a new file rewrites only one small object.
  */
 import { toError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
@@ -9,9 +9,9 @@ import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
 import { list, shape, string, wholeNumber } from '../../store/shape.ts';
 import type { LocationSurvey, PublishedState } from '../location-control.ts';
-import type { ObjectStore } from './object-store/place.ts';
+import type { ObjectStore } from './object-store/object-store.ts';
 
-const folder = 'state/';
+const statePrefix = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
 
 const publishedHolds = shape({
@@ -33,29 +33,29 @@ function decodeState(kind: string, bytes: Uint8Array): PublishedState {
   return kind === 'holds' ? { kind, ...publishedHolds(value) } : { kind: 'files', files: list(archivedFile)(value) };
 }
 
-export async function publishState(place: ObjectStore, epoch: string, state: PublishedState): Promise<void> {
+export async function publishState(store: ObjectStore, epoch: string, state: PublishedState): Promise<void> {
   const obsolete = new Set<string>();
-  for await (const { key } of place.list(folder)) if (keyPattern.exec(key)?.[2] === state.kind) obsolete.add(key);
+  for await (const { key } of store.list(statePrefix)) if (keyPattern.exec(key)?.[2] === state.kind) obsolete.add(key);
   for (const bytes of encodeState(state)) {
-    const key = `${folder}${epoch}-${state.kind}-${sha256Hex(bytes)}`;
-    if (!obsolete.delete(key)) await place.putBytes(key, bytes);
+    const key = `${statePrefix}${epoch}-${state.kind}-${sha256Hex(bytes)}`;
+    if (!obsolete.delete(key)) await store.putBytes(key, bytes);
   }
-  for (const key of obsolete) await place.remove(key);
+  for (const key of obsolete) await store.remove(key);
 }
 
-/** Reads the state of all clusters but the one with this epoch. Rejects if the location cannot be read. */
+/** Reads the state of all clusters except the one with `ownEpoch`. Rejects if the store cannot be read. */
 export async function readPublishedState(
-  place: ObjectStore,
+  store: ObjectStore,
   ownEpoch: string,
 ): Promise<Pick<LocationSurvey, 'hasState' | 'published' | 'unreadableState'>> {
   const published: PublishedState[] = [];
   const unreadableState: SkippedFile[] = [];
   let hasState = false;
-  for await (const { key, bytes } of place.list(folder)) {
+  for await (const { key, bytes } of store.list(statePrefix)) {
     const [, epoch, kind = '', checksum] = keyPattern.exec(key) ?? [];
     hasState ||= epoch !== undefined;
     if (epoch === undefined || epoch === ownEpoch) continue;
-    const content = await place.read(key, 0, bytes + 1);
+    const content = await store.read(key, 0, bytes + 1);
     // An owner that is not fenced yet has just replaced it.
     if (content === null) continue;
     try {

@@ -1,6 +1,6 @@
 /**
- * Reads the archive for a node. A local table of archived trace IDs answers lookups of absent traces; everything else goes to
- * a worker process.
+ * Reads the archive for a node. A local index of archived trace IDs resolves lookups of absent traces. Everything else
+ * goes to a worker process.
  */
 import { join } from 'node:path';
 import type { ArchiveListener, FileFault } from '../../common/archive-faults.ts';
@@ -14,36 +14,36 @@ import type {
   StoredContents,
   TraceLocation,
 } from '../archive-reader.ts';
-import { TraceFilters } from './trace-filters.ts';
+import { ArchiveTraceIndex } from './archive-trace-index.ts';
 import { WorkerClient } from './worker-rpc.ts';
 
 export type ReaderRequest =
   | { readonly kind: 'filter' | 'leaves' | 'verify' | 'inspect'; readonly file: ArchivedFile }
-  | { readonly kind: 'trace'; readonly traceId: Uint8Array; readonly places: readonly TraceLocation[] }
-  | ({ readonly kind: 'propose' } & Omit<CandidateQuery, 'signal'>);
+  | { readonly kind: 'trace'; readonly traceId: Uint8Array; readonly locations: readonly TraceLocation[] }
+  | ({ readonly kind: 'candidates' } & Omit<CandidateQuery, 'signal'>);
 
-/** In `directory`: parts of files, while DuckDB reads them. */
-export const searchesFolder = 'searches';
+/** The subdirectory that holds sparse copies of files while DuckDB reads them. */
+export const searchesDirectory = 'searches';
 
 export interface ReadingProcessOptions {
   /** A directory, or `s3://BUCKET/PREFIX`. */
-  readonly place: string;
-  /** The program; null: it is on the PATH. */
+  readonly location: string;
+  /** The path of the DuckDB executable, or null to find one automatically. */
   readonly duckdb: string | null;
-  /** A directory of this node alone. */
+  /** A directory that only this node uses. */
   readonly directory: string;
 }
 
 export class ReadingProcess implements ArchiveReader {
-  readonly #filters: TraceFilters;
+  readonly #index: ArchiveTraceIndex;
   readonly #worker: WorkerClient<ReaderRequest>;
   #isClosed = false;
 
-  constructor({ place, duckdb, directory }: ReadingProcessOptions) {
-    this.#filters = new TraceFilters(join(directory, 'filters'), (file) => this.#request({ kind: 'filter', file }));
+  constructor({ location, duckdb, directory }: ReadingProcessOptions) {
+    this.#index = new ArchiveTraceIndex(join(directory, 'filters'), (file) => this.#request({ kind: 'filter', file }));
     this.#worker = new WorkerClient({
       entryPoint: archiveReader,
-      args: () => [place, join(directory, searchesFolder), duckdb ?? '', join(directory, 'digests')],
+      args: () => [location, join(directory, searchesDirectory), duckdb ?? '', join(directory, 'digests')],
       nodeFlags: [],
       toRequestError: (code, message) => new QuorateError(code, message),
       toExitError: () => new QuorateError('unavailable', 'the process that reads the archive ended: retry'),
@@ -51,11 +51,11 @@ export class ReadingProcess implements ArchiveReader {
   }
 
   locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
-    return this.#filters.placesOf(traceId, files);
+    return this.#index.locateTrace(traceId, files);
   }
 
-  readTrace(traceId: Uint8Array, places: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
-    return this.#request({ kind: 'trace', traceId, places });
+  readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
+    return this.#request({ kind: 'trace', traceId, locations });
   }
 
   readLeaves(file: ArchivedFile): Promise<Uint8Array | null> {
@@ -63,13 +63,13 @@ export class ReadingProcess implements ArchiveReader {
   }
 
   findCandidates({ signal, ...task }: CandidateQuery): Promise<CandidateResult> {
-    return this.#request({ kind: 'propose', ...task }, signal);
+    return this.#request({ kind: 'candidates', ...task }, signal);
   }
 
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
     const faults = await this.#request<readonly FileFault[]>({ kind: 'verify', file });
-    // Either object is enough to list the file's traces.
-    if (faults.length < 2) this.#filters.retry(file);
+    // Either the Parquet file or its filter is enough to list the file's traces.
+    if (faults.length < 2) this.#index.retry(file);
     return faults;
   }
 
@@ -83,8 +83,8 @@ export class ReadingProcess implements ArchiveReader {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    // First, or it would start the process again for the next filter.
-    const closed = this.#filters.close();
+    // Close the index first, or it would restart the worker to fetch the next filter.
+    const closed = this.#index.close();
     void this.#worker.stop();
     await closed;
   }

@@ -1,31 +1,32 @@
 /**
- * The process in which a node reads its archive. A search, a slow bucket or a damaged file never touches the node, nor the process that writes.
+ * The child process in which a node reads its archive. It isolates the node and the writing process from searches, slow
+ * buckets and corrupt files.
  */
 import { rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { FileReader } from './file-reader.ts';
-import { placeAt } from './object-store/open-place.ts';
+import { openObjectStore } from './object-store/store-ownership.ts';
 import { VerifiedFiles } from './object-store/verified-files.ts';
 import type { ReaderRequest } from './reading-process.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 
-const [, , place = '', scratch = '', duckdb = '', digestDirectory = ''] = process.argv;
-const closing = new AbortController();
-const files = new VerifiedFiles(placeAt(place, scratch), {
+const [, , location = '', scratch = '', duckdb = '', digestDirectory = ''] = process.argv;
+const shutdown = new AbortController();
+const files = new VerifiedFiles(openObjectStore(location, scratch), {
   digestDirectory,
   listener: emitEvent,
-  signal: closing.signal,
+  signal: shutdown.signal,
 });
-const reader = new FileReader({ files, scratch, duckdb: duckdb === '' ? null : duckdb });
+const reader = new FileReader({ files, scratchDirectory: scratch, duckdb: duckdb === '' ? null : duckdb });
 
 try {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
 } catch {
-  // This is not allowed here, as in the systemd unit, so the process keeps the priority of the node.
+  // Changing the priority may be forbidden, as in the systemd unit. The process then keeps the node's priority.
 }
-// What a process left that was killed.
+// Remove the leftovers of a killed process.
 rmSync(scratch, { recursive: true, force: true });
-serveRequests(handleRequest, () => closing.abort());
+serveRequests(handleRequest, () => shutdown.abort());
 
 function handleRequest(request: ReaderRequest, { signal }: RequestContext): Promise<unknown> {
   switch (request.kind) {
@@ -38,7 +39,7 @@ function handleRequest(request: ReaderRequest, { signal }: RequestContext): Prom
     case 'inspect':
       return reader.inspect(request.file);
     case 'trace':
-      return reader.readTrace(request.traceId, request.places);
+      return reader.readTrace(request.traceId, request.locations);
     default:
       return reader.findCandidates({ ...request, signal });
   }

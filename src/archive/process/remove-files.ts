@@ -2,31 +2,33 @@
 import { toError } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { filterKey, spansKey, parseHeldTraceId } from '../file-name.ts';
-import { removeStrays } from './held-copies.ts';
-import { ObjectStoreError, UnreachableError } from './object-store/place.ts';
+import { removeOrphanedCopies } from './held-copies.ts';
+import { ObjectStoreError, UnreachableError } from './object-store/object-store.ts';
 import type { VerifiedFiles } from './object-store/verified-files.ts';
 
 /**
- * Returns a warning if old versions could not be deleted, or null. If a file cannot be deleted, the others still
- * are, and then the call rejects. `copies`: see `ArchiveWorker.remove`.
+ * Returns a warning if old versions could not be deleted, or null. If one file cannot be deleted, the call deletes the
+ * others and then rejects. See `ArchiveWorker.remove` for `copies`.
  */
 export async function removeFiles(
-  archive: VerifiedFiles,
+  verifiedFiles: VerifiedFiles,
   files: readonly ArchivedFile[],
   copies: readonly string[] | null,
 ): Promise<string | null> {
-  const { place } = archive;
-  const named = copies && new Set(copies);
+  const { store } = verifiedFiles;
+  const listedCopies = copies && new Set(copies);
   let warning: string | null = null;
   let failure: Error | null = null;
   for (const file of files)
     try {
-      const strays =
-        named !== null && parseHeldTraceId(file.name) === null ? await removeStrays(archive, file, named) : [];
+      const orphans =
+        listedCopies !== null && parseHeldTraceId(file.name) === null
+          ? await removeOrphanedCopies(verifiedFiles, file, listedCopies)
+          : [];
       const keys = [spansKey(file.name), filterKey(file.name)];
-      for (const key of keys) await place.remove(key);
-      for (const key of [...keys, ...strays])
-        await place.removeVersionsOf?.(key).catch((error: unknown) => {
+      for (const key of keys) await store.remove(key);
+      for (const key of [...keys, ...orphans])
+        await store.removeVersionsOf?.(key).catch((error: unknown) => {
           if (!(error instanceof ObjectStoreError) || error instanceof UnreachableError) throw error;
           warning = error.message;
         });

@@ -26,7 +26,7 @@ type FromWorker<Source> =
       readonly id: number;
       readonly code: ErrorCode;
       readonly message: string;
-      /** Empty unless damaged files caused the error. */
+      /** Empty unless faulty files caused the error. */
       readonly faults: readonly FileFault[];
     }
   /** Requests more input for a running request. */
@@ -38,7 +38,7 @@ export interface WorkerClientOptions {
   /** Evaluated each time a process starts. */
   readonly args: () => string[];
   readonly nodeFlags: readonly string[];
-  /** Converts an error that the worker reported, unless damaged files caused it. */
+  /** Converts an error that the worker reported, unless faulty files caused it. */
   readonly toRequestError: (code: ErrorCode, message: string) => Error;
   /** Creates the error for requests that were pending when the process ended. */
   readonly toExitError: (reason: string) => Error;

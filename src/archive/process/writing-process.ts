@@ -26,28 +26,29 @@ type WriterCall =
   | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traceIds: readonly string[] }
   | { readonly kind: 'remove'; readonly files: readonly ArchivedFile[]; readonly copies: readonly string[] | null }
   | { readonly kind: 'remove-ranges'; readonly ranges: readonly FileNameRange[] }
-  /** Returns those of the files that the object store holds intact. */
+  /** Returns the subset of the files that are intact in the object store. */
   | { readonly kind: 'find'; readonly files: readonly ArchivedFile[] }
   | { readonly kind: 'control'; readonly request: LocationRequest };
 
 /** The worker checks `claim` before each change to the location. */
 export type WriterRequest = WriterCall & { readonly claim: OwnerClaim | null };
 
-/** Starts a stream of the file's own blocks or of those in the minutes around it, or continues the current stream. */
-export type BlockSource = 'blocks' | 'around' | 'next';
+/** Starts the stream of the range's own blocks or of its adjacent blocks, or continues the current stream. */
+export type BlockSource = 'blocks' | 'adjacent' | 'next';
 
 /** Resolves with the next batch of blocks, or with null at the end of the stream. */
-type BlockReader = (source: BlockSource) => Promise<readonly BlockEntry[] | null>;
+type BlockBatchReader = (source: BlockSource) => Promise<readonly BlockEntry[] | null>;
 
-export interface ArchiveProcessOptions {
+export interface WritingProcessOptions {
   /** A directory, or `s3://BUCKET/PREFIX`. */
-  readonly place: string;
+  readonly location: string;
   /** A directory that only this node uses, for files that await upload. */
   readonly directory: string;
 }
 
-export const archiveProcess = (options: ArchiveProcessOptions): ArchiveWorker & { readonly control: LocationControl } =>
-  new WritingProcess(options);
+export const createWritingProcess = (
+  options: WritingProcessOptions,
+): ArchiveWorker & { readonly control: LocationControl } => new WritingProcess(options);
 
 class WritingProcess implements ArchiveWorker {
   readonly control = createLocationControl(
@@ -60,11 +61,11 @@ class WritingProcess implements ArchiveWorker {
   /** Whether the worker runs at the node's priority rather than below it. */
   #isUrgent = false;
 
-  constructor({ place, directory }: ArchiveProcessOptions) {
+  constructor({ location, directory }: WritingProcessOptions) {
     this.#directory = directory;
     this.#worker = new WorkerClient({
       entryPoint: archiveWriter,
-      args: () => [place, directory, ...(this.#isUrgent ? ['urgent'] : [])],
+      args: () => [location, directory, ...(this.#isUrgent ? ['urgent'] : [])],
       nodeFlags: ['--max-semi-space-size=2', '--single-threaded-gc'],
       toRequestError: (_code, message) => new Error(message),
       toExitError: (reason) => new Error(`the process that writes the archive ended (${reason})`),
@@ -73,13 +74,13 @@ class WritingProcess implements ArchiveWorker {
 
   async write(source: WriteTask): Promise<readonly ArchivedFile[]> {
     const { blocks: _, adjacentBlocks: __, isUrgent = false, ...task } = source;
-    // Only root may raise the priority of a running process, so a change of priority takes a restart.
+    // Only root may raise the priority of a running process, so a change of priority requires a restart.
     if (this.#isUrgent !== isUrgent && this.#worker.isIdle) {
       void this.#worker.stop();
       this.#isUrgent = isUrgent;
     }
     let batches: AsyncIterator<readonly Entry[]> | undefined;
-    const readBlocks: BlockReader = async (stream) => {
+    const readBlocks: BlockBatchReader = async (stream) => {
       if (stream !== 'next')
         batches = (stream === 'blocks' ? source.blocks(source.first) : source.adjacentBlocks())[Symbol.asyncIterator]();
       const batch = await batches?.next();
@@ -125,7 +126,7 @@ class WritingProcess implements ArchiveWorker {
     return this.#worker.stop();
   }
 
-  async #request<Result>(call: WriterCall, readInput?: BlockReader): Promise<Result> {
+  async #request<Result>(call: WriterCall, readInput?: BlockBatchReader): Promise<Result> {
     await mkdir(this.#directory, { recursive: true });
     return this.#worker.request({ ...call, claim: this.#claim() }, { readInput });
   }

@@ -1,4 +1,4 @@
-/** The process that writes the files of the archive. It ends with the node that started it. */
+/** The child process that writes archive files. It exits with the node that started it. */
 import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { realCodec } from '../../platform/real/codec.ts';
@@ -8,29 +8,36 @@ import { filterKey } from '../file-name.ts';
 import type { LocationRequest, LocationSurvey, OwnerClaim } from '../location-control.ts';
 import { removeRanges, sweep, type SweepStore } from '../sweep.ts';
 import { inspectFile, renameFile } from './adopt-file.ts';
-import { cleanFile } from './clean-file.ts';
+import { purgeFile } from './purge-file.ts';
 import { FileReader } from './file-reader.ts';
-import { copyTraces } from './held-copies.ts';
-import { claimPlace, fencePlace, guardPlace, listNames, markerOf, placeAt } from './object-store/open-place.ts';
-import type { ObjectStore } from './object-store/place.ts';
+import { copyHeldTraces } from './held-copies.ts';
+import {
+  claimStore,
+  fenceStore,
+  guardStore,
+  listNames,
+  readMarker,
+  openObjectStore,
+} from './object-store/store-ownership.ts';
+import type { ObjectStore } from './object-store/object-store.ts';
 import { publishState, readPublishedState } from './published-state.ts';
-import { type BlockEntry, writeFiles } from './range-writer.ts';
+import { type BlockEntry, writeRangeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
 import { VerifiedFiles } from './object-store/verified-files.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 import type { BlockSource, WriterRequest } from './writing-process.ts';
 
 const niceness = 10;
-const [, , location = '', scratch = '', urgent] = process.argv;
-/** Change it only through `guardPlace`. */
-const unguarded = placeAt(location, scratch);
+const [, , location = '', scratchDirectory = '', urgent] = process.argv;
+/** Make changes only through `guardStore`. */
+const unguardedStore = openObjectStore(location, scratchDirectory);
 
-// On Linux, each thread has a priority of its own. New ones inherit it.
+// On Linux, each thread has its own priority, which new threads inherit.
 const threads = process.platform === 'linux' ? readdirSync('/proc/self/task').map(Number) : [process.pid];
 try {
   if (urgent === undefined) for (const thread of threads) setPriority(thread, niceness);
 } catch {
-  // This is not allowed here, as in the systemd unit, so the process keeps the priority of the node.
+  // Changing the priority may be forbidden, as in the systemd unit. The process then keeps the node's priority.
 }
 
 type Context = RequestContext<BlockSource>;
@@ -43,30 +50,32 @@ async function* pullBlocks({ pull }: Context, stream: BlockSource): AsyncGenerat
   }
 }
 
-/** One for each task, so that a task never relies on what an earlier one found. */
-const verifiedFiles = (place: ObjectStore): VerifiedFiles => new VerifiedFiles(place, { listener: emitEvent });
+/** Each task gets a new instance, so that it never relies on the results of an earlier verification. */
+const createVerifiedFiles = (store: ObjectStore): VerifiedFiles => new VerifiedFiles(store, { listener: emitEvent });
 
-async function find(place: ObjectStore, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
-  const found: ArchivedFile[] = [];
-  for (const file of files) if ((await verifiedFiles(place).verify(file)).length === 0) found.push(file);
-  return found;
+async function findIntactFiles(store: ObjectStore, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
+  const intact: ArchivedFile[] = [];
+  for (const file of files) if ((await createVerifiedFiles(store).verify(file)).length === 0) intact.push(file);
+  return intact;
 }
 
-/** The store as a sweep sees it. A filter that can be neither verified nor derived counts as absent, so the sweep keeps what depends on it. */
-function sweepStore(place: ObjectStore, files: readonly ArchivedFile[]): SweepStore {
+/**
+ * Adapts the store for a sweep. A filter that can be neither verified nor rebuilt counts as absent, so the sweep keeps
+ * the files that depend on it.
+ */
+function createSweepStore(store: ObjectStore, files: readonly ArchivedFile[]): SweepStore {
   return {
-    list: (prefix) => place.list(prefix),
-    remove: (key) => place.remove(key),
-    removeLeftDrafts: (isAll) => place.removeLeftDrafts(isAll),
-    removeVersions: async (isMeant, newest) => place.removeVersions?.(isMeant, newest),
+    list: (prefix) => store.list(prefix),
+    remove: (key) => store.remove(key),
+    removeStaleTempFiles: (includeRecent) => store.removeStaleTempFiles(includeRecent),
+    removeVersions: async (matches, recentKey) => store.removeVersions?.(matches, recentKey),
     async read(key, start, end) {
-      const file = files.find((one) => filterKey(one.name) === key);
+      const file = files.find((candidate) => filterKey(candidate.name) === key);
       if (file === undefined) return null;
       try {
-        return (await new FileReader({ files: verifiedFiles(place), duckdb: null, scratch }).filter(file)).subarray(
-          start,
-          end,
-        );
+        return (
+          await new FileReader({ files: createVerifiedFiles(store), duckdb: null, scratchDirectory }).filter(file)
+        ).subarray(start, end);
       } catch (error) {
         if (error instanceof ArchiveFileError) return null;
         throw error;
@@ -77,59 +86,59 @@ function sweepStore(place: ObjectStore, files: readonly ArchivedFile[]): SweepSt
 
 async function handleRequest(request: WriterRequest, context: Context): Promise<unknown> {
   const { claim } = request;
-  const place = guardPlace(unguarded, claim);
+  const store = guardStore(unguardedStore, claim);
   switch (request.kind) {
     case 'control':
-      return controlLocation(unguarded, claim, request.request);
+      return controlLocation(unguardedStore, claim, request.request);
     case 'write': {
       const { task } = request;
-      await claimPlace(unguarded, { cluster: task.cluster, isNew: task.isNew, ...claim, writer: 'nodes' });
-      return writeFiles(place, realCodec, {
+      await claimStore(unguardedStore, { cluster: task.cluster, isNew: task.isNew, ...claim, writer: 'nodes' });
+      return writeRangeFiles(store, realCodec, {
         ...task,
         entries: () => pullBlocks(context, 'blocks'),
-        around: () => pullBlocks(context, 'around'),
+        adjacentEntries: () => pullBlocks(context, 'adjacent'),
       });
     }
     case 'clean':
-      return cleanFile(verifiedFiles(place), request.task);
+      return purgeFile(createVerifiedFiles(store), request.task);
     case 'sweep':
-      return sweep(sweepStore(place, request.files), request.task);
+      return sweep(createSweepStore(store, request.files), request.task);
     case 'remove-ranges':
-      return removeRanges(place, request.ranges);
+      return removeRanges(store, request.ranges);
     case 'copy':
-      return copyTraces(verifiedFiles(place), realCodec, request.file, request.traceIds);
+      return copyHeldTraces(createVerifiedFiles(store), realCodec, request.file, request.traceIds);
     case 'find':
-      return find(place, request.files);
+      return findIntactFiles(store, request.files);
     default: {
-      const warning = await removeFiles(verifiedFiles(place), request.files, request.copies);
+      const warning = await removeFiles(createVerifiedFiles(store), request.files, request.copies);
       return emitEvent({ kind: 'removed', warning });
     }
   }
 }
 
 serveRequests(handleRequest, () => {
-  unguarded.abandon();
+  unguardedStore.removeTempFilesSync();
   process.exit();
 });
 
-/** `place` is not guarded: a take-over has to write the marker before this cluster owns the location. */
-function controlLocation(place: ObjectStore, claim: OwnerClaim | null, request: LocationRequest): Promise<unknown> {
-  if (request.operation === 'survey') return surveyLocation(place, request.epoch);
-  if (request.operation === 'fence') return fencePlace(place, request);
-  if (request.operation === 'inspect') return inspectFile(place, request.name);
-  if (request.operation === 'rename') return renameFile(guardPlace(place, claim), request.from, request.to);
-  return publishState(guardPlace(place, claim), request.epoch, request.state);
+/** `store` is not guarded, because a take-over has to write the marker before this cluster owns the location. */
+function controlLocation(store: ObjectStore, claim: OwnerClaim | null, request: LocationRequest): Promise<unknown> {
+  if (request.operation === 'survey') return surveyLocation(store, request.epoch);
+  if (request.operation === 'fence') return fenceStore(store, request);
+  if (request.operation === 'inspect') return inspectFile(store, request.name);
+  if (request.operation === 'rename') return renameFile(guardStore(store, claim), request.from, request.to);
+  return publishState(guardStore(store, claim), request.epoch, request.state);
 }
 
-async function surveyLocation(place: ObjectStore, epoch: string): Promise<LocationSurvey> {
-  const owner = await markerOf(place);
-  // A filter is written before its Parquet file, so list it afterward.
-  const names = await listNames(place, 'spans/');
-  const filters = new Set(await listNames(place, 'filters/'));
+async function surveyLocation(store: ObjectStore, epoch: string): Promise<LocationSurvey> {
+  const owner = await readMarker(store);
+  // A filter is written before its Parquet file, so list the filters second.
+  const names = await listNames(store, 'spans/');
+  const filters = new Set(await listNames(store, 'filters/'));
   return {
     owner,
     names: names.filter((name) => filters.has(name)),
     namesWithoutFilter: names.filter((name) => !filters.has(name)),
-    ...(await readPublishedState(place, epoch)),
+    ...(await readPublishedState(store, epoch)),
   };
 }

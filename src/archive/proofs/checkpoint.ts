@@ -1,45 +1,46 @@
 /**
- * A checkpoint names all that the archive has: one line that an auditor keeps. The `archive` entries of the log are a chain of hashes, and the
- * line has the newest one:
+ * A checkpoint is one line of text that an auditor keeps, and that commits to the entire archive. The log's `archive`
+ * entries form a hash chain, and the line contains its latest hash:
  *
  *   quorate-checkpoint 1 EPOCH ENTRIES HASH TIME CHECKSUM
  */
 import { fullSha256 } from '../../platform/digest.ts';
-import { hashBytes } from './hash-tree.ts';
+import { hashBytes } from './merkle-tree.ts';
 
 export interface Checkpoint {
-  /** Of the cluster, as in the names of files. */
+  /** The cluster's epoch, as in file names. */
   readonly epoch: string;
-  /** How many `archive` entries there were. */
+  /** Number of `archive` entries that the checkpoint covers. */
   readonly entries: number;
-  /** Of the chain, in hexadecimal digits. */
+  /** The chain hash after those entries, in hex. */
   readonly hash: string;
   readonly timeMs: number;
 }
 
-export const chainBegin = Buffer.alloc(hashBytes);
-export const chainHash = (before: Uint8Array, payloadHash: Uint8Array): Buffer => fullSha256(before, payloadHash);
+export const initialChainHash = Buffer.alloc(hashBytes);
+export const extendChainHash = (previous: Uint8Array, payloadHash: Uint8Array): Buffer =>
+  fullSha256(previous, payloadHash);
 
-const beginning = 'quorate-checkpoint';
-const checksumOf = (text: string): string => fullSha256(Buffer.from(text)).toString('hex').slice(0, 16);
+const linePrefix = 'quorate-checkpoint';
+const computeChecksum = (text: string): string => fullSha256(Buffer.from(text)).toString('hex').slice(0, 16);
 
-export function checkpointLine({ epoch, entries, hash, timeMs }: Checkpoint): string {
-  const text = `${beginning} 1 ${epoch} ${entries} ${hash} ${new Date(timeMs).toISOString()}`;
-  return `${text} ${checksumOf(text)}`;
+export function formatCheckpoint({ epoch, entries, hash, timeMs }: Checkpoint): string {
+  const text = `${linePrefix} 1 ${epoch} ${entries} ${hash} ${new Date(timeMs).toISOString()}`;
+  return `${text} ${computeChecksum(text)}`;
 }
 
-/** A line of the auditor's file, from 1. */
-export type CheckpointAt = Checkpoint & { readonly line: number };
+/** A checkpoint with its 1-based line number in the auditor's file. */
+export type NumberedCheckpoint = Checkpoint & { readonly line: number };
 
-/** All checkpoints of a file. Throws an error with a sentence for a line that is none. */
-export function checkpointsIn(file: string): CheckpointAt[] {
-  return file.split('\n').flatMap((given, at) => {
-    const text = given.trim();
+/** Parses the contents of a checkpoint file. Throws if any line is invalid. */
+export function parseCheckpoints(file: string): NumberedCheckpoint[] {
+  return file.split('\n').flatMap((rawLine, index) => {
+    const text = rawLine.trim();
     if (text === '') return [];
-    const [, signed = '', epoch = '', entries = '', hash = '', time = '', checksum] =
+    const [, body = '', epoch = '', entries = '', hash = '', time = '', checksum] =
       /^(quorate-checkpoint 1 ([\da-f]{8}) (\d{1,15}) ([\da-f]{64}) (\S{24})) ([\da-f]{16})$/.exec(text) ?? [];
-    if (checksum === undefined || checksum !== checksumOf(signed))
-      throw new Error(`line ${at + 1} is no checkpoint, or it was changed or cut`);
-    return [{ epoch, entries: Number(entries), hash, timeMs: Date.parse(time), line: at + 1 }];
+    if (checksum === undefined || checksum !== computeChecksum(body))
+      throw new Error(`line ${index + 1} is no checkpoint, or it was changed or cut`);
+    return [{ epoch, entries: Number(entries), hash, timeMs: Date.parse(time), line: index + 1 }];
   });
 }

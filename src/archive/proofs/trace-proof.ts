@@ -1,20 +1,23 @@
 /**
- * A file that proves a trace without a node. Its first line has a checksum of the rest, so that no changed byte stays unnoticed. The rest is JSON:
+ * The file format of a trace's inclusion proof, which can be verified without a node. The first line has a checksum of
+ * the rest, so that any modified byte is detected. The rest is JSON with:
  *
- * - the distinct spans of the trace in each file of the archive, and the path from their leaf to the root of its hash tree
- * - the chain of `archive` entries, from the first one that names such a root to the newest. Entries that are not needed are only hashes.
+ * - the trace's distinct spans in each archive file, and the path from their leaf to the root of that file's Merkle
+ *   tree
+ * - the chain of `archive` entries, from the first one that lists such a root to the latest. Entries that are not
+ *   needed appear only as hashes.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import { decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import { readFields } from '../../store/record.ts';
 import { list, type Read, type Reader, shape, ShapeError, string, wholeNumber } from '../../store/shape.ts';
-import { chainHash, type CheckpointAt } from './checkpoint.ts';
-import { hashBytes, rootWith } from './hash-tree.ts';
-import { treesIn } from './trees-in.ts';
-import { scopeHash, spanHash, traceLeaf } from './trace-leaves.ts';
+import { extendChainHash, type NumberedCheckpoint } from './checkpoint.ts';
+import { hashBytes, computeRootFromPath } from './merkle-tree.ts';
+import { listProvableFiles } from './provable-files.ts';
+import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
 
-const bytesIn =
+const encodedBytes =
   (encoding: 'hex' | 'base64', length: number | null = null): Reader<Buffer> =>
   (value) => {
     const bytes = Buffer.from(string(value), encoding);
@@ -22,32 +25,32 @@ const bytesIn =
       throw new ShapeError(`is not ${length ?? 'some'} bytes as ${encoding}`);
     return bytes;
   };
-const hash = bytesIn('hex', hashBytes);
-const some = bytesIn('base64');
+const hash = encodedBytes('hex', hashBytes);
+const base64Bytes = encodedBytes('base64');
 
 const proofShape = shape({
-  traceId: bytesIn('hex', traceIdBytes),
-  /** How many entries are before those of `chain`, and the hash of the chain there. */
+  traceId: encodedBytes('hex', traceIdBytes),
+  /** The number of entries that precede `chain`, and the chain hash after them. */
   before: shape({ entries: wholeNumber, hash }),
-  /** The payload of an entry, or only its hash. */
+  /** Each element is the payload of an entry, or only its hash. */
   chain: list((value: unknown): string | Buffer => (/^[\da-f]{64}$/.test(string(value)) ? hash(value) : string(value))),
   parts: list(
     shape({
-      /** The number of its entry in `chain`, and of its file among those of the entry. */
+      /** `entry` is an index into `chain`, and `file` an index into that entry's files with a tree. */
       entry: wholeNumber,
       file: wholeNumber,
       leaf: wholeNumber,
       path: list(hash),
-      scopes: list(shape({ resource: some, scope: some, spans: list(some) })),
+      scopes: list(shape({ resource: base64Bytes, scope: base64Bytes, spans: list(base64Bytes) })),
     }),
   ),
 });
 export type TraceProof = Read<typeof proofShape>;
 
-const title = 'quorate-proof 1';
+const headerPrefix = 'quorate-proof 1';
 
 export function encodeProof(proof: TraceProof): string {
-  const scopes = ({ resource, scope, spans }: TraceProof['parts'][number]['scopes'][number]) => ({
+  const encodeScope = ({ resource, scope, spans }: TraceProof['parts'][number]['scopes'][number]) => ({
     resource: resource.toString('base64'),
     scope: scope.toString('base64'),
     spans: spans.map((span) => span.toString('base64')),
@@ -55,48 +58,48 @@ export function encodeProof(proof: TraceProof): string {
   const body = JSON.stringify({
     traceId: proof.traceId.toString('hex'),
     before: { entries: proof.before.entries, hash: proof.before.hash.toString('hex') },
-    chain: proof.chain.map((one) => (typeof one === 'string' ? one : one.toString('hex'))),
+    chain: proof.chain.map((link) => (typeof link === 'string' ? link : link.toString('hex'))),
     parts: proof.parts.map((part) => ({
       ...part,
-      path: part.path.map((one) => one.toString('hex')),
-      scopes: part.scopes.map(scopes),
+      path: part.path.map((sibling) => sibling.toString('hex')),
+      scopes: part.scopes.map(encodeScope),
     })),
   });
-  return `${title} ${fullSha256(Buffer.from(body)).toString('hex')}\n${body}\n`;
+  return `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}\n${body}\n`;
 }
 
-/** Throws an error with a sentence. */
+/** Throws if the file is not an intact proof. */
 export function decodeProof(file: string): TraceProof {
-  const end = file.indexOf('\n');
-  const body = file.slice(end + 1).trimEnd();
-  if (!file.startsWith(title)) throw new Error('it is no proof of a trace');
-  if (file.slice(0, end).trimEnd() !== `${title} ${fullSha256(Buffer.from(body)).toString('hex')}`)
+  const headerEnd = file.indexOf('\n');
+  const body = file.slice(headerEnd + 1).trimEnd();
+  if (!file.startsWith(headerPrefix)) throw new Error('it is no proof of a trace');
+  if (file.slice(0, headerEnd).trimEnd() !== `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}`)
     throw new Error('it was changed or cut');
   return readFields(proofShape, JSON.parse(body), 'a proof');
 }
 
-/** Spans that were in one file of the archive, and the first checkpoint that names it; null: none does. */
+/** The proven spans from one archive file, and the first checkpoint that covers the file, or null if none does. */
 export interface ProvenPart {
-  /** Of the cluster that archived them. */
+  /** The epoch of the cluster that archived the spans. */
   readonly epoch: string;
-  /** Of all clusters whose checkpoints cover them. */
+  /** The epochs of all clusters whose checkpoints cover the spans. */
   readonly checkpointEpochs: readonly string[];
   readonly scopes: TraceProof['parts'][number]['scopes'];
-  readonly checkpoint: CheckpointAt | null;
-  /** When its spans were stored: the first and the last entry of the file. */
+  readonly checkpoint: NumberedCheckpoint | null;
+  /** The times of the file's first and last entry, between which the spans were stored. */
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
-/** Throws an error with a sentence if anything does not fit together. */
+/** Throws if the proof is inconsistent, or contradicts a checkpoint. */
 export function verifyProof(
   { traceId, before, chain, parts }: TraceProof,
-  checkpoints: readonly CheckpointAt[],
+  checkpoints: readonly NumberedCheckpoint[],
 ): readonly ProvenPart[] {
   const hashes = [before.hash];
   for (const entry of chain)
     hashes.push(
-      chainHash(hashes.at(-1) ?? before.hash, typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry),
+      extendChainHash(hashes.at(-1) ?? before.hash, typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry),
     );
   if (parts.length === 0) throw new Error('it has no spans');
   const trees = new Set<string>();
@@ -104,28 +107,39 @@ export function verifyProof(
     const payload = chain[entry];
     if (typeof payload !== 'string') throw new Error('it does not say which file of the archive has the trace');
     const record = decodeArchiveRecord(Buffer.from(payload));
-    const found = treesIn(record)[file];
-    const spans = scopes.flatMap(({ resource, scope, spans: own }) => {
-      const ofScope = scopeHash({ resourceBytes: resource, scopeBytes: scope });
-      return own.map((span) => spanHash(ofScope, span));
+    const provenFile = listProvableFiles(record)[file];
+    const spans = scopes.flatMap(({ resource, scope, spans: scopeSpans }) => {
+      const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
+      return scopeSpans.map((span) => hashSpan(scopeDigest, span));
     });
-    const root = found && rootWith(traceLeaf(traceId, spans), { at: leaf, count: found.tree.leaves, path });
-    if (!found || !root || Buffer.from(root).toString('hex') !== found.tree.root)
+    const root =
+      provenFile &&
+      computeRootFromPath(computeTraceLeaf(traceId, spans), { leafIndex: leaf, count: provenFile.tree.leaves, path });
+    if (!provenFile || !root || Buffer.from(root).toString('hex') !== provenFile.tree.root)
       throw new Error('the trace is not the one that the archive has');
-    // A leaf covers the distinct spans, so a repeated span or part would otherwise pass as a second one.
-    if (new Set(spans.map((span) => span.toString('hex'))).size < spans.length || trees.has(found.tree.root))
+    // A leaf covers only distinct spans, so a duplicated span or part would otherwise verify as an additional one.
+    if (new Set(spans.map((span) => span.toString('hex'))).size < spans.length || trees.has(provenFile.tree.root))
       throw new Error('it lists a span more than once');
-    trees.add(found.tree.root);
-    const hashAt = (entries: number): string | undefined => hashes[entries - before.entries]?.toString('hex');
+    trees.add(provenFile.tree.root);
+    const getChainHash = (entries: number): string | undefined => hashes[entries - before.entries]?.toString('hex');
     for (const { epoch, entries, hash: expected, line } of checkpoints)
-      if (epoch === record.epoch && (hashAt(entries) ?? expected) !== expected)
+      if (epoch === record.epoch && (getChainHash(entries) ?? expected) !== expected)
         throw new Error(
           `the archive was another one at the checkpoint in line ${line}, either because it was altered or because the cluster was restored to an earlier state`,
         );
-    // Of any cluster, because one that was restored or recovered continues the chain under a new epoch.
-    const names = checkpoints.filter((one) => one.entries > before.entries + entry && hashAt(one.entries) === one.hash);
-    const [checkpoint = null] = names.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
-    const checkpointEpochs = [...new Set(names.map(({ epoch }) => epoch))];
-    return { epoch: record.epoch, checkpointEpochs, scopes, checkpoint, firstMs: found.firstMs, lastMs: found.lastMs };
+    // Accept checkpoints of any cluster, because a restored or recovered one continues the chain under a new epoch.
+    const covering = checkpoints.filter(
+      (candidate) => candidate.entries > before.entries + entry && getChainHash(candidate.entries) === candidate.hash,
+    );
+    const [checkpoint = null] = covering.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
+    const checkpointEpochs = [...new Set(covering.map(({ epoch }) => epoch))];
+    return {
+      epoch: record.epoch,
+      checkpointEpochs,
+      scopes,
+      checkpoint,
+      firstMs: provenFile.firstMs,
+      lastMs: provenFile.lastMs,
+    };
   });
 }

@@ -23,7 +23,7 @@ beforeAll(async () => {
   const auth = join(directory, 'auth.json');
   const tokens = [tokenOf('ada', {}), tokenOf('bob', { roles: ['read'] }), tokenOf('eve', { services: ['cart'] })];
   writeFileSync(auth, JSON.stringify({ tokens, anonymous: ['write'] }));
-  const archive = { place: join(directory, 'archive'), everyMs: 3_600_000, keep: [], duckdb: null };
+  const archive = { location: join(directory, 'archive'), everyMs: 3_600_000, keep: [], duckdb: null };
   node = await OneNode.start({ auth, archive, audit: join(directory, 'audit.log') });
   const headers = { 'content-type': 'application/x-protobuf' };
   await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });

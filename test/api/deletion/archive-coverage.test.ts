@@ -37,10 +37,10 @@ function findParquetFile(place: string): string {
 /** Starts a node with one trace in an archive file alone, and one in its log. */
 async function startArchived(): Promise<{ node: OneNode; archivedId: string; file: string; duckdb: string }> {
   const directory = directoryForTest('archive-coverage');
-  const [place, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
-  const { node, traceIds } = await archivedNode({ place, duckdb });
+  const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
+  const { node, traceIds } = await archivedNode({ location, duckdb });
   onTestFinished(async () => node.stop());
-  const file = findParquetFile(place);
+  const file = findParquetFile(location);
   fakeDuckDb(duckdb, traceIds);
   await storeRecentTrace(node);
   return { node, archivedId: traceIds[0] ?? '', file, duckdb };
@@ -77,8 +77,8 @@ test.each(
 deepTest(
   'a file that is known to be corrupt is named although the log has its spans, until it is restored',
   async () => {
-    const place = join(directoryForTest('archive-coverage'), 'archive');
-    const node = await OneNode.start({ archive: { place, everyMs: 1_000, keep: [], duckdb: null } });
+    const location = join(directoryForTest('archive-coverage'), 'archive');
+    const node = await OneNode.start({ archive: { location, everyMs: 1_000, keep: [], duckdb: null } });
     onTestFinished(async () => node.stop());
     const waitFor = (field: 'files' | 'faultyFiles'): Promise<unknown> =>
       eventually(`a positive count of ${field}`, async () => {
@@ -87,7 +87,7 @@ deepTest(
       });
     await storeRecentTrace(node);
     await waitFor('files');
-    const file = findParquetFile(place);
+    const file = findParquetFile(location);
     flipBit(file);
     // The node finds the fault when it tries to rewrite the file.
     await deleteById(node, recentId);

@@ -20,7 +20,7 @@ test('after the archive was given up, traces can still be deleted, and the state
   const directory = directoryForTest('former-archive');
   const data = join(directory, 'n1');
   mkdirSync(data);
-  const archive = { place: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null };
+  const archive = { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null };
   let node = await OneNode.start({ archive }, data);
   onTestFinished(async () => node.stop());
   const headers = { 'content-type': 'application/x-protobuf' };

@@ -18,7 +18,7 @@ async function restart(location: string | null): Promise<OneNode> {
   await node?.end();
   const settings = { everyMs: 1_000, keep: [], proofs: true, duckdb: null };
   node = await OneNode.start(
-    { archive: location === null ? null : { ...settings, place: join(directory, location) } },
+    { archive: location === null ? null : { ...settings, location: join(directory, location) } },
     data,
   );
   return node;

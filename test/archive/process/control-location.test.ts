@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { toAdoptedName, spansKey } from '../../../src/archive/file-name.ts';
 import type { OwnerClaim } from '../../../src/archive/location-control.ts';
-import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
+import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { getClusterEpoch } from '../../../src/store/epoch.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
@@ -15,7 +15,7 @@ import { blockOf, streamOf } from './made-blocks.ts';
 const directory = directoryForTest('control-location', afterAll);
 const location = join(directory, 'archive');
 const marker = join(location, 'quorate-archive.json');
-const worker = archiveProcess({ place: location, directory: join(directory, 'scratch') });
+const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
 afterAll(async () => worker.close());
 const { control } = worker;
 

@@ -3,10 +3,10 @@ import { globSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { filterKey, parseFileRange, spansKey, parseHeldTraceId } from '../../../src/archive/file-name.ts';
-import { copyTraces, removeStrays } from '../../../src/archive/process/held-copies.ts';
-import { placeAt } from '../../../src/archive/process/object-store/open-place.ts';
-import { type BlockEntry, writeFiles } from '../../../src/archive/process/range-writer.ts';
-import { readTrace } from '../../../src/archive/process/parquet/read-trace.ts';
+import { copyHeldTraces, removeOrphanedCopies } from '../../../src/archive/process/held-copies.ts';
+import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
+import { type BlockEntry, writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
+import { readTraceFromFile } from '../../../src/archive/process/parquet/read-trace.ts';
 import { VerifiedFiles } from '../../../src/archive/process/object-store/verified-files.ts';
 import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -18,7 +18,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { blockOf, streamOf } from './made-blocks.ts';
 
 const directory = directoryForTest('held-copies', afterAll);
-const place = placeAt(directory);
+const place = openObjectStore(directory);
 const verified = new VerifiedFiles(place);
 const random = new SeededRandom(3);
 
@@ -34,10 +34,12 @@ test('each held trace gets a file of its own with the very spans that it had', a
   const entries = bodies.map(entryWith);
   const rules = { keep: [{ service: '*', days: 30 }], cleanTo: asIndex(0) };
   const range = { epoch: '687f40c2', first: asIndex(1), last: asIndex(9), ...rules };
-  const [file] = (await writeFiles(place, realCodec, { ...range, entries: () => streamOf(entries) })) as [ArchivedFile];
+  const [file] = (await writeRangeFiles(place, realCodec, { ...range, entries: () => streamOf(entries) })) as [
+    ArchivedFile,
+  ];
 
   const unknown = 'f'.repeat(32);
-  const copies = await copyTraces(verified, realCodec, file, [first.traceId, unknown, other.traceId]);
+  const copies = await copyHeldTraces(verified, realCodec, file, [first.traceId, unknown, other.traceId]);
   expect(copies.map(({ name, spans }) => [parseHeldTraceId(name), spans])).toEqual([
     [first.traceId, 43],
     [other.traceId, 2],
@@ -50,25 +52,25 @@ test('each held trace gets a file of its own with the very spans that it had', a
     const { buffer } = new Uint8Array(readFileSync(join(directory, spansKey(name))));
     const bytes = { byteLength: buffer.byteLength, slice: async (from: number, to?: number) => buffer.slice(from, to) };
     const id = Buffer.from(parseHeldTraceId(name) ?? '', 'hex');
-    expect(mergeTraceSync([(await readTrace(bytes, id, [0])) ?? new Uint8Array(0)], id)).toEqual(
+    expect(mergeTraceSync([(await readTraceFromFile(bytes, id, [0])) ?? new Uint8Array(0)], id)).toEqual(
       mergeTraceSync(sent, id),
     );
   }
   // After a leader has died, the next one does it again.
-  expect(await copyTraces(verified, realCodec, file, [first.traceId, other.traceId])).toEqual(copies);
+  expect(await copyHeldTraces(verified, realCodec, file, [first.traceId, other.traceId])).toEqual(copies);
 
   // One of them did not get into the log. Another file with the same entries has a copy that is about to.
   const others = { ...range, keep: [{ service: '*', days: 400 }], entries: () => streamOf([entryWith(last.body, 3)]) };
-  const [beside] = (await writeFiles(place, realCodec, others)) as [ArchivedFile];
-  const [besides] = await copyTraces(verified, realCodec, beside, [last.traceId]);
+  const [beside] = (await writeRangeFiles(place, realCodec, others)) as [ArchivedFile];
+  const [besides] = await copyHeldTraces(verified, realCodec, beside, [last.traceId]);
   const names = (): string[] => globSync('*/keep=hold/**/*.*', { cwd: directory }).toSorted();
   const before = names();
   const [kept, stray] = copies.map(({ name }) => name) as [string, string];
-  await removeStrays(verified, file, new Set([kept]));
+  await removeOrphanedCopies(verified, file, new Set([kept]));
   expect(before).toHaveLength(6);
   expect(names()).toEqual([kept, besides?.name ?? ''].flatMap((name) => [filterKey(name), spansKey(name)]).toSorted());
   expect(before).toContain(spansKey(stray));
 
   rmSync(join(directory, spansKey(file.name)));
-  await expect(copyTraces(verified, realCodec, file, [first.traceId])).rejects.toThrow('is missing');
+  await expect(copyHeldTraces(verified, realCodec, file, [first.traceId])).rejects.toThrow('is missing');
 });

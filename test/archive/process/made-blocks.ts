@@ -1,5 +1,5 @@
 /** Blocks for tests of the archive, made from exports as a node makes them. */
-import { type Piece, spansOfBlocks } from '../../../src/archive/process/parquet/row-groups.ts';
+import { type SpanBatch, readSpanBatches } from '../../../src/archive/process/parquet/row-groups.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -12,8 +12,8 @@ export function blockOf(body: Uint8Array, counter = 0): Uint8Array {
 }
 
 /** The spans of blocks, as they go into a file. */
-export const spansOf = (blocks: readonly Uint8Array[]): AsyncIterable<Piece> =>
-  spansOfBlocks(streamOf(blocks), { codec: realCodec, takes: null });
+export const spansOf = (blocks: readonly Uint8Array[]): AsyncIterable<SpanBatch> =>
+  readSpanBatches(streamOf(blocks), { codec: realCodec, includesTrace: null });
 
 /** For functions that take blocks as they come. */
 export async function* streamOf<Item>(items: Iterable<Item>): AsyncGenerator<Item, void, undefined> {

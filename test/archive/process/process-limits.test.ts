@@ -2,15 +2,15 @@
 import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
 import { ReadingProcess } from '../../../src/archive/process/reading-process.ts';
-import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
+import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 
 const directory = directoryForTest('archive-limits', afterAll);
 const place = join(directory, 'archive');
 
 test('a process that cannot start fails its task, and the next one starts anew', async () => {
-  const writer = archiveProcess({ place, directory: join(directory, 'scratch') });
-  const reader = new ReadingProcess({ place, duckdb: null, directory });
+  const writer = createWritingProcess({ location: place, directory: join(directory, 'scratch') });
+  const reader = new ReadingProcess({ location: place, duckdb: null, directory });
   const { execPath } = process;
   try {
     process.execPath = join(directory, 'no-such-program');
@@ -30,8 +30,8 @@ test('a process that cannot start fails its task, and the next one starts anew',
 test('where no process may change its priority, as in the systemd unit, the archive is written and read all the same', async () => {
   const forbidding = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
     os.setPriority = () => { throw new Error('EPERM') }; syncBuiltinESMExports();`;
-  const writer = archiveProcess({ place, directory: join(directory, 'scratch') });
-  const reader = new ReadingProcess({ place, duckdb: null, directory });
+  const writer = createWritingProcess({ location: place, directory: join(directory, 'scratch') });
+  const reader = new ReadingProcess({ location: place, duckdb: null, directory });
   vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,${encodeURIComponent(forbidding)}`);
   try {
     await writer.remove([], null);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
 import type { WriteTask } from '../../../src/archive/archive-worker.ts';
-import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
+import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { deepTest } from '../../support/depth.ts';
@@ -46,8 +46,8 @@ const filesIn = (folder: string): string[] =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
 
 test('a repeated task gives the same files, and rules sort whole traces into folders', async () => {
-  const place = join(directory, 'archive');
-  const worker = archiveProcess({ place, directory: join(directory, 'scratch') });
+  const location = join(directory, 'archive');
+  const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
   try {
     const [file, ...others] = await worker.write(task);
     expect(others).toEqual([]);
@@ -55,9 +55,9 @@ test('a repeated task gives the same files, and rules sort whole traces into fol
       name: 'keep=always/date=2026-12-17/687f40c2-000000000004-000000000009',
       ...{ first: 4, last: 9, firstMs: startMs, lastMs: startMs + 2, spans: 600, cleanTo: 0 },
     });
-    const before = filesIn(place).map((name) => readFileSync(join(place, name)));
+    const before = filesIn(location).map((name) => readFileSync(join(location, name)));
     expect(await worker.write({ ...task, isNew: false })).toEqual([file]);
-    expect(filesIn(place).map((name) => readFileSync(join(place, name)))).toEqual(before);
+    expect(filesIn(location).map((name) => readFileSync(join(location, name)))).toEqual(before);
 
     const keep = [
       { service: 'payment', days: 400 },
@@ -79,18 +79,18 @@ test('a repeated task gives the same files, and rules sort whole traces into fol
 
     // An operator gave up another range, and then this one.
     const range = { epoch: '687f40c2', first: asIndex(4), last: asIndex(9) };
-    const stored = filesIn(place);
+    const stored = filesIn(location);
     await worker.removeRanges([
       { ...range, last: asIndex(8) },
       { ...range, epoch: '00000000' },
     ]);
-    expect(filesIn(place)).toEqual(stored);
+    expect(filesIn(location)).toEqual(stored);
     await worker.removeRanges([range]);
-    expect(filesIn(place)).toEqual(['quorate-archive.json']);
+    expect(filesIn(location)).toEqual(['quorate-archive.json']);
     expect(await worker.write({ ...task, keep })).toEqual(kept);
 
     await worker.remove([...kept, ...(file === undefined ? [] : [file])], []);
-    expect(filesIn(place)).toEqual(['quorate-archive.json']);
+    expect(filesIn(location)).toEqual(['quorate-archive.json']);
     await expect(worker.write({ ...task, cluster: 'c2' })).rejects.toThrow('has the archive of the cluster c1');
   } finally {
     await worker.close();
@@ -100,7 +100,7 @@ test('a repeated task gives the same files, and rules sort whole traces into fol
 deepTest(
   'an archive whose disk is not mounted, and a log that cannot be read, end the task with a sentence',
   async () => {
-    const worker = archiveProcess({ place: join(directory, 'away'), directory: join(directory, 'scratch') });
+    const worker = createWritingProcess({ location: join(directory, 'away'), directory: join(directory, 'scratch') });
     try {
       await expect(worker.write({ ...task, isNew: false })).rejects.toThrow('Mount its disk, or correct the place.');
       expect(readdirSync(directory)).not.toContain('away');
@@ -117,11 +117,11 @@ deepTest(
 );
 
 deepTest('the place has a file only if both parts of it have the right bytes', async () => {
-  const place = join(directory, 'compared');
-  const worker = archiveProcess({ place, directory: join(directory, 'scratch') });
+  const location = join(directory, 'compared');
+  const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
   try {
     const files = await worker.write(task);
-    const paths = filesIn(place).flatMap((name) => (name.includes('keep=') ? [join(place, name)] : []));
+    const paths = filesIn(location).flatMap((name) => (name.includes('keep=') ? [join(location, name)] : []));
     expect(paths).toHaveLength(2);
     expect(await worker.hasFiles(files)).toBe(true);
     for (const path of paths) {
@@ -147,12 +147,12 @@ deepTest('the place has a file only if both parts of it have the right bytes', a
 
 if (process.platform === 'linux')
   deepTest('a task that is urgent runs at the priority of the node', async () => {
-    const place = join(directory, 'priorities');
-    const worker = archiveProcess({ place, directory: join(directory, 'scratch') });
+    const location = join(directory, 'priorities');
+    const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
     const found: number[] = [];
     const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
       const { stdout } = await promisify(execFile)('ps', ['-o', 'pid=,args=', '--ppid', String(process.pid)]);
-      const [pid] = stdout.split('\n').flatMap((line) => (line.includes(place) ? [Number.parseInt(line, 10)] : []));
+      const [pid] = stdout.split('\n').flatMap((line) => (line.includes(location) ? [Number.parseInt(line, 10)] : []));
       found.push(getPriority(pid) - getPriority());
       yield entries;
     };

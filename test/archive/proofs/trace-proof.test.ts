@@ -4,19 +4,19 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
 import { type ArchiveReader, UnindexedFilesError } from '../../../src/archive/archive-reader.ts';
 import { FilterReader } from '../../../src/archive/filter-file.ts';
-import { cleanFile } from '../../../src/archive/process/clean-file.ts';
+import { purgeFile } from '../../../src/archive/process/purge-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
-import { placeAt } from '../../../src/archive/process/object-store/open-place.ts';
-import { writeFiles } from '../../../src/archive/process/range-writer.ts';
+import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
+import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
 import { VerifiedFiles } from '../../../src/archive/process/object-store/verified-files.ts';
 import {
-  chainBegin,
-  chainHash,
-  type CheckpointAt,
-  checkpointLine,
-  checkpointsIn,
+  initialChainHash,
+  extendChainHash,
+  type NumberedCheckpoint,
+  formatCheckpoint,
+  parseCheckpoints,
 } from '../../../src/archive/proofs/checkpoint.ts';
-import { makeProof } from '../../../src/archive/proofs/make-proof.ts';
+import { buildProof } from '../../../src/archive/proofs/build-proof.ts';
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../src/archive/proofs/proof-set.ts';
 import { decodeProof, encodeProof, type TraceProof, verifyProof } from '../../../src/archive/proofs/trace-proof.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -28,8 +28,8 @@ import { smallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { blockOf, streamOf } from '../process/made-blocks.ts';
 
-const place = placeAt(directoryForTest('trace-proofs', afterAll));
-const files = new FileReader({ files: new VerifiedFiles(place), duckdb: null, scratch: '' });
+const place = openObjectStore(directoryForTest('trace-proofs', afterAll));
+const files = new FileReader({ files: new VerifiedFiles(place), duckdb: null, scratchDirectory: '' });
 const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = {
   locateTrace: async (traceId, all) => {
     const places = all.map(async (file) => {
@@ -62,7 +62,7 @@ const write = async (first: number, bodies: readonly Uint8Array[]): Promise<Arch
     ...{ index: asIndex(first + n), kind: 'block' as const, timeMs: 1_797_516_000_000 + n, payload: blockOf(body, n) },
   }));
   const range = { epoch, first: asIndex(first), last: asIndex(first + 9), keep: [], cleanTo: asIndex(0), proofs: true };
-  const [file] = await writeFiles(place, realCodec, { ...range, entries: () => streamOf(entries) });
+  const [file] = await writeRangeFiles(place, realCodec, { ...range, entries: () => streamOf(entries) });
   if (file === undefined) throw new Error('there are spans');
   return file;
 };
@@ -70,19 +70,19 @@ const write = async (first: number, bodies: readonly Uint8Array[]): Promise<Arch
 let [early, later]: ArchivedFile[] = [];
 let payloads: Uint8Array[] = [];
 const checkpointAfter = (entries: number): string =>
-  checkpointLine({
+  formatCheckpoint({
     ...{ epoch, entries, timeMs: 1_797_520_000_000 + entries },
     hash: payloads
       .slice(0, entries)
-      .reduce<Buffer>((before, one) => chainHash(before, fullSha256(one)), chainBegin)
+      .reduce<Buffer>((before, one) => extendChainHash(before, fullSha256(one)), initialChainHash)
       .toString('hex'),
   });
 const prove = async (trace: number): Promise<string> => {
   const all = [early, later] as ArchivedFile[];
-  return (await makeProof(idOf(trace), { files: all, payloads, reader })).proof ?? '';
+  return (await buildProof(idOf(trace), { files: all, payloads, reader })).proof ?? '';
 };
 const provenSince = (proof: string, ...lines: readonly string[]): (number | undefined)[] =>
-  verifyProof(decodeProof(proof), checkpointsIn(lines.join('\n'))).map(({ checkpoint }) => checkpoint?.entries);
+  verifyProof(decodeProof(proof), parseCheckpoints(lines.join('\n'))).map(({ checkpoint }) => checkpoint?.entries);
 
 beforeAll(async () => {
   early = await write(
@@ -116,7 +116,7 @@ test('every changed character of a proof or a checkpoint is noticed', async () =
   for (let at = 0; at < proof.trimEnd().length; at += 1)
     expect(() => decodeProof(changed(proof, at))).toThrow(/no proof|changed/);
   for (let at = 0; at < line.length; at += 1)
-    expect(() => checkpointsIn(changed(line, at))).toThrow('line 1 is no checkpoint');
+    expect(() => parseCheckpoints(changed(line, at))).toThrow('line 1 is no checkpoint');
   expect(() => decodeProof(proof.slice(0, -9))).toThrow('changed or cut');
 });
 
@@ -165,7 +165,7 @@ test('who also corrects the checksum is noticed by the checkpoint', async () => 
 test('a deletion leaves the leaf, so that all other traces have the same proof', async () => {
   const before = await prove(2);
   const whole = early as ArchivedFile;
-  const [clean] = await cleanFile(new VerifiedFiles(place), { file: whole, traceIds: idOf(5), cleanTo: asIndex(30) });
+  const [clean] = await purgeFile(new VerifiedFiles(place), { file: whole, traceIds: idOf(5), cleanTo: asIndex(30) });
   expect(clean?.spans).toBe(whole.spans - 6);
   expect(clean?.tree).toEqual(whole.tree);
   early = clean;
@@ -190,7 +190,7 @@ test('a span that is listed twice is rejected, wherever the copy is', async () =
 /** The proof of a trace by a cluster whose archive has exactly these files. */
 async function proveIn(trace: number, all: readonly ArchivedFile[], ofEpoch = epoch): Promise<string> {
   const own = [payloadOf({ what: 'files', epoch: ofEpoch, first: asIndex(1), to: asIndex(99), files: all })];
-  return (await makeProof(idOf(trace), { files: all, payloads: own, reader })).proof ?? '';
+  return (await buildProof(idOf(trace), { files: all, payloads: own, reader })).proof ?? '';
 }
 
 test('an export that was stored several times is proven, and its spans count once', async () => {
@@ -219,13 +219,13 @@ test('a file whose traces are unknown is named, and does not prevent the proof',
   const locateTrace: typeof reader.locateTrace = async (traceId) => {
     throw new UnindexedFilesError(new ArchiveFileError(faults), await reader.locateTrace(traceId, [all[0]]), [all[1]]);
   };
-  const made = await makeProof(idOf(2), { files: all, payloads, reader: { ...reader, locateTrace } });
+  const made = await buildProof(idOf(2), { files: all, payloads, reader: { ...reader, locateTrace } });
   expect(made).toMatchObject({ proof: await prove(2), skippedFiles: faults });
 });
 
 test('a checkpoint of a cluster that continues the chain proves the files that it inherited', async () => {
-  const [own] = checkpointsIn(checkpointAfter(4)) as [CheckpointAt];
+  const [own] = parseCheckpoints(checkpointAfter(4)) as [NumberedCheckpoint];
   const successor = { ...own, epoch: '11111111' };
-  expect(provenSince(await prove(2), checkpointLine(successor))).toEqual([4]);
-  expect(provenSince(await prove(2), checkpointLine({ ...successor, hash: '0'.repeat(64) }))).toEqual([undefined]);
+  expect(provenSince(await prove(2), formatCheckpoint(successor))).toEqual([4]);
+  expect(provenSince(await prove(2), formatCheckpoint({ ...successor, hash: '0'.repeat(64) }))).toEqual([undefined]);
 });

@@ -123,7 +123,7 @@ class Disaster extends StoreCluster {
   }
 
   async heldTraces({ opened: { archive } }: ClusterNode): Promise<readonly string[]> {
-    await this.scheduler.complete(archive.whole());
+    await this.scheduler.complete(archive.loadFiles());
     return archive.holds.map(({ traceId }) => traceId).toSorted();
   }
 

@@ -1,4 +1,4 @@
-/** Reads the variables and the profile that configure AWS tools. */
+/** Reads the environment variables and the profile that configure AWS tools. */
 import { loadSharedConfigFiles } from '@smithy/shared-ini-file-loader';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -6,7 +6,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 /** Each lookup returns undefined for a missing or empty value. */
 export interface AwsConfig {
   readonly profileName: string;
-  /** The paths of the profile files, where variables name them. */
+  /** The paths of the profile files, if environment variables override them. */
   readonly files: { readonly filepath?: string; readonly configFilepath?: string };
   readonly variable: (name: string) => string | undefined;
   /** A nested setting has a dot in its name: `s3.addressing_style`. */
@@ -25,7 +25,7 @@ export const cleanValue = (value: string | undefined): string | undefined =>
     .replace(/^(["'])(.*)\1$/s, '$2')
     .trim() || undefined;
 
-/** Reads the files anew, because keys can be rotated while a node runs. */
+/** Rereads the files on every call, because keys can be rotated while a node runs. */
 export async function loadAwsConfig(environment: Environment): Promise<AwsConfig> {
   const variable = (name: string): string | undefined => cleanValue(environment[name]);
   const profileName = variable('AWS_PROFILE') ?? 'default';

@@ -1,9 +1,9 @@
 /**
- * A cache of the SHA-256 of each block of the archive files that this node has verified. The log records one hash for a
- * whole file, so without these digests every lookup would have to download the whole file.
+ * A cache of the SHA-256 digests of each block of the archive files that this node has verified. The log records one
+ * hash for a whole file, so without these digests every lookup would have to download the whole file.
  *
- * Entries are keyed by the file's hash, so they never become stale. They need no checksum either: a damaged digest
- * matches no block, which causes the whole file to be verified again. A cache that cannot be written only costs time.
+ * Entries are keyed by the file's hash, so they never become stale. They need no checksum either: a corrupt digest
+ * matches no block, which causes the whole file to be verified again. A failure to write the cache only costs time.
  */
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,10 +14,10 @@ export const blockBytes = 128 * KiB;
 export const digestBytes = 32;
 
 /** The digests of a 100 MB file take 25 KB. */
-const memoryEntriesMax = 256;
-const diskEntriesMax = 20_000;
-/** Smaller files are verified with a single request, so their digests are not worth a file. */
-const diskBlocksMin = 9;
+const maxMemoryEntries = 256;
+const maxDiskEntries = 20_000;
+/** Smaller files are verified with a single request, so their digests are not worth storing on disk. */
+const minBlocksForDisk = 9;
 
 interface HashedFile {
   readonly bytes: number;
@@ -26,7 +26,7 @@ interface HashedFile {
 
 export class BlockDigests {
   readonly #directory: string | null;
-  readonly #recent = new BoundedCache<string, Buffer>(memoryEntriesMax);
+  readonly #recent = new BoundedCache<string, Buffer>(maxMemoryEntries);
 
   /** Without a directory, digests are kept only in memory. */
   constructor(directory: string | null) {
@@ -34,7 +34,7 @@ export class BlockDigests {
   }
 
   async get(file: HashedFile): Promise<Buffer | null> {
-    const path = this.#pathOf(file);
+    const path = this.#getPath(file);
     const digests = this.#recent.peek(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
     if (digests?.length !== digestBytes * Math.ceil(file.bytes / blockBytes)) return null;
     this.#recent.set(file.sha256, digests);
@@ -43,7 +43,7 @@ export class BlockDigests {
 
   async set(file: HashedFile, digests: Buffer): Promise<void> {
     this.#recent.set(file.sha256, digests);
-    const path = this.#pathOf(file);
+    const path = this.#getPath(file);
     if (path === null || this.#directory === null) return;
     try {
       await mkdir(this.#directory, { recursive: true });
@@ -56,22 +56,22 @@ export class BlockDigests {
 
   async delete(file: HashedFile): Promise<void> {
     this.#recent.delete(file.sha256);
-    const path = this.#pathOf(file);
+    const path = this.#getPath(file);
     if (path !== null) await rm(path, { force: true }).catch(() => undefined);
   }
 
-  #pathOf({ bytes, sha256 }: HashedFile): string | null {
-    return this.#directory === null || bytes < diskBlocksMin * blockBytes ? null : join(this.#directory, sha256);
+  #getPath({ bytes, sha256 }: HashedFile): string | null {
+    return this.#directory === null || bytes < minBlocksForDisk * blockBytes ? null : join(this.#directory, sha256);
   }
 }
 
-/** Removes a tenth of a full cache, which includes the entries of files that have long expired. */
+/** Evicts the oldest tenth of a full cache, which includes the entries of long-expired files. */
 async function evictOldest(directory: string): Promise<void> {
   const names = await readdir(directory);
-  if (names.length <= diskEntriesMax) return;
+  if (names.length <= maxDiskEntries) return;
   const entries: { readonly path: string; readonly writtenMs: number }[] = [];
   for (const path of names.map((name) => join(directory, name)))
     entries.push({ path, writtenMs: (await stat(path)).mtimeMs });
   entries.sort((a, b) => a.writtenMs - b.writtenMs);
-  for (const { path } of entries.slice(0, diskEntriesMax / 10)) await rm(path, { force: true });
+  for (const { path } of entries.slice(0, maxDiskEntries / 10)) await rm(path, { force: true });
 }

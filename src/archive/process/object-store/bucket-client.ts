@@ -6,13 +6,13 @@ import { Backoff } from '../../../platform/backoff.ts';
 import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
 import { type AwsConfig, type Environment, loadAwsConfig } from './aws-config.ts';
 import { BucketCredentials } from './bucket-credentials.ts';
-import { isCredentialRejection, refusalOf } from './bucket-errors.ts';
+import { isCredentialRejection, toBucketError } from './bucket-errors.ts';
 import { type BucketSettings, readCaBundle, resolveBucketSettings } from './bucket-settings.ts';
 import type { Credentials } from './credential-sources.ts';
-import { ObjectStoreError, UnreachableError } from './place.ts';
+import { ObjectStoreError, UnreachableError } from './object-store.ts';
 
 const responseTimeoutMs = 30_000;
-const attemptsMax = 4;
+const maxAttempts = 4;
 const firstBackoffMs = 200;
 
 export interface BucketRequest {
@@ -47,19 +47,19 @@ export class BucketClient {
     return resolveBucketSettings(this.#bucket, await loadAwsConfig(this.#environment));
   }
 
-  /** `key` is empty for the bucket itself. Throws PlaceError for a status that is neither 2xx nor allowed. */
+  /** `key` is empty for the bucket itself. Throws `ObjectStoreError` for a status that is neither 2xx nor allowed. */
   async send(key: string, request: BucketRequest = {}): Promise<BucketResponse> {
     const { allowed = [], method, signal } = request;
     const backoff = new Backoff(firstBackoffMs, Infinity, 4);
     for (let attempt = 1; ; attempt += 1) {
       const delayMs = backoff.next();
       const config = await loadAwsConfig(this.#environment);
-      const { base, region } = resolveBucketSettings(this.#bucket, config);
+      const { baseUrl, region } = resolveBucketSettings(this.#bucket, config);
       const fetch = await this.#getFetch(config);
       const credentials = await this.#credentials.get({ location: this.#location, config, region, fetch });
-      const url = base + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
+      const url = baseUrl + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
       const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });
-      const canRetry = attempt < attemptsMax && signal?.aborted !== true;
+      const canRetry = attempt < maxAttempts && signal?.aborted !== true;
       if (canRetry && (outcome instanceof ObjectStoreError || isTransient(outcome, allowed))) {
         await sleep(delayMs);
         continue;
@@ -69,16 +69,18 @@ export class BucketClient {
       const body = Buffer.from(outcome.body).toString();
       const isRejected = isCredentialRejection(body);
       if (isRejected && attempt === 1 && this.#credentials.invalidate()) continue;
-      // An allowed status describes the object, which these errors do not.
+      // Credential and bucket errors are never allowed, because the caller would mistake their status for that of the
+      // object.
       if (allowed.includes(outcome.status) && !isRejected && !body.includes('NoSuchBucket')) return outcome;
       if (method === 'HEAD') {
-        // A response to HEAD has no body, so a GET fetches the reason. If that succeeds, it has renewed the credentials.
+        // A HEAD response has no body, so fetch the reason with a GET. If the GET succeeds, it has renewed the
+        // credentials.
         await this.send(key, { headers: { range: 'bytes=0-0' }, allowed: [416] });
         if (attempt === 1) continue;
       }
       const secrets = [credentials.secretAccessKey, credentials.sessionToken ?? ''];
-      throw refusalOf({
-        place: this.#location,
+      throw toBucketError({
+        location: this.#location,
         bucket: this.#bucket,
         region,
         status: outcome.status,

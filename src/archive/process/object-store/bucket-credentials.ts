@@ -9,7 +9,7 @@ import {
   findCredentialSource,
   type SourceContext,
 } from './credential-sources.ts';
-import { ObjectStoreError } from './place.ts';
+import { ObjectStoreError } from './object-store.ts';
 
 /** Temporary credentials are renewed this long before they expire. */
 const refreshMarginMs = 300_000;
@@ -20,7 +20,7 @@ export class BucketCredentials {
   #cached: { readonly source: string; readonly credentials: Credentials; refreshAtMs: number } | null = null;
   #loading: Promise<Credentials> | null = null;
 
-  /** Throws PlaceError. */
+  /** Throws `ObjectStoreError`. */
   async get(context: SourceContext): Promise<Credentials> {
     const keys = readStaticKeys(context.config);
     if (keys !== null) return keys;
@@ -76,7 +76,10 @@ function readStaticKeys({ variable, profile, profileName }: AwsConfig): Credenti
   return validate({ accessKeyId, secretAccessKey, sessionToken }, source);
 }
 
-/** `Headers` would reject these characters with an error that quotes the value. The secret key is never sent, so it can be any text. */
+/**
+ * `Headers` would reject these characters with an error that quotes the value. The secret key is never sent, so it may
+ * contain any character but control characters.
+ */
 function validate(credentials: Credentials, source: string): Credentials {
   const { accessKeyId, secretAccessKey, sessionToken = '' } = credentials;
   const invalid = [

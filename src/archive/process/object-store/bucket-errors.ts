@@ -1,19 +1,19 @@
-/** Turns the error response of an S3-compatible store into a message that says how to fix it. */
-import { ColdStorageError, ObjectStoreError } from './place.ts';
+/** Converts the error response of an S3-compatible store into an error that explains how to fix it. */
+import { ColdStorageError, ObjectStoreError } from './object-store.ts';
 
-interface Refusal {
-  /** As the operator gave the place. */
-  readonly place: string;
+interface ErrorResponse {
+  /** The value of --archive. */
+  readonly location: string;
   readonly bucket: string;
   readonly region: string;
   readonly status: number;
   readonly body: string;
   readonly isUpload: boolean;
-  /** Some stores echo the request in their error. */
+  /** Values to mask, because some stores echo the request in their errors. */
   readonly secrets: readonly string[];
 }
 
-const valueIn = (xml: string, name: string): string | undefined =>
+const readElement = (xml: string, name: string): string | undefined =>
   new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
 
 export const maskSecrets = (text: string, secrets: readonly string[]): string =>
@@ -21,11 +21,13 @@ export const maskSecrets = (text: string, secrets: readonly string[]): string =>
 
 /** Whether new temporary credentials could make the request succeed. */
 export const isCredentialRejection = (body: string): boolean =>
-  ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired', 'InvalidAccessKeyId'].includes(valueIn(body, 'Code') ?? '');
+  ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired', 'InvalidAccessKeyId'].includes(
+    readElement(body, 'Code') ?? '',
+  );
 
 const encryptionAdvice = 'set AWS_SERVER_SIDE_ENCRYPTION or AWS_SSE_KMS_KEY_ID';
 
-/** For causes that have no common error code. */
+/** Recognizes causes that have no standard error code. */
 function adviseByMessage(text: string): string | undefined {
   if (/x-amz-(sdk-)?checksum/i.test(text))
     return 'the store does not support checksum headers: set AWS_REQUEST_CHECKSUM_CALCULATION=when_required';
@@ -36,16 +38,24 @@ function adviseByMessage(text: string): string | undefined {
   return /encryption/i.test(text) ? `the bucket requires other server-side encryption: ${encryptionAdvice}` : undefined;
 }
 
-export function refusalOf({ place, bucket, region, status, body, isUpload, secrets }: Refusal): ObjectStoreError {
-  const code = valueIn(body, 'Code') ?? '';
+export function toBucketError({
+  location,
+  bucket,
+  region,
+  status,
+  body,
+  isUpload,
+  secrets,
+}: ErrorResponse): ObjectStoreError {
+  const code = readElement(body, 'Code') ?? '';
   // Glacier, or an archive tier of Intelligent-Tiering.
   if (code === 'InvalidObjectState')
     return new ColdStorageError(
-      `${place} has moved this object to cold storage (${status}, ${code}): restore it, and exclude the archive from that lifecycle rule.`,
+      `${location} has moved this object to cold storage (${status}, ${code}): restore it, and exclude the archive from that lifecycle rule.`,
     );
-  const right = valueIn(body, 'Region') ?? valueIn(body, 'BucketRegion');
-  const said = maskSecrets(valueIn(body, 'Message') ?? '', secrets).replace(/\.$/, '');
-  const byCode = {
+  const correctRegion = readElement(body, 'Region') ?? readElement(body, 'BucketRegion');
+  const storeMessage = maskSecrets(readElement(body, 'Message') ?? '', secrets).replace(/\.$/, '');
+  const adviceByCode = {
     InvalidAccessKeyId: 'the store does not know the key in AWS_ACCESS_KEY_ID: correct it',
     SignatureDoesNotMatch: 'AWS_SECRET_ACCESS_KEY does not belong to AWS_ACCESS_KEY_ID: correct one of them',
     ExpiredToken: 'the credentials have expired: get new ones',
@@ -54,18 +64,18 @@ export function refusalOf({ place, bucket, region, status, body, isUpload, secre
     NoSuchBucket: `the bucket ${bucket} does not exist: create it, or correct its name`,
     RequestTimeTooSkewed:
       'the clock of this machine differs from that of the store by many minutes: set the right time',
-    PermanentRedirect: wrongRegion(region, right),
-    AuthorizationHeaderMalformed: wrongRegion(region, right),
-    IllegalLocationConstraintException: wrongRegion(region, right),
+    PermanentRedirect: formatWrongRegion(region, correctRegion),
+    AuthorizationHeaderMalformed: formatWrongRegion(region, correctRegion),
+    IllegalLocationConstraintException: formatWrongRegion(region, correctRegion),
   }[code];
-  const message = adviseByMessage(`${code} ${said}`) ?? byCode;
-  const detail = [code, said].filter((part) => part !== '').join(': ') || 'no reason given';
+  const advice = adviseByMessage(`${code} ${storeMessage}`) ?? adviceByCode;
+  const detail = [code, storeMessage].filter((part) => part !== '').join(': ') || 'no reason given';
   return new ObjectStoreError(
-    message === undefined
-      ? `${place} cannot be used: the store returned ${status} (${detail}).`
-      : `${place} cannot be used: ${message} (${status}, ${detail}).`,
+    advice === undefined
+      ? `${location} cannot be used: the store returned ${status} (${detail}).`
+      : `${location} cannot be used: ${advice} (${status}, ${detail}).`,
   );
 }
 
-const wrongRegion = (region: string, right: string | undefined): string =>
-  `the bucket is not in the region ${region}: set AWS_REGION${right === undefined ? ' to its region' : `=${right}`}`;
+const formatWrongRegion = (region: string, correctRegion: string | undefined): string =>
+  `the bucket is not in the region ${region}: set AWS_REGION${correctRegion === undefined ? ' to its region' : `=${correctRegion}`}`;

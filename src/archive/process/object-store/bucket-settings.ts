@@ -1,22 +1,22 @@
-/** Resolves the address of a bucket, and the headers that its store needs. */
+/** Resolves the URL of a bucket, and the headers that its store requires. */
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { partition } from '@aws-sdk/core/client';
 import { toError } from '../../../common/errors.ts';
 import type { AwsConfig } from './aws-config.ts';
-import { ObjectStoreError } from './place.ts';
+import { ObjectStoreError } from './object-store.ts';
 
 export interface BucketSettings {
   readonly region: string;
-  /** The URL below which the keys are. It ends with a slash. */
-  readonly base: string;
+  /** The URL to which keys are appended. It ends with a slash. */
+  readonly baseUrl: string;
   /** False for stores that reject the `x-amz-checksum-*` headers. */
   readonly sendsChecksums: boolean;
   /** The server-side encryption headers of an upload. */
   readonly encryption: Readonly<Record<string, string>>;
 }
 
-/** Throws PlaceError for an invalid setting. */
+/** Throws `ObjectStoreError` for an invalid setting. */
 export function resolveBucketSettings(bucket: string, config: AwsConfig): BucketSettings {
   const { variable, profile } = config;
   const region = variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? profile('region') ?? 'us-east-1';
@@ -25,7 +25,7 @@ export function resolveBucketSettings(bucket: string, config: AwsConfig): Bucket
   );
   return {
     region,
-    base: resolveBase(bucket, region, config),
+    baseUrl: resolveBaseUrl(bucket, region, config),
     sendsChecksums: !checksumModes.includes('when_required'),
     encryption: resolveEncryption(config),
   };
@@ -49,13 +49,13 @@ function parseChoice<Choice extends string>(
   value: string | undefined,
   choices: readonly Choice[],
 ): Choice | undefined {
-  const choice = choices.find((one) => one.toLowerCase() === value?.toLowerCase());
+  const choice = choices.find((candidate) => candidate.toLowerCase() === value?.toLowerCase());
   if (value !== undefined && choice === undefined)
     throw new ObjectStoreError(`${name} is ${JSON.stringify(value)}, but must be one of ${choices.join(', ')}.`);
   return choice;
 }
 
-function resolveBase(bucket: string, region: string, config: AwsConfig): string {
+function resolveBaseUrl(bucket: string, region: string, config: AwsConfig): string {
   const { variable, profile, service } = config;
   const style = parseChoice(
     'AWS_S3_ADDRESSING_STYLE',
@@ -82,22 +82,22 @@ function resolveBase(bucket: string, region: string, config: AwsConfig): string 
 function buildAwsEndpoint(region: string, config: AwsConfig): URL {
   if (!/^[a-z\d-]+$/i.test(region))
     throw new ObjectStoreError(`AWS_REGION is ${JSON.stringify(region)}, but must be a region such as eu-west-1.`);
-  const isOn = (name: string): boolean => readSetting(config, name)?.toLowerCase() === 'true';
-  const service = `s3${isOn('use_fips_endpoint') ? '-fips' : ''}${isOn('use_dualstack_endpoint') ? '.dualstack' : ''}`;
+  const isEnabled = (name: string): boolean => readSetting(config, name)?.toLowerCase() === 'true';
+  const service = `s3${isEnabled('use_fips_endpoint') ? '-fips' : ''}${isEnabled('use_dualstack_endpoint') ? '.dualstack' : ''}`;
   return new URL(`https://${service}.${region}.${partition(region).dnsSuffix}`);
 }
 
-function parseEndpoint(text: string): URL {
+function parseEndpoint(endpoint: string): URL {
   // The value is not repeated in this error, because it may contain a secret.
-  if (text.includes('@'))
+  if (endpoint.includes('@'))
     throw new ObjectStoreError(
       'AWS_ENDPOINT_URL must not contain credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead.',
     );
-  if (!/^https?:\/\//i.test(text) || !URL.canParse(text))
+  if (!/^https?:\/\//i.test(endpoint) || !URL.canParse(endpoint))
     throw new ObjectStoreError(
-      `AWS_ENDPOINT_URL is ${text}, which is not a URL. Use for example https://s3.example.com:9000.`,
+      `AWS_ENDPOINT_URL is ${endpoint}, which is not a URL. Use for example https://s3.example.com:9000.`,
     );
-  return new URL(text);
+  return new URL(endpoint);
 }
 
 function resolveEncryption({ variable }: AwsConfig): BucketSettings['encryption'] {

@@ -7,7 +7,7 @@ import { Readable } from 'node:stream';
 import { toError } from '../../../common/errors.ts';
 import { type AwsConfig, cleanValue } from './aws-config.ts';
 import { maskSecrets } from './bucket-errors.ts';
-import { UnreachableError } from './place.ts';
+import { UnreachableError } from './object-store.ts';
 
 export interface Credentials {
   readonly accessKeyId: string;
@@ -40,7 +40,7 @@ const profileSources = ['role_arn', 'credential_process', 'sso_session', 'sso_st
 export function findCredentialSource(context: SourceContext): CredentialSource {
   const { location, config } = context;
   const { variable, profile, profileName } = config;
-  const source = (
+  const createSource = (
     name: string,
     load: Loader,
     failure = `The credentials for ${location} cannot be loaded from ${name}`,
@@ -54,20 +54,20 @@ export function findCredentialSource(context: SourceContext): CredentialSource {
     },
   });
   if (profileSources.some((name) => profile(name) !== undefined))
-    return source(`the profile ${profileName}`, loadFromProfile);
+    return createSource(`the profile ${profileName}`, loadFromProfile);
   if (variable('AWS_WEB_IDENTITY_TOKEN_FILE') !== undefined)
-    return source('AWS_WEB_IDENTITY_TOKEN_FILE', loadFromWebIdentity);
+    return createSource('AWS_WEB_IDENTITY_TOKEN_FILE', loadFromWebIdentity);
   if (
     (variable('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? variable('AWS_CONTAINER_CREDENTIALS_FULL_URI')) !== undefined
   )
-    return source('the container credentials endpoint', loadFromContainer);
-  const missing = `There are no credentials for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profileName} in ~/.aws, or attach an IAM role`;
+    return createSource('the container credentials endpoint', loadFromContainer);
+  const missingMessage = `There are no credentials for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profileName} in ~/.aws, or attach an IAM role`;
   if ((variable('AWS_EC2_METADATA_DISABLED') ?? 'false').toLowerCase() !== 'false')
-    throw new UnreachableError(`${missing}.`);
-  return source(
+    throw new UnreachableError(`${missingMessage}.`);
+  return createSource(
     'the instance metadata service',
     loadFromInstance,
-    `${missing}. The instance metadata service has none`,
+    `${missingMessage}. The instance metadata service has none`,
   );
 }
 
@@ -93,7 +93,7 @@ const loadFromProfile: Loader = async (context) => {
   const { fromIni } = await import('@aws-sdk/credential-provider-ini');
   const { profileName: profile, files } = context.config;
   const clientConfig = buildClientConfig(context);
-  // SSO has a region of its own, so the bucket's region is only a default.
+  // SSO has its own region, so the bucket's region is only a default.
   const callerClientConfig = { region: async () => clientConfig.region, requestHandler: clientConfig.requestHandler };
   return fromIni({
     profile,
@@ -124,14 +124,14 @@ const loadFromContainer: Loader = async ({ config: { variable } }, secrets) => {
       ? (variable('AWS_CONTAINER_AUTHORIZATION_TOKEN') ?? '')
       : await readToken(tokenFile, secrets);
   secrets.push(token);
-  // Empty strings keep the provider from reading the variables itself, uncleaned.
+  // Empty strings keep the provider from reading the raw variables itself.
   return fromHttp({
     awsContainerCredentialsRelativeUri: variable('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? '',
     awsContainerCredentialsFullUri: variable('AWS_CONTAINER_CREDENTIALS_FULL_URI') ?? '',
     awsContainerAuthorizationToken: token,
     awsContainerAuthorizationTokenFile: '',
     timeout: requestTimeoutMs,
-    // The provider waits `timeout` between attempts. The archive retries with a backoff of its own.
+    // The provider would wait `timeout` between attempts. The archive retries with its own backoff.
     maxRetries: 0,
   })();
 };

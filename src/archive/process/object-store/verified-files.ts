@@ -23,7 +23,7 @@ import {
 } from '../../../common/archive-faults.ts';
 import { filterKey, spansKey } from '../../file-name.ts';
 import { BlockDigests, blockBytes, digestBytes } from './block-digests.ts';
-import { type ObjectStore, ColdStorageError, UnreachableError } from './place.ts';
+import { type ObjectStore, ColdStorageError, UnreachableError } from './object-store.ts';
 
 export interface Checksum {
   readonly bytes: number;
@@ -36,54 +36,56 @@ export interface RecordedObject extends Checksum {
   readonly key: string;
 }
 
-export const spansObject = ({ name, bytes, sha256 }: ArchivedFile): RecordedObject => ({
+export const toSpansObject = ({ name, bytes, sha256 }: ArchivedFile): RecordedObject => ({
   key: spansKey(name),
   bytes,
   sha256,
 });
 
-export const filterObject = ({ name, filterBytes, filterSha256 }: ArchivedFile): RecordedObject => ({
+export const toFilterObject = ({ name, filterBytes, filterSha256 }: ArchivedFile): RecordedObject => ({
   key: filterKey(name),
   bytes: filterBytes,
   sha256: filterSha256,
 });
 
-/** Receives a file piece by piece, before it is verified. */
-type PieceConsumer = (piece: Uint8Array) => void | Promise<void>;
+/** Receives a file chunk by chunk, before it is verified. */
+type ChunkConsumer = (chunk: Uint8Array) => void | Promise<void>;
 
 /** A multiple of `blockBytes`. */
-const pieceBytes = 4 * MiB;
-const downloadsAtOnce = 4;
-/** A large corrupt file is not downloaded again for every trace that a search finds in it. */
-const rememberFaultMs = 15_000;
+const chunkBytes = 4 * MiB;
+const downloadConcurrency = 4;
+/**
+ * Faults are cached, so that a large corrupt file is not downloaded again for every trace that a search finds in it.
+ */
+const faultCacheTtlMs = 15_000;
 
 export interface VerifiedFilesOptions {
-  /** Where block digests outlive this process. */
+  /** A directory in which to persist block digests across restarts. */
   readonly digestDirectory?: string;
   readonly listener?: ArchiveListener;
-  /** Ends all downloads. */
+  /** Aborts all downloads. */
   readonly signal?: AbortSignal;
 }
 
 export class VerifiedFiles {
-  readonly place: ObjectStore;
+  readonly store: ObjectStore;
   readonly #options: VerifiedFilesOptions;
   readonly #digests: BlockDigests;
-  readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadsAtOnce }).limiter();
-  /** By key. Concurrent reads share one download. */
+  readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadConcurrency }).limiter();
+  /** Downloads in progress, by key. Concurrent reads share one download. */
   readonly #hashing = new Map<string, Promise<Buffer>>();
   readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly untilMs: number }>();
 
-  constructor(place: ObjectStore, options: VerifiedFilesOptions = {}) {
-    this.place = place;
+  constructor(store: ObjectStore, options: VerifiedFilesOptions = {}) {
+    this.store = store;
     this.#options = options;
     this.#digests = new BlockDigests(options.digestDirectory ?? null);
   }
 
-  /** Downloads both objects of a file, whatever is cached, and returns their faults. */
+  /** Downloads both objects of a file, bypassing the cache, and returns their faults. */
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
     const faults: FileFault[] = [];
-    for (const check of [() => this.#hashBlocks(spansObject(file)), () => this.copy(filterObject(file), () => {})])
+    for (const check of [() => this.#hashBlocks(toSpansObject(file)), () => this.copy(toFilterObject(file), () => {})])
       await check().catch((error: unknown) => {
         if (!(error instanceof ArchiveFileError)) throw error;
         faults.push(...listSkippedFiles(error));
@@ -91,9 +93,9 @@ export class VerifiedFiles {
     return faults;
   }
 
-  /** Verifies the file unless its block digests are known. */
+  /** Verifies the file unless its block digests are cached. */
   async prepare(object: RecordedObject): Promise<void> {
-    await this.#digestsOf(object);
+    await this.#getDigests(object);
   }
 
   /** Returns the bytes [start, end). */
@@ -101,56 +103,59 @@ export class VerifiedFiles {
     const from = start - (start % blockBytes);
     const to = Math.min(object.bytes, Math.ceil(end / blockBytes) * blockBytes);
     if (start >= to) return new Uint8Array(0);
-    let digests = await this.#digestsOf(object);
+    let digests = await this.#getDigests(object);
     for (let attempt = 1; ; attempt += 1) {
       const blocks = await this.#fetch(object.key, from, to).catch((error: unknown) => this.#fail(object, error));
-      const found = blocks?.length === to - from ? digestsOfBlocks(blocks) : null;
-      const at = (digestBytes * from) / blockBytes;
-      if (blocks !== null && found?.equals(digests.subarray(at, at + found.length)) === true)
+      const actualDigests = blocks?.length === to - from ? computeBlockDigests(blocks) : null;
+      const digestOffset = (digestBytes * from) / blockBytes;
+      if (
+        blocks !== null &&
+        actualDigests?.equals(digests.subarray(digestOffset, digestOffset + actualDigests.length)) === true
+      )
         return blocks.subarray(start - from, end - from);
       if (attempt > 1)
-        return this.#fail(object, faultError(object.key, 'corrupt', 'its contents change between reads'));
-      // The file, the transfer or the cached digests are damaged. The hash in the log decides which.
+        return this.#fail(object, createFaultError(object.key, 'corrupt', 'its contents change between reads'));
+      // The file, the transfer or the cached digests are corrupt. The hash in the log decides which.
       digests = await this.#hashBlocks(object);
     }
   }
 
-  async readWhole(object: RecordedObject): Promise<Uint8Array> {
-    const pieces: Uint8Array[] = [];
-    await this.copy(object, (piece) => void pieces.push(piece));
-    return Buffer.concat(pieces);
+  async readAll(object: RecordedObject): Promise<Uint8Array> {
+    const chunks: Uint8Array[] = [];
+    await this.copy(object, (chunk) => void chunks.push(chunk));
+    return Buffer.concat(chunks);
   }
 
   /** Passes the whole object to `consume`, which must discard it if this rejects. */
-  async copy(object: RecordedObject, consume: PieceConsumer): Promise<void> {
+  async copy(object: RecordedObject, consume: ChunkConsumer): Promise<void> {
     const { key } = object;
-    // One byte more reveals a file that is too long.
-    const found = await this.download(key, consume, object.bytes + 1).catch((error: unknown) =>
+    // Request one extra byte, to detect a file that is too long.
+    const actual = await this.download(key, consume, object.bytes + 1).catch((error: unknown) =>
       this.#fail(object, error),
     );
-    const error = compare(object, found);
+    const error = compareChecksums(object, actual);
     if (error !== null) await this.#fail(object, error);
     this.#recentFaults.delete(key);
     this.#options.listener?.({ kind: 'checked', name: key, fault: null });
   }
 
   /** Passes an object to `consume` without verifying it, and returns its actual checksum, or null if it does not exist. */
-  download(key: string, consume: PieceConsumer, bytesMax = Infinity): Promise<Checksum | null> {
+  download(key: string, consume: ChunkConsumer, maxBytes = Infinity): Promise<Checksum | null> {
     return this.#limitDownloads(async () => {
       const hash = createHash('sha256');
       for (let bytes = 0; ;) {
         this.#options.signal?.throwIfAborted();
-        const piece = await this.#fetch(key, bytes, Math.min(bytesMax, bytes + pieceBytes));
-        if (piece === null) return null;
-        hash.update(piece);
-        await consume(piece);
-        bytes += piece.length;
-        if (piece.length < pieceBytes || bytes >= bytesMax) return { bytes, sha256: hash.digest('hex') };
+        const chunk = await this.#fetch(key, bytes, Math.min(maxBytes, bytes + chunkBytes));
+        if (chunk === null) return null;
+        hash.update(chunk);
+        await consume(chunk);
+        bytes += chunk.length;
+        if (chunk.length < chunkBytes || bytes >= maxBytes) return { bytes, sha256: hash.digest('hex') };
       }
     });
   }
 
-  async #digestsOf(object: RecordedObject): Promise<Buffer> {
+  async #getDigests(object: RecordedObject): Promise<Buffer> {
     const recent = this.#recentFaults.get(object.key);
     if (recent !== undefined && performance.now() < recent.untilMs) throw recent.error;
     return (await this.#digests.get(object)) ?? this.#hashBlocks(object);
@@ -159,7 +164,7 @@ export class VerifiedFiles {
   #hashBlocks(object: RecordedObject): Promise<Buffer> {
     const hash = async (): Promise<Buffer> => {
       const parts: Buffer[] = [];
-      await this.copy(object, (piece) => void parts.push(digestsOfBlocks(piece)));
+      await this.copy(object, (chunk) => void parts.push(computeBlockDigests(chunk)));
       const digests = Buffer.concat(parts);
       await this.#digests.set(object, digests);
       return digests;
@@ -173,14 +178,15 @@ export class VerifiedFiles {
   async #fetch(key: string, start: number, end: number): Promise<Uint8Array | null> {
     let bytes: Uint8Array | null;
     try {
-      bytes = await this.place.read(key, start, end);
+      bytes = await this.store.read(key, start, end);
     } catch (error) {
       if (error instanceof UnreachableError) throw error;
-      if (error instanceof ColdStorageError) throw faultError(key, 'cold', 'the store requires a restore request');
-      await this.place.checkAvailable();
-      throw faultError(key, 'unreadable', describeReadError(toError(error)));
+      if (error instanceof ColdStorageError)
+        throw createFaultError(key, 'cold', 'the store requires a restore request');
+      await this.store.checkAvailable();
+      throw createFaultError(key, 'unreadable', describeReadError(toError(error)));
     }
-    if (bytes === null) await this.place.checkAvailable();
+    if (bytes === null) await this.store.checkAvailable();
     return bytes;
   }
 
@@ -189,14 +195,14 @@ export class VerifiedFiles {
     if (!(error instanceof ArchiveFileError) || fault === undefined) throw error;
     // The next read verifies the whole file, and so reports when it is intact again.
     await this.#digests.delete(object);
-    if (error.code === 'damaged' && object.bytes > pieceBytes)
-      this.#recentFaults.set(object.key, { error, untilMs: performance.now() + rememberFaultMs });
+    if (error.code === 'damaged' && object.bytes > chunkBytes)
+      this.#recentFaults.set(object.key, { error, untilMs: performance.now() + faultCacheTtlMs });
     this.#options.listener?.({ kind: 'checked', name: object.key, fault });
     throw error;
   }
 }
 
-const faultError = (name: string, problem: FileFault['problem'], reason: string): ArchiveFileError =>
+const createFaultError = (name: string, problem: FileFault['problem'], reason: string): ArchiveFileError =>
   new ArchiveFileError([{ name, problem, reason }]);
 
 /** The message of a `DiskError` gives advice for writing, so its system error code is used instead. */
@@ -205,17 +211,20 @@ function describeReadError({ message, cause }: Error): string {
   return code === undefined ? message.replace(/\.$/, '') : `the read failed with ${code}`;
 }
 
-function compare({ key, bytes, sha256 }: RecordedObject, found: Checksum | null): ArchiveFileError | null {
-  if (found === null) return faultError(key, 'missing', '');
-  if (found.bytes < bytes)
-    return faultError(key, 'truncated', `it has ${found.bytes} bytes, but the log records ${bytes}`);
-  if (found.bytes > bytes)
-    return faultError(key, 'corrupt', `it is longer than the ${bytes} bytes that the log records`);
-  return found.sha256 === sha256 ? null : faultError(key, 'corrupt', 'its SHA-256 differs from the one in the log');
+function compareChecksums({ key, bytes, sha256 }: RecordedObject, actual: Checksum | null): ArchiveFileError | null {
+  if (actual === null) return createFaultError(key, 'missing', '');
+  if (actual.bytes < bytes)
+    return createFaultError(key, 'truncated', `it has ${actual.bytes} bytes, but the log records ${bytes}`);
+  if (actual.bytes > bytes)
+    return createFaultError(key, 'corrupt', `it is longer than the ${bytes} bytes that the log records`);
+  return actual.sha256 === sha256
+    ? null
+    : createFaultError(key, 'corrupt', 'its SHA-256 differs from the one in the log');
 }
 
-function digestsOfBlocks(bytes: Uint8Array): Buffer {
+function computeBlockDigests(bytes: Uint8Array): Buffer {
   const digests: Buffer[] = [];
-  for (let at = 0; at < bytes.length; at += blockBytes) digests.push(fullSha256(bytes.subarray(at, at + blockBytes)));
+  for (let digestOffset = 0; digestOffset < bytes.length; digestOffset += blockBytes)
+    digests.push(fullSha256(bytes.subarray(digestOffset, digestOffset + blockBytes)));
   return Buffer.concat(digests);
 }

@@ -1,7 +1,11 @@
 /**
- * The schema of the archive's files: the table `otel_traces` of the ClickHouse exporter, with three changes. Times are in
- * microseconds, because Spark refuses nanoseconds. `Events` and `Links` are lists of structs, because dots in the names of columns
- * break filters in Trino. And the columns from `StartNanos` on give each span back byte for byte. Columns are only ever added.
+ * The schema of archive files: the `otel_traces` table of the ClickHouse exporter, with three differences:
+ *
+ * - Timestamps are in microseconds, because Spark rejects nanoseconds.
+ * - `Events` and `Links` are lists of structs, because dots in column names break filters in Trino.
+ * - The columns from `StartNanos` on allow each span to be reconstructed byte for byte.
+ *
+ * Columns are only ever added.
  */
 import {
   Binary,
@@ -22,101 +26,109 @@ import {
 } from 'apache-arrow';
 import type { ScopeColumns } from './scope-columns.ts';
 import type { SpanColumns } from './span-columns.ts';
-import type { AttributeColumn, ListOffsets, TextColumn } from './text-column.ts';
+import type { AttributeColumn, ListOffsets, StringColumn } from './string-column.ts';
 
 type Column = readonly [name: string, data: Data];
 
 const utf8 = new Utf8();
 const binary = new Binary();
-const time = new TimestampMicrosecond('UTC');
-const field = (name: string, type: DataType): Field => new Field(name, type, false);
-const pair = new Struct([field('key', utf8), field('value', utf8)]);
-const attributes = new MapType<Utf8, Utf8>(new Field('key_value', pair, false) as never);
+const timestamp = new TimestampMicrosecond('UTC');
+const createField = (name: string, type: DataType): Field => new Field(name, type, false);
+const keyValue = new Struct([createField('key', utf8), createField('value', utf8)]);
+const attributes = new MapType<Utf8, Utf8>(new Field('key_value', keyValue, false) as never);
 
-const textBuffers = ({ data, offsets, length }: TextColumn) => ({
+const getStringBuffers = ({ data, offsets, length }: StringColumn) => ({
   length,
   nullCount: 0,
   valueOffsets: offsets.subarray(0, length + 1),
   data: data.subarray(0, offsets[length]),
 });
-const text = (column: TextColumn): Data => makeData({ type: utf8, ...textBuffers(column) });
-const bytes = (column: TextColumn): Data => makeData({ type: binary, ...textBuffers(column) });
-const micros = (data: BigInt64Array): Data => makeData({ type: time, length: data.length, nullCount: 0, data });
-const int64 = (data: BigInt64Array): Data => makeData({ type: new Int64(), length: data.length, nullCount: 0, data });
-const int32 = (data: Int32Array): Data => makeData({ type: new Int32(), length: data.length, nullCount: 0, data });
+const toUtf8Data = (column: StringColumn): Data => makeData({ type: utf8, ...getStringBuffers(column) });
+const toBinaryData = (column: StringColumn): Data => makeData({ type: binary, ...getStringBuffers(column) });
+const toTimestampData = (data: BigInt64Array): Data =>
+  makeData({ type: timestamp, length: data.length, nullCount: 0, data });
+const toInt64Data = (data: BigInt64Array): Data =>
+  makeData({ type: new Int64(), length: data.length, nullCount: 0, data });
+const toInt32Data = (data: Int32Array): Data =>
+  makeData({ type: new Int32(), length: data.length, nullCount: 0, data });
 
-function map({ lists, keys, values }: AttributeColumn): Data {
+function toMapData({ lists, keys, values }: AttributeColumn): Data {
   const { length } = lists;
-  const child = makeData({ type: pair, length: keys.length, nullCount: 0, children: [text(keys), text(values)] });
+  const child = makeData({
+    type: keyValue,
+    length: keys.length,
+    nullCount: 0,
+    children: [toUtf8Data(keys), toUtf8Data(values)],
+  });
   const valueOffsets = lists.offsets.subarray(0, length + 1);
   return makeData({ type: attributes, length, nullCount: 0, valueOffsets, child } as never);
 }
 
-const structOf = (columns: readonly Column[]): Struct =>
-  new Struct(columns.map(([name, data]) => field(name, data.type)));
+const createStructType = (columns: readonly Column[]): Struct =>
+  new Struct(columns.map(([name, data]) => createField(name, data.type)));
 
-function list({ offsets, length }: ListOffsets, elements: number, columns: readonly Column[]): Data {
-  const type = structOf(columns);
-  const child = makeData({ type, length: elements, nullCount: 0, children: columns.map(([, data]) => data) });
+function toListData({ offsets, length }: ListOffsets, elementCount: number, columns: readonly Column[]): Data {
+  const type = createStructType(columns);
+  const child = makeData({ type, length: elementCount, nullCount: 0, children: columns.map(([, data]) => data) });
   const valueOffsets = offsets.subarray(0, length + 1);
-  return makeData({ type: new List(field('element', type)), length, nullCount: 0, valueOffsets, child });
+  return makeData({ type: new List(createField('element', type)), length, nullCount: 0, valueOffsets, child });
 }
 
 export interface FileColumns {
   readonly spans: SpanColumns;
   readonly scopes: ScopeColumns;
-  /** Empty where `exact` has the span. */
-  readonly form: TextColumn;
-  readonly exact: TextColumn;
+  /** See span-form.ts. Empty for rows where `exact` holds the span's bytes. */
+  readonly form: StringColumn;
+  readonly exact: StringColumn;
 }
 
-const columnsOf = ({ spans, scopes, form, exact }: FileColumns): Column[] => [
-  ['Timestamp', micros(spans.start.micros)],
-  ['TraceId', text(spans.traceId)],
-  ['SpanId', text(spans.spanId)],
-  ['ParentSpanId', text(spans.parentSpanId)],
-  ['TraceState', text(spans.traceState)],
-  ['SpanName', text(spans.name)],
-  ['SpanKind', text(spans.kind)],
-  ['ServiceName', text(scopes.service)],
-  ['ResourceAttributes', map(scopes.resource)],
-  ['ScopeName', text(scopes.name)],
-  ['ScopeVersion', text(scopes.version)],
-  ['SpanAttributes', map(spans.attributes)],
-  ['Duration', int64(new BigInt64Array(spans.duration.times.buffer, 0, spans.length))],
-  ['StatusCode', text(spans.statusCode)],
-  ['StatusMessage', text(spans.statusMessage)],
+const toArrowColumns = ({ spans, scopes, form, exact }: FileColumns): Column[] => [
+  ['Timestamp', toTimestampData(spans.start.micros)],
+  ['TraceId', toUtf8Data(spans.traceId)],
+  ['SpanId', toUtf8Data(spans.spanId)],
+  ['ParentSpanId', toUtf8Data(spans.parentSpanId)],
+  ['TraceState', toUtf8Data(spans.traceState)],
+  ['SpanName', toUtf8Data(spans.name)],
+  ['SpanKind', toUtf8Data(spans.kind)],
+  ['ServiceName', toUtf8Data(scopes.service)],
+  ['ResourceAttributes', toMapData(scopes.resource)],
+  ['ScopeName', toUtf8Data(scopes.name)],
+  ['ScopeVersion', toUtf8Data(scopes.version)],
+  ['SpanAttributes', toMapData(spans.attributes)],
+  ['Duration', toInt64Data(new BigInt64Array(spans.duration.times.buffer, 0, spans.length))],
+  ['StatusCode', toUtf8Data(spans.statusCode)],
+  ['StatusMessage', toUtf8Data(spans.statusMessage)],
   [
     'Events',
-    list(spans.events, spans.eventName.length, [
-      ['Timestamp', micros(spans.eventTime.micros)],
-      ['Name', text(spans.eventName)],
-      ['Attributes', map(spans.eventAttributes)],
+    toListData(spans.events, spans.eventName.length, [
+      ['Timestamp', toTimestampData(spans.eventTime.micros)],
+      ['Name', toUtf8Data(spans.eventName)],
+      ['Attributes', toMapData(spans.eventAttributes)],
     ]),
   ],
   [
     'Links',
-    list(spans.links, spans.linkTraceId.length, [
-      ['TraceId', text(spans.linkTraceId)],
-      ['SpanId', text(spans.linkSpanId)],
-      ['TraceState', text(spans.linkTraceState)],
-      ['Attributes', map(spans.linkAttributes)],
+    toListData(spans.links, spans.linkTraceId.length, [
+      ['TraceId', toUtf8Data(spans.linkTraceId)],
+      ['SpanId', toUtf8Data(spans.linkSpanId)],
+      ['TraceState', toUtf8Data(spans.linkTraceState)],
+      ['Attributes', toMapData(spans.linkAttributes)],
     ]),
   ],
-  ['StartNanos', int32(spans.start.nanos)],
-  ['Form', text(form)],
-  ['Exact', bytes(exact)],
-  ['ResourcePart', bytes(scopes.resourceBytes)],
-  ['ScopePart', bytes(scopes.scopeBytes)],
+  ['StartNanos', toInt32Data(spans.start.nanos)],
+  ['Form', toUtf8Data(form)],
+  ['Exact', toBinaryData(exact)],
+  ['ResourcePart', toBinaryData(scopes.resourceBytes)],
+  ['ScopePart', toBinaryData(scopes.scopeBytes)],
 ];
 
-/** The columns as a stream in Arrow's own format, which `parquet-wasm` takes. */
-export function arrowStreamOf(given: FileColumns): Uint8Array {
-  const columns = columnsOf(given);
-  const type = structOf(columns);
+/** Encodes the columns as an Arrow IPC stream, which is the input format of `parquet-wasm`. */
+export function encodeArrowStream(fileColumns: FileColumns): Uint8Array {
+  const columns = toArrowColumns(fileColumns);
+  const type = createStructType(columns);
   const data = makeData({
     type,
-    length: given.spans.length,
+    length: fileColumns.spans.length,
     nullCount: 0,
     children: columns.map(([, column]) => column),
   });

@@ -1,66 +1,73 @@
-/** Writes one file of the archive. The same spans in the same order give the same bytes. */
+/** Writes one archive file. The output is deterministic: the same spans in the same order produce the same bytes. */
 import { createHash } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
-import { arrowStreamOf } from './arrow-table.ts';
+import { encodeArrowStream } from './arrow-table.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { LeafBuilder } from '../../proofs/trace-leaves.ts';
-import { parquetOf } from './parquet.ts';
-import { batchesOf, type Piece, type Row, type RowGroup, type RowGroupOptions, rowGroupsOf } from './row-groups.ts';
-import { type ReadableScope, readableScope, ScopeColumns } from './scope-columns.ts';
+import { encodeParquet } from './parquet.ts';
+import {
+  splitIntoBatches,
+  type SpanBatch,
+  type Row,
+  type RowGroup,
+  type RowGroupOptions,
+  buildRowGroups,
+} from './row-groups.ts';
+import { type DecodedScope, decodeScope, ScopeColumns } from './scope-columns.ts';
 import { RowGroupJoiner } from './row-group-joiner.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
 import { SpanReader } from './span-reader.ts';
-import { TextColumn } from './text-column.ts';
+import { StringColumn } from './string-column.ts';
 
 /**
- * More in a row group take less space, and more memory and time to find a trace. Another value gives other files, and all nodes of a
- * cluster must write the same.
+ * Larger row groups compress better, but make trace lookups slower and more memory-hungry. Changing these values
+ * changes the files, and all nodes of a cluster must write identical ones.
  */
-const usual = { groupSpans: 50_000, groupBytes: 16 * MiB };
+const defaultGroupLimits = { maxGroupSpans: 50_000, maxGroupBytes: 16 * MiB };
 
 export interface WrittenFile {
   readonly spans: number;
   readonly bytes: number;
-  /** In hex. */
+  /** Both hashes are in hex. */
   readonly sha256: string;
   readonly md5: string;
-  /** The first and the last start of its spans. */
+  /** The earliest and latest span start times. */
   readonly earliestNanos: bigint;
   readonly latestNanos: bigint;
   readonly filter: Uint8Array;
-  /** Of the hash tree; null: it has none. */
+  /** The leaves of the Merkle tree, or null if the file has none. */
   readonly leaves: Uint8Array | null;
 }
 
 export interface WriteOptions extends RowGroupOptions {
-  /** Makes a hash tree. */
+  /** Whether to build a Merkle tree. */
   readonly proofs: boolean;
 }
 
-/** Writes the spans to `path`, which must not exist. Returns null, and leaves no file, if there are none. */
-export async function writeFile(
+/** Writes the spans to `path`, which must not exist. If there are no spans, returns null and leaves no file. */
+export async function writeParquetFile(
   path: string,
-  spans: AsyncIterable<Piece>,
+  spans: AsyncIterable<SpanBatch>,
   { proofs = false, ...options }: Partial<WriteOptions> = {},
 ): Promise<WrittenFile | null> {
-  const tables = new TableMaker(proofs ? new LeafBuilder() : null);
+  const tables = new TableBuilder(proofs ? new LeafBuilder() : null);
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
   let bytes = 0;
   let file: FileHandle | null = null;
   try {
     file = await open(path, 'wx');
-    const append = async (piece: Uint8Array): Promise<void> => {
-      await file?.writeFile(piece);
-      for (const hash of [sha256, md5]) hash.update(piece);
-      bytes += piece.length;
+    const append = async (chunk: Uint8Array): Promise<void> => {
+      await file?.writeFile(chunk);
+      for (const hash of [sha256, md5]) hash.update(chunk);
+      bytes += chunk.length;
     };
     const joiner = new RowGroupJoiner();
-    for await (const group of rowGroupsOf(spans, { ...usual, ...options }))
-      await append(joiner.add(await parquetOf(tables.make(group))));
+    for await (const group of buildRowGroups(spans, { ...defaultGroupLimits, ...options }))
+      await append(joiner.add(await encodeParquet(tables.buildTables(group))));
     await append(joiner.finish());
     await file.sync();
   } catch (error) {
@@ -88,7 +95,7 @@ export async function writeFile(
   };
 }
 
-class TableMaker {
+class TableBuilder {
   spans = 0;
   earliestNanos = 2n ** 64n;
   latestNanos = 0n;
@@ -96,8 +103,8 @@ class TableMaker {
   readonly leaves: LeafBuilder | null;
   readonly #spans = new SpanColumns();
   readonly #scopes = new ScopeColumns();
-  readonly #form = new TextColumn();
-  readonly #exact = new TextColumn();
+  readonly #form = new StringColumn();
+  readonly #exact = new StringColumn();
   readonly #reader = new SpanReader(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
@@ -105,52 +112,53 @@ class TableMaker {
     this.leaves = leaves;
   }
 
-  *make(group: RowGroup): Generator<Uint8Array, void, undefined> {
-    const scopes = group.scopes.map(readableScope);
+  *buildTables(group: RowGroup): Generator<Uint8Array, void, undefined> {
+    const scopes = group.scopes.map(decodeScope);
     for (const { resource, attributes } of scopes)
       for (const [key, value] of [...resource, ...attributes]) this.filter.addAttribute(key, value);
-    for (const rows of batchesOf(group)) yield this.#table(rows, scopes);
+    for (const rows of splitIntoBatches(group)) yield this.#buildTable(rows, scopes);
     this.filter.endGroup(group.rows);
     this.leaves?.addGroup(group);
     this.spans += group.rows.length;
   }
 
-  #table(rows: readonly Row[], scopes: readonly ReadableScope[]): Uint8Array {
+  #buildTable(rows: readonly Row[], scopes: readonly DecodedScope[]): Uint8Array {
     const spans = this.#spans;
     for (const column of [spans, this.#scopes, this.#form, this.#exact]) column.clear();
     const forms = rows.map(({ raw, start, end }) => this.#reader.read(raw, start, end));
-    spans.makeUtf8();
+    spans.sanitizeUtf8();
     for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
       const { keys, values } = column;
-      for (let at = 0; at < keys.length; at += 1) this.filter.addAttribute(keys.at(at), values.at(at));
-      // After the filter, which needs the original keys, and before `#addExact`, which then keeps the span's bytes.
+      for (let i = 0; i < keys.length; i += 1) this.filter.addAttribute(keys.at(i), values.at(i));
+      // This must follow the filter, which needs the original keys, and precede `#addExact`, which then stores the
+      // span's raw bytes.
       column.makeKeysUnique();
     }
-    for (const [at, row] of rows.entries()) {
-      this.#scopes.add(scopes[row.scope] as ReadableScope);
-      this.#addExact(row, at, forms[at] ?? null);
-      this.#noteStart(spans.start.times[at] as bigint);
+    for (const [i, row] of rows.entries()) {
+      this.#scopes.add(scopes[row.scope] as DecodedScope);
+      this.#addExact(row, i, forms[i] ?? null);
+      this.#recordStartTime(spans.start.times[i] as bigint);
     }
     this.#scopes.resource.makeKeysUnique();
-    return arrowStreamOf({ spans, scopes: this.#scopes, form: this.#form, exact: this.#exact });
+    return encodeArrowStream({ spans, scopes: this.#scopes, form: this.#form, exact: this.#exact });
   }
 
-  /** The form, if the columns and the form give back every byte. Otherwise the bytes. */
-  #addExact({ raw, start, end }: Row, at: number, form: string | null): void {
-    if (form !== null && isSame(this.#rebuilder.rebuild(form, this.#spans, at), raw, start, end)) {
-      this.#form.text(form);
-      this.#exact.empty();
+  /** Stores the span's form if that reproduces its bytes exactly from the columns. Otherwise stores the raw bytes. */
+  #addExact({ raw, start, end }: Row, rowIndex: number, form: string | null): void {
+    if (form !== null && equalsRange(this.#rebuilder.rebuild(form, this.#spans, rowIndex), raw, start, end)) {
+      this.#form.addString(form);
+      this.#exact.addEmpty();
     } else {
-      this.#form.empty();
-      this.#exact.copy(raw, start, end);
+      this.#form.addEmpty();
+      this.#exact.addBytes(raw, start, end);
     }
   }
 
-  #noteStart(ns: bigint): void {
+  #recordStartTime(ns: bigint): void {
     if (ns < this.earliestNanos) this.earliestNanos = ns;
     if (ns > this.latestNanos) this.latestNanos = ns;
   }
 }
 
-const isSame = (built: Buffer, raw: Uint8Array, start: number, end: number): boolean =>
+const equalsRange = (built: Buffer, raw: Uint8Array, start: number, end: number): boolean =>
   built.length === end - start && built.compare(raw, start, end) === 0;

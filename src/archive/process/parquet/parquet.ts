@@ -1,4 +1,4 @@
-/** Writes Parquet with `parquet-wasm`, which is loaded when the first file is written or read: it takes 5 MB, and 0.1 s. */
+/** Writes Parquet with `parquet-wasm`. The library is loaded on first use, because that takes 5 MB and 0.1 s. */
 import { readFile } from 'node:fs/promises';
 import type { ReadableStream } from 'node:stream/web';
 import type * as ParquetWasm from 'parquet-wasm/esm';
@@ -9,7 +9,7 @@ type Library = typeof ParquetWasm;
 
 let loading: Promise<Library> | null = null;
 
-export const parquetLibrary = (): Promise<Library> => (loading ??= load());
+export const getParquetLibrary = (): Promise<Library> => (loading ??= load());
 
 async function load(): Promise<Library> {
   const library = await import('parquet-wasm/esm');
@@ -17,16 +17,16 @@ async function load(): Promise<Library> {
   return library;
 }
 
-/** More than a row group has. */
-const rowsMax = 2 ** 30;
-/** Each value occurs once or twice, so a dictionary would only add to them. */
+/** Higher than any actual row group, so that the library never splits one. */
+const maxRowGroupRows = 2 ** 30;
+/** Values in these columns rarely repeat, so dictionary encoding would only add overhead. */
 const plainColumns = ['Timestamp', 'SpanId', 'ParentSpanId', 'Exact', 'Duration'];
 
-function propertiesOf(library: Library): ParquetWasm.WriterProperties {
+function buildWriterProperties(library: Library): ParquetWasm.WriterProperties {
   const { Compression, Encoding, EnabledStatistics, WriterPropertiesBuilder, WriterVersion } = library;
   let builder = new WriterPropertiesBuilder()
     .setCompression(Compression.ZSTD)
-    .setMaxRowGroupSize(rowsMax)
+    .setMaxRowGroupSize(maxRowGroupRows)
     .setWriterVersion(WriterVersion.V2)
     .setStatisticsEnabled(EnabledStatistics.Page)
     .setCreatedBy('quorate');
@@ -38,11 +38,14 @@ function propertiesOf(library: Library): ParquetWasm.WriterProperties {
     .build();
 }
 
-/** A Parquet file with one row group, of the rows in these tables. They come in Arrow's stream format, and there is at least one. */
-export async function parquetOf(tables: Iterable<Uint8Array>): Promise<Buffer> {
-  const library = await parquetLibrary();
+/**
+ * Encodes the rows of these tables as a Parquet file with one row group. Each table is an Arrow IPC stream, and there
+ * must be at least one.
+ */
+export async function encodeParquet(tables: Iterable<Uint8Array>): Promise<Buffer> {
+  const library = await getParquetLibrary();
   const failures: Error[] = [];
-  function* batches(): Generator<ParquetWasm.RecordBatch, void, undefined> {
+  function* readBatches(): Generator<ParquetWasm.RecordBatch, void, undefined> {
     try {
       for (const bytes of tables) {
         const table = library.Table.fromIPCStream(bytes);
@@ -50,18 +53,18 @@ export async function parquetOf(tables: Iterable<Uint8Array>): Promise<Buffer> {
         table.free();
       }
     } catch (error) {
-      // The library would leave out these rows.
+      // Record the error, because the library would silently omit these rows.
       failures.push(toError(error));
       throw error;
     }
   }
-  const rows = globalThis.ReadableStream.from(batches());
-  const file = await library.transformParquetStream(rows, propertiesOf(library)).catch((error: unknown) => {
+  const rows = globalThis.ReadableStream.from(readBatches());
+  const file = await library.transformParquetStream(rows, buildWriterProperties(library)).catch((error: unknown) => {
     throw failures[0] ?? error;
   });
-  const pieces: Uint8Array[] = [];
-  for await (const piece of file as ReadableStream<Uint8Array>) pieces.push(piece);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of file as ReadableStream<Uint8Array>) chunks.push(chunk);
   const [failure] = failures;
   if (failure !== undefined) throw failure;
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }

@@ -1,6 +1,6 @@
 /**
- * Reads one trace from a Parquet file of the archive, with the very bytes that clients sent. The end of the file and each row group take one
- * read, because each read of a bucket takes long.
+ * Reads one trace from an archive file, with the exact bytes that clients sent. The file's tail and each row group are
+ * fetched with a single read, because reads from a bucket have high latency.
  */
 import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
@@ -9,23 +9,23 @@ import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
-import type { TextColumn } from './text-column.ts';
+import type { StringColumn } from './string-column.ts';
 
-/** The bytes of a file, wherever it is. */
+/** Random access to the bytes of a file. */
 export interface FileBytes {
   readonly byteLength: number;
   slice(start: number, end?: number): Promise<ArrayBuffer>;
 }
 
-/** It has the index of all row groups, and where their pages are. */
-const endBytes = 512 * KiB;
+/** The tail contains the footer and the page indexes. */
+const tailBytes = 512 * KiB;
 
 type Bytes = Uint8Array;
 interface SpanRow {
   readonly Timestamp: bigint;
   readonly StartNanos: number;
   readonly Duration: bigint;
-  /** The list is its only field. Writers name it in different ways. */
+  /** A struct whose only field is the list of attributes. The field's name varies between Parquet writers. */
   readonly SpanAttributes: Readonly<Record<string, readonly { readonly key: Bytes; readonly value: Bytes }[]>>;
   readonly Form: Bytes;
   readonly Exact: Bytes;
@@ -33,8 +33,8 @@ interface SpanRow {
   readonly ScopePart: Bytes;
 }
 
-/** Columns of text, by their names in the file. */
-const texts = {
+/** Maps the Parquet names of string columns to the fields of `SpanColumns`. */
+const stringColumns = {
   TraceState: 'traceState',
   SpanName: 'name',
   SpanKind: 'kind',
@@ -44,8 +44,17 @@ const texts = {
   SpanId: 'spanId',
   ParentSpanId: 'parentSpanId',
 } as const;
-const textNames = Object.keys(texts) as (keyof typeof texts)[];
-const others = ['Timestamp', 'StartNanos', 'Duration', 'SpanAttributes', 'Form', 'Exact', 'ResourcePart', 'ScopePart'];
+const stringColumnNames = Object.keys(stringColumns) as (keyof typeof stringColumns)[];
+const otherColumnNames = [
+  'Timestamp',
+  'StartNanos',
+  'Duration',
+  'SpanAttributes',
+  'Form',
+  'Exact',
+  'ResourcePart',
+  'ScopePart',
+];
 
 const parsers = {
   stringFromBytes: (bytes: Uint8Array) => bytes,
@@ -53,28 +62,29 @@ const parsers = {
 };
 const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
 
-/** A TracesData message with the spans of this trace in these row groups; null: there are none. */
-export async function readTrace(
+/** Returns a TracesData message with the trace's spans in these row groups, or null if there are none. */
+export async function readTraceFromFile(
   file: FileBytes,
   traceId: Uint8Array,
   rowGroups: readonly number[],
 ): Promise<Uint8Array | null> {
   const bytes = new CachedBytes(file);
-  await bytes.load(Math.max(0, file.byteLength - endBytes), file.byteLength);
-  const metadata = withoutMaps(await parquetMetadataAsync(bytes));
+  await bytes.load(Math.max(0, file.byteLength - tailBytes), file.byteLength);
+  const metadata = disableMapDecoding(await parquetMetadataAsync(bytes));
   const id = Buffer.from(Buffer.from(traceId).toString('hex'));
-  const spans = new SpansOfScopes();
+  const spans = new TracesDataBuilder();
   for (const group of rowGroups) {
     const rowStart = metadata.row_groups.slice(0, group).reduce((sum, { num_rows: rows }) => sum + Number(rows), 0);
     const rowEnd = rowStart + Number(metadata.row_groups[group]?.num_rows ?? 0);
-    await bytes.load(...rangeOf(metadata, group));
+    await bytes.load(...getRowGroupRange(metadata, group));
     const options = { file: bytes, metadata, compressors, parsers, utf8: false, useOffsetIndex: true };
     const ids = await parquetReadObjects({ ...options, columns: ['TraceId'], rowStart, rowEnd });
-    const isMeant = ({ TraceId: found }: Record<string, unknown>): boolean => id.equals(found as Uint8Array);
-    const first = ids.findIndex(isMeant);
+    const isTraceRow = ({ TraceId: rowTraceId }: Record<string, unknown>): boolean =>
+      id.equals(rowTraceId as Uint8Array);
+    const first = ids.findIndex(isTraceRow);
     if (first < 0) continue;
-    const range = { rowStart: rowStart + first, rowEnd: rowStart + ids.findLastIndex(isMeant) + 1 };
-    const columns = [...textNames, ...others];
+    const range = { rowStart: rowStart + first, rowEnd: rowStart + ids.findLastIndex(isTraceRow) + 1 };
+    const columns = [...stringColumnNames, ...otherColumnNames];
     for (const row of await parquetReadObjects({ ...options, ...range, columns })) spans.add(row as unknown as SpanRow);
   }
   return spans.finish();
@@ -94,7 +104,7 @@ export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
   return filter.finish();
 }
 
-class SpansOfScopes {
+class TracesDataBuilder {
   readonly #scopes = new Map<string, { readonly row: SpanRow; readonly spans: Uint8Array[] }>();
   readonly #columns = new SpanColumns();
   readonly #rebuilder = new SpanRebuilder();
@@ -116,22 +126,22 @@ class SpansOfScopes {
   #rebuild(row: SpanRow): Uint8Array {
     const columns = this.#columns;
     columns.clear();
-    const copy = (value: Uint8Array, to: TextColumn): void => to.copy(value, 0, value.length);
-    for (const name of textNames)
-      copy((row as unknown as Record<string, Uint8Array>)[name] as Bytes, columns[texts[name]]);
+    const copy = (value: Uint8Array, column: StringColumn): void => column.addBytes(value, 0, value.length);
+    for (const name of stringColumnNames)
+      copy((row as unknown as Record<string, Uint8Array>)[name] as Bytes, columns[stringColumns[name]]);
     for (const { key, value } of Object.values(row.SpanAttributes).flat()) {
       copy(key, columns.attributes.keys);
       copy(value, columns.attributes.values);
     }
-    columns.attributes.end();
+    columns.attributes.endRow();
     const startNs = BigInt.asUintN(64, row.Timestamp * nsPerUs + BigInt(row.StartNanos));
     columns.addTimes(startNs, startNs + row.Duration);
     return Buffer.from(this.#rebuilder.rebuild(Buffer.from(row.Form).toString('latin1'), columns, 0));
   }
 }
 
-/** As an object, a map would lose the order of its keys. */
-function withoutMaps(metadata: FileMetaData): FileMetaData {
+/** Makes `SpanAttributes` decode as a list, because an object would lose the order of the keys. */
+function disableMapDecoding(metadata: FileMetaData): FileMetaData {
   const schema = metadata.schema.map((element) => {
     if (element.name !== 'SpanAttributes') return element;
     const { converted_type: _, logical_type: __, ...struct } = element;
@@ -140,21 +150,21 @@ function withoutMaps(metadata: FileMetaData): FileMetaData {
   return { ...metadata, schema };
 }
 
-/** The bytes of a row group. */
-function rangeOf({ row_groups: groups }: FileMetaData, number: number): [start: number, end: number] {
-  const chunks = (groups[number]?.columns ?? []).flatMap(({ meta_data: chunk }) =>
+/** Returns the byte range of a row group. */
+function getRowGroupRange({ row_groups: groups }: FileMetaData, groupIndex: number): [start: number, end: number] {
+  const chunks = (groups[groupIndex]?.columns ?? []).flatMap(({ meta_data: chunk }) =>
     chunk === undefined ? [] : [chunk],
   );
   const starts = chunks.map((chunk) => Number(chunk.dictionary_page_offset ?? chunk.data_page_offset));
-  const ends = chunks.map((chunk, at) => (starts[at] as number) + Number(chunk.total_compressed_size));
+  const ends = chunks.map((chunk, i) => (starts[i] as number) + Number(chunk.total_compressed_size));
   return [Math.min(...starts), Math.max(...ends)];
 }
 
-/** Reads what was loaded before from memory. */
+/** Serves reads from preloaded ranges where possible. */
 class CachedBytes implements FileBytes {
   readonly byteLength: number;
   readonly #file: FileBytes;
-  #end: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
+  #tail: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
   #loaded: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
 
   constructor(file: FileBytes) {
@@ -162,15 +172,15 @@ class CachedBytes implements FileBytes {
     this.byteLength = file.byteLength;
   }
 
-  /** The last range that reaches the end of the file stays, and one other. */
+  /** Preloads a range. Two are kept: the latest one that reaches the end of the file, and the latest other one. */
   async load(start: number, end: number): Promise<void> {
     const loaded = { start, bytes: await this.slice(start, end) };
-    if (end === this.byteLength) this.#end = loaded;
+    if (end === this.byteLength) this.#tail = loaded;
     else this.#loaded = loaded;
   }
 
   async slice(start: number, end = this.byteLength): Promise<ArrayBuffer> {
-    for (const range of [this.#loaded, this.#end])
+    for (const range of [this.#loaded, this.#tail])
       if (range !== null && start >= range.start && end <= range.start + range.bytes.byteLength)
         return range.bytes.slice(start - range.start, end - range.start);
     return this.#file.slice(start, end);

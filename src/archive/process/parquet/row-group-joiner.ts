@@ -1,28 +1,35 @@
 /**
- * Makes one Parquet file of files with one row group each. `parquet-wasm` would end row groups only after a number of rows, whatever their
- * size.
+ * Concatenates Parquet files with one row group each into a single file. This is needed because `parquet-wasm` can
+ * limit row groups only by row count, not by size.
  *
- *   magic | row groups | indexes of their pages | footer | length of the footer u32 | magic
+ *   magic | row groups | page indexes | footer | footer length u32 | magic
  */
-import { type ThriftList, thriftOf, ThriftReader, type ThriftStruct } from './thrift.ts';
+import { type ThriftList, encodeThrift, ThriftReader, type ThriftStruct } from './thrift.ts';
 
-/** The numbers of the fields that hold a place in the file, or change with the number of row groups (parquet.thrift). */
+/** IDs of the Thrift fields that hold file offsets, or that depend on the number of row groups (parquet.thrift). */
 const footerFields = { rows: 3, rowGroups: 4 };
-const groupFields = { columns: 1, rows: 3, at: 5, number: 7 };
-const columnFields = { at: 2, chunk: 3, offsetIndex: 4, offsetIndexBytes: 5, columnIndex: 6, columnIndexBytes: 7 };
-const chunkPlaces = [9, 10, 11];
-const offsetIndexPages = 1;
-const pageAt = 1;
+const groupFields = { columns: 1, rows: 3, fileOffset: 5, ordinal: 7 };
+const columnFields = {
+  fileOffset: 2,
+  chunk: 3,
+  offsetIndex: 4,
+  offsetIndexBytes: 5,
+  columnIndex: 6,
+  columnIndexBytes: 7,
+};
+const chunkOffsetFields = [9, 10, 11];
+const pageLocationsField = 1;
+const pageOffsetField = 1;
 
 const magic = Buffer.from('PAR1');
-const endBytes = 4 + magic.length;
+const trailerBytes = 4 + magic.length;
 
 interface Part {
-  /** What follows the row group: its indexes, and the footer. */
+  /** The bytes after the row group: its page indexes and the footer. */
   readonly tail: Uint8Array;
-  readonly tailAt: number;
-  readonly footerAt: number;
-  /** How many bytes later its places are in the whole file. */
+  readonly tailOffset: number;
+  readonly footerOffset: number;
+  /** The amount to add to this part's offsets to get offsets in the joined file. */
   readonly shift: number;
 }
 
@@ -30,21 +37,28 @@ export class RowGroupJoiner {
   readonly #parts: Part[] = [];
   #bytes = 0;
 
-  /** Returns the next bytes of the whole file. */
+  /** Adds a file with one row group, and returns the next bytes of the joined file. */
   add(file: Buffer): Uint8Array {
-    const footerAt = file.length - endBytes - file.readUInt32LE(file.length - endBytes);
-    const indexes = structsIn(new ThriftReader(file, footerAt).struct(), footerFields.rowGroups)
-      .flatMap((group) => structsIn(group, groupFields.columns))
-      .flatMap((column) => [columnFields.offsetIndex, columnFields.columnIndex].map((field) => numberIn(column, field)))
-      .filter((at) => at > 0);
-    const tailAt = Math.min(footerAt, ...indexes);
-    const begin = this.#parts.length === 0 ? 0 : magic.length;
-    this.#parts.push({ tail: Uint8Array.from(file.subarray(tailAt)), tailAt, footerAt, shift: this.#bytes - begin });
-    this.#bytes += tailAt - begin;
-    return file.subarray(begin, tailAt);
+    const footerOffset = file.length - trailerBytes - file.readUInt32LE(file.length - trailerBytes);
+    const indexes = getStructs(new ThriftReader(file, footerOffset).readStruct(), footerFields.rowGroups)
+      .flatMap((group) => getStructs(group, groupFields.columns))
+      .flatMap((column) =>
+        [columnFields.offsetIndex, columnFields.columnIndex].map((field) => getNumber(column, field)),
+      )
+      .filter((offset) => offset > 0);
+    const tailOffset = Math.min(footerOffset, ...indexes);
+    const start = this.#parts.length === 0 ? 0 : magic.length;
+    this.#parts.push({
+      tail: Uint8Array.from(file.subarray(tailOffset)),
+      tailOffset,
+      footerOffset,
+      shift: this.#bytes - start,
+    });
+    this.#bytes += tailOffset - start;
+    return file.subarray(start, tailOffset);
   }
 
-  /** The last bytes of the whole file; none without a row group. */
+  /** Returns the final bytes of the joined file, or no bytes if no row group was added. */
   finish(): Uint8Array {
     const indexes: Uint8Array[] = [];
     const append = (index: Uint8Array): number => {
@@ -52,25 +66,27 @@ export class RowGroupJoiner {
       this.#bytes += index.length;
       return this.#bytes - index.length;
     };
-    const footers = this.#parts.map(({ tail, tailAt, footerAt }) => new ThriftReader(tail, footerAt - tailAt).struct());
+    const footers = this.#parts.map(({ tail, tailOffset, footerOffset }) =>
+      new ThriftReader(tail, footerOffset - tailOffset).readStruct(),
+    );
     const [footer] = footers;
     if (footer === undefined) return new Uint8Array(0);
-    const groups = footers.flatMap((one) => structsIn(one, footerFields.rowGroups));
-    const columns = groups.flatMap((group, number) => {
-      const part = this.#parts[number] as Part;
-      return structsIn(group, groupFields.columns).map((column) => ({ column, part }));
+    const groups = footers.flatMap((partFooter) => getStructs(partFooter, footerFields.rowGroups));
+    const columns = groups.flatMap((group, ordinal) => {
+      const part = this.#parts[ordinal] as Part;
+      return getStructs(group, groupFields.columns).map((column) => ({ column, part }));
     });
-    for (const [number, group] of groups.entries()) {
-      setNumber(group, groupFields.number, number);
-      move(group, groupFields.at, this.#parts[number]?.shift ?? 0);
+    for (const [ordinal, group] of groups.entries()) {
+      setNumber(group, groupFields.ordinal, ordinal);
+      shiftOffset(group, groupFields.fileOffset, this.#parts[ordinal]?.shift ?? 0);
     }
-    for (const { column, part } of columns) moveColumn(column, part, append);
-    for (const { column, part } of columns) moveOffsetIndex(column, part, append);
-    const rows = groups.reduce((sum, group) => sum + numberIn(group, groupFields.rows), 0);
+    for (const { column, part } of columns) relocateColumn(column, part, append);
+    for (const { column, part } of columns) relocateOffsetIndex(column, part, append);
+    const rows = groups.reduce((sum, group) => sum + getNumber(group, groupFields.rows), 0);
     setNumber(footer, footerFields.rows, rows);
     const list = footer.get(footerFields.rowGroups);
     if (list !== undefined) list.value = { ...(list.value as ThriftList), values: groups };
-    const bytes = thriftOf(footer);
+    const bytes = encodeThrift(footer);
     const length = Buffer.alloc(4);
     length.writeUInt32LE(bytes.length);
     return Buffer.concat([...indexes, bytes, length, magic]);
@@ -79,40 +95,40 @@ export class RowGroupJoiner {
 
 type Append = (index: Uint8Array) => number;
 
-/** The column, and the index of the values in its pages. */
-function moveColumn(column: ThriftStruct, { tail, tailAt, shift }: Part, append: Append): void {
-  move(column, columnFields.at, shift);
+/** Shifts the offsets of a column chunk, and appends its column index. */
+function relocateColumn(column: ThriftStruct, { tail, tailOffset, shift }: Part, append: Append): void {
+  shiftOffset(column, columnFields.fileOffset, shift);
   const chunk = column.get(columnFields.chunk)?.value as ThriftStruct;
-  for (const field of chunkPlaces) move(chunk, field, shift);
-  const start = numberIn(column, columnFields.columnIndex) - tailAt;
+  for (const field of chunkOffsetFields) shiftOffset(chunk, field, shift);
+  const start = getNumber(column, columnFields.columnIndex) - tailOffset;
   if (start < 0) return;
-  const index = tail.subarray(start, start + numberIn(column, columnFields.columnIndexBytes));
+  const index = tail.subarray(start, start + getNumber(column, columnFields.columnIndexBytes));
   setNumber(column, columnFields.columnIndex, append(index));
 }
 
-/** The index that says where the pages are. */
-function moveOffsetIndex(column: ThriftStruct, { tail, tailAt, shift }: Part, append: Append): void {
-  const start = numberIn(column, columnFields.offsetIndex) - tailAt;
+/** Shifts the page offsets in a column chunk's offset index, and appends that index. */
+function relocateOffsetIndex(column: ThriftStruct, { tail, tailOffset, shift }: Part, append: Append): void {
+  const start = getNumber(column, columnFields.offsetIndex) - tailOffset;
   if (start < 0) return;
-  const index = new ThriftReader(tail, start).struct();
-  for (const page of structsIn(index, offsetIndexPages)) move(page, pageAt, shift);
-  const bytes = thriftOf(index);
+  const index = new ThriftReader(tail, start).readStruct();
+  for (const page of getStructs(index, pageLocationsField)) shiftOffset(page, pageOffsetField, shift);
+  const bytes = encodeThrift(index);
   setNumber(column, columnFields.offsetIndex, append(bytes));
   setNumber(column, columnFields.offsetIndexBytes, bytes.length);
 }
 
-const structsIn = (struct: ThriftStruct, field: number): readonly ThriftStruct[] =>
+const getStructs = (struct: ThriftStruct, field: number): readonly ThriftStruct[] =>
   ((struct.get(field)?.value as ThriftList | undefined)?.values ?? []) as readonly ThriftStruct[];
 
-/** 0: there is no such field. */
-const numberIn = (struct: ThriftStruct, field: number): number => Number(struct.get(field)?.value ?? 0);
+/** Returns 0 if the field is absent. */
+const getNumber = (struct: ThriftStruct, field: number): number => Number(struct.get(field)?.value ?? 0);
 
 function setNumber(struct: ThriftStruct, field: number, value: number): void {
-  const found = struct.get(field);
-  if (found !== undefined) found.value = BigInt(value);
+  const entry = struct.get(field);
+  if (entry !== undefined) entry.value = BigInt(value);
 }
 
-function move(struct: ThriftStruct, field: number, shift: number): void {
-  const at = numberIn(struct, field);
-  if (at > 0) setNumber(struct, field, at + shift);
+function shiftOffset(struct: ThriftStruct, field: number, shift: number): void {
+  const offset = getNumber(struct, field);
+  if (offset > 0) setNumber(struct, field, offset + shift);
 }

@@ -1,6 +1,6 @@
 /**
- * Puts spans into row groups: sorted by trace id, start and span id. An exact duplicate within a row group is dropped. The same blocks always
- * give the same row groups.
+ * Groups spans into row groups, each sorted by trace ID, start time and span ID. Exact duplicates within a row group
+ * are dropped. The same blocks always produce the same row groups.
  */
 import { MiB } from '../../../common/units.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
@@ -10,18 +10,18 @@ import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
 import { none, type Scope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../../store/blocks/span-cursor.ts';
 
-/** A span: the message in raw[start, end). */
+/** A span whose encoded message is raw[start, end). */
 export interface Row {
   readonly raw: Uint8Array;
   readonly start: number;
   readonly end: number;
   readonly traceIdOffset: number;
-  /** Its scope, by number. */
+  /** An index into the row group's `scopes`. */
   readonly scope: number;
-  /** Trace id, start time and span id, as characters of one byte. */
+  /** The sort key: trace ID, start time and span ID, as a Latin-1 string. */
   readonly key: string;
-  /** The one before it with the same key. */
-  readonly before: Row | null;
+  /** The previous row with the same key, or null. */
+  readonly previous: Row | null;
 }
 
 export interface RowGroup {
@@ -31,9 +31,9 @@ export interface RowGroup {
 
 const [traceIdBytes, timeBytes, spanIdBytes] = [16, 8, 8];
 
-class GroupBuilder {
-  readonly #rows = new Map<string, Row>();
-  readonly #all: Row[] = [];
+class RowGroupBuilder {
+  readonly #lastRowByKey = new Map<string, Row>();
+  readonly #rows: Row[] = [];
   readonly #scopes = new ScopeTable();
   readonly #fields: SpanFields;
   readonly #key = Buffer.alloc(traceIdBytes + timeBytes + spanIdBytes);
@@ -44,17 +44,17 @@ class GroupBuilder {
   }
 
   get length(): number {
-    return this.#all.length;
+    return this.#rows.length;
   }
 
-  /** Of its spans, and once of each scope. */
+  /** The total size of the spans, plus each distinct scope once. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  scopeNumber(scope: Scope): number {
-    const found = this.#scopes.find(scope);
-    if (found !== none) return found;
+  internScope(scope: Scope): number {
+    const existing = this.#scopes.find(scope);
+    if (existing !== none) return existing;
     this.#bytes += scope.resourceBytes.length + scope.scopeBytes.length;
     return this.#scopes.add(scope);
   }
@@ -62,24 +62,27 @@ class GroupBuilder {
   add(raw: Uint8Array, start: number, end: number, scope: number): void {
     const fields = this.#fields;
     fields.read(raw, start, end);
-    const key = this.#keyOf(raw);
-    const before = this.#rows.get(key) ?? null;
-    for (let one = before; one !== null; one = one.before)
-      if (one.scope === scope && Buffer.compare(one.raw.subarray(one.start, one.end), raw.subarray(start, end)) === 0)
+    const key = this.#buildKey(raw);
+    const previous = this.#lastRowByKey.get(key) ?? null;
+    for (let other = previous; other !== null; other = other.previous)
+      if (
+        other.scope === scope &&
+        Buffer.compare(other.raw.subarray(other.start, other.end), raw.subarray(start, end)) === 0
+      )
         return;
-    const row = { raw, start, end, traceIdOffset: fields.traceIdOffset, scope, key, before };
-    this.#rows.set(key, row);
-    this.#all.push(row);
+    const row = { raw, start, end, traceIdOffset: fields.traceIdOffset, scope, key, previous };
+    this.#lastRowByKey.set(key, row);
+    this.#rows.push(row);
     this.#bytes += end - start;
   }
 
   finish(): RowGroup {
-    // The sort is stable, so spans with the same key stay in the order of the log.
-    const rows = this.#all.toSorted((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
+    // The sort is stable, so spans with the same key stay in log order.
+    const rows = this.#rows.toSorted((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
     return { rows, scopes: this.#scopes.scopes };
   }
 
-  #keyOf(raw: Uint8Array): string {
+  #buildKey(raw: Uint8Array): string {
     const { traceIdOffset, spanIdOffset, startHigh, startLow } = this.#fields;
     const key = this.#key;
     for (let n = 0; n < traceIdBytes; n += 1) key[n] = raw[traceIdOffset + n] as number;
@@ -90,92 +93,96 @@ class GroupBuilder {
   }
 }
 
-/** Rows that go to the Parquet writer at a time. It holds them twice. */
-const batchSpansMax = 1024;
-const batchBytesMax = 2 * MiB;
+/** Limits on the rows passed to the Parquet writer at a time. It holds two copies of them. */
+const maxBatchSpans = 1024;
+const maxBatchBytes = 2 * MiB;
 
-/** The rows of a group in batches. A row with more than a batch may have is alone. */
-export function* batchesOf({ rows, scopes }: RowGroup): Generator<readonly Row[], void, undefined> {
-  // A row repeats its scope: as it was sent, and readable.
-  const scopeBytes = scopes.map(({ resourceBytes, scopeBytes: own }) => 2 * (resourceBytes.length + own.length));
-  let [begin, bytes] = [0, 0];
-  for (const [at, { start, end, scope }] of rows.entries()) {
+/** Splits a row group into batches. A row that exceeds the byte limit gets its own batch. */
+export function* splitIntoBatches({ rows, scopes }: RowGroup): Generator<readonly Row[], void, undefined> {
+  // Each row stores its scope twice: as raw bytes, and decoded.
+  const scopeBytes = scopes.map(
+    ({ resourceBytes, scopeBytes: ownScopeBytes }) => 2 * (resourceBytes.length + ownScopeBytes.length),
+  );
+  let [batchStart, bytes] = [0, 0];
+  for (const [i, { start, end, scope }] of rows.entries()) {
     const rowBytes = end - start + (scopeBytes[scope] as number);
-    if (at > begin && (at - begin === batchSpansMax || bytes + rowBytes > batchBytesMax)) {
-      yield rows.slice(begin, at);
-      [begin, bytes] = [at, 0];
+    if (i > batchStart && (i - batchStart === maxBatchSpans || bytes + rowBytes > maxBatchBytes)) {
+      yield rows.slice(batchStart, i);
+      [batchStart, bytes] = [i, 0];
     }
     bytes += rowBytes;
   }
-  if (begin < rows.length) yield rows.slice(begin);
+  if (batchStart < rows.length) yield rows.slice(batchStart);
 }
 
-/** A span as it comes from a block or from a file of the archive: the message in raw[start, end). */
-export interface PlacedSpan {
+/** A span from a block or an archive file. Its encoded message is raw[start, end). */
+export interface RawSpan {
   readonly raw: Uint8Array;
   readonly start: number;
   readonly end: number;
-  /** Its number among `scopes`, which are the same for all spans of a piece. */
+  /** An index into `scopes`, which all spans of a batch share. */
   readonly scope: number;
   readonly scopes: readonly Scope[];
 }
 
-/** Spans that are read together. */
-export type Piece = Iterable<PlacedSpan>;
+export type SpanBatch = Iterable<RawSpan>;
 
-/** A row group ends with the span that reaches one of these. */
+/** A row group ends with the span that reaches either limit. */
 export interface RowGroupOptions {
-  readonly groupSpans: number;
-  readonly groupBytes: number;
+  readonly maxGroupSpans: number;
+  readonly maxGroupBytes: number;
 }
 
-/** Throws `DamagedError` for a damaged piece. */
-export async function* rowGroupsOf(
-  pieces: AsyncIterable<Piece>,
-  { groupSpans, groupBytes }: RowGroupOptions,
+/** Throws `CorruptionError` for a corrupt block. */
+export async function* buildRowGroups(
+  batches: AsyncIterable<SpanBatch>,
+  { maxGroupSpans, maxGroupBytes }: RowGroupOptions,
 ): AsyncGenerator<RowGroup, void, undefined> {
   const fields = new SpanFields();
-  let group = new GroupBuilder(fields);
-  for await (const piece of pieces) {
-    let numbers: number[] = [];
-    for (const { raw, start, end, scope, scopes } of piece) {
-      numbers[scope] ??= group.scopeNumber(getScope(scopes, scope));
-      group.add(raw, start, end, numbers[scope]);
-      if (group.length < groupSpans && group.bytes < groupBytes) continue;
+  let group = new RowGroupBuilder(fields);
+  for await (const batch of batches) {
+    let scopeIndexes: number[] = [];
+    for (const { raw, start, end, scope, scopes } of batch) {
+      scopeIndexes[scope] ??= group.internScope(getScope(scopes, scope));
+      group.add(raw, start, end, scopeIndexes[scope]);
+      if (group.length < maxGroupSpans && group.bytes < maxGroupBytes) continue;
       yield group.finish();
-      group = new GroupBuilder(fields);
-      numbers = [];
+      group = new RowGroupBuilder(fields);
+      scopeIndexes = [];
     }
   }
   if (group.length > 0) yield group.finish();
 }
 
-export interface BlockOptions {
+export interface BlockSpanOptions {
   readonly codec: Codec;
-  /** Which traces are meant; null: all. */
-  readonly takes: ((trace: Fingerprint) => boolean) | null;
+  /** Selects the traces to read. Null selects all. */
+  readonly includesTrace: ((trace: Fingerprint) => boolean) | null;
 }
 
-export async function* spansOfBlocks(
+export async function* readSpanBatches(
   blocks: AsyncIterable<Uint8Array>,
-  options: BlockOptions,
-): AsyncGenerator<Piece, void, undefined> {
-  for await (const payload of blocks) yield spansOfBlock(payload, options);
+  options: BlockSpanOptions,
+): AsyncGenerator<SpanBatch, void, undefined> {
+  for await (const payload of blocks) yield readBlockSpans(payload, options);
 }
 
-type RawSpans = Pick<SliceRange, 'raw' | 'start' | 'end'>;
+type SliceBytes = Pick<SliceRange, 'raw' | 'start' | 'end'>;
 
-/** A copy, which does not keep the traces beside it in memory. */
-const alone = ({ raw, start, end }: RawSpans): RawSpans => ({
+/** Copies a slice, so that it does not keep the neighboring traces in memory. */
+const copySlice = ({ raw, start, end }: SliceBytes): SliceBytes => ({
   raw: raw.slice(start, end),
   start: 0,
   end: end - start,
 });
 
-function* spansOfBlock(payload: Uint8Array, { codec, takes }: BlockOptions): Generator<PlacedSpan, void, undefined> {
+function* readBlockSpans(
+  payload: Uint8Array,
+  { codec, includesTrace }: BlockSpanOptions,
+): Generator<RawSpan, void, undefined> {
   for (const { fingerprint, scopes, ...slice } of new BlockReader(payload, codec).slices()) {
-    if (takes?.(fingerprint) === false) continue;
-    const { raw, start, end } = takes === null ? slice : alone(slice);
+    if (includesTrace?.(fingerprint) === false) continue;
+    const { raw, start, end } = includesTrace === null ? slice : copySlice(slice);
     const cursor = new SpanCursor(raw, start, end);
     while (cursor.next()) yield { raw, start: cursor.start, end: cursor.end, scope: cursor.scope, scopes };
   }

@@ -1,53 +1,53 @@
-/** The columns that say where spans come from: each span repeats those of its scope and resource. */
+/** The resource and scope columns. Each span row repeats the values of its scope and resource. */
 import { readScope } from '../../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import type { Scope } from '../../../store/blocks/scope-table.ts';
-import { AttributeColumn, TextColumn } from './text-column.ts';
+import { AttributeColumn, StringColumn } from './string-column.ts';
 
 type Attribute = readonly [key: Buffer, value: Buffer];
 
-/** A scope as the columns have it. */
-export interface ReadableScope {
+/** A scope and its resource, in the representation that the columns use. */
+export interface DecodedScope {
   readonly service: Buffer;
   readonly resource: readonly Attribute[];
   readonly name: Buffer;
   readonly version: Buffer;
   readonly attributes: readonly Attribute[];
-  /** All fields of ResourceSpans and of ScopeSpans that stand around the spans, as they were sent. */
+  /** The raw bytes of all ResourceSpans and ScopeSpans fields other than the spans, exactly as they were sent. */
   readonly resourceBytes: Uint8Array;
   readonly scopeBytes: Uint8Array;
 }
 
-export function readableScope(bytes: Scope): ReadableScope {
+export function decodeScope(bytes: Scope): DecodedScope {
   const { resource, scope } = readScope(bytes);
-  const attributes = (given: typeof scope.attributes): readonly Attribute[] =>
-    given.map(([key, value]) => [Buffer.from(key), Buffer.from(formatAttributeValue(value))]);
+  const encodeAttributes = (pairs: typeof scope.attributes): readonly Attribute[] =>
+    pairs.map(([key, value]) => [Buffer.from(key), Buffer.from(formatAttributeValue(value))]);
   return {
     service: Buffer.from(resource.serviceName),
-    resource: attributes(resource.attributes),
+    resource: encodeAttributes(resource.attributes),
     name: Buffer.from(scope.name),
     version: Buffer.from(scope.version),
-    attributes: attributes(scope.attributes),
+    attributes: encodeAttributes(scope.attributes),
     ...bytes,
   };
 }
 
 export class ScopeColumns {
-  readonly service = new TextColumn();
+  readonly service = new StringColumn();
   readonly resource = new AttributeColumn();
-  readonly name = new TextColumn();
-  readonly version = new TextColumn();
-  readonly resourceBytes = new TextColumn();
-  readonly scopeBytes = new TextColumn();
+  readonly name = new StringColumn();
+  readonly version = new StringColumn();
+  readonly resourceBytes = new StringColumn();
+  readonly scopeBytes = new StringColumn();
 
-  add(scope: ReadableScope): void {
+  add(scope: DecodedScope): void {
     for (const name of ['service', 'name', 'version', 'resourceBytes', 'scopeBytes'] as const)
-      this[name].copy(scope[name], 0, scope[name].length);
+      this[name].addBytes(scope[name], 0, scope[name].length);
     for (const [key, value] of scope.resource) {
-      this.resource.keys.copy(key, 0, key.length);
-      this.resource.values.copy(value, 0, value.length);
+      this.resource.keys.addBytes(key, 0, key.length);
+      this.resource.values.addBytes(value, 0, value.length);
     }
-    this.resource.end();
+    this.resource.endRow();
   }
 
   clear(): void {

@@ -1,26 +1,27 @@
 /**
- * The readable columns of some spans, as a file of the archive has them. They are filled from the bytes of spans
- * (span-reader.ts), or from a file (stored-spans.ts). `rebuildSpan` (span-form.ts) makes the bytes from them again.
+ * The queryable columns for a batch of spans, as stored in an archive file. They are filled from encoded spans
+ * (span-reader.ts) or from a file (stored-spans.ts). `SpanRebuilder` (span-form.ts) reconstructs the encoded spans from
+ * them.
  */
 import { nsPerUs } from '../../../common/units.ts';
-import { AttributeColumn, ListOffsets, TextColumn } from './text-column.ts';
+import { AttributeColumn, ListOffsets, StringColumn } from './string-column.ts';
 
 export const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Producer', 'Consumer'];
 export const statusNames = ['Unset', 'Ok', 'Error'];
 
-/** The longest duration that a signed number of 64 bits can hold. */
-const durationMax = 2n ** 63n - 1n;
+/** The longest duration that fits in a signed 64-bit integer. */
+const maxDurationNs = 2n ** 63n - 1n;
 
-/** Times in ns, unsigned. */
+/** A column of unsigned nanosecond values. */
 class TimeColumn {
   times = new BigUint64Array(256);
   length = 0;
 
   add(ns: bigint): void {
     if (this.length === this.times.length) {
-      const next = new BigUint64Array(2 * this.length);
-      next.set(this.times);
-      this.times = next;
+      const grown = new BigUint64Array(2 * this.length);
+      grown.set(this.times);
+      this.times = grown;
     }
     this.times[this.length] = ns;
     this.length += 1;
@@ -30,40 +31,40 @@ class TimeColumn {
     this.length = 0;
   }
 
-  /** Spark refuses nanoseconds. */
+  /** The values in microseconds, because Spark rejects nanoseconds. */
   get micros(): BigInt64Array<ArrayBuffer> {
     return BigInt64Array.from(this.times.subarray(0, this.length), (ns) => ns / nsPerUs);
   }
 
-  /** What `micros` lacks. */
+  /** The sub-microsecond remainders that `micros` drops. */
   get nanos(): Int32Array<ArrayBuffer> {
     return Int32Array.from(this.times.subarray(0, this.length), (ns) => Number(ns % nsPerUs));
   }
 }
 
 export class SpanColumns {
-  readonly traceId = new TextColumn();
-  readonly spanId = new TextColumn();
-  readonly parentSpanId = new TextColumn();
-  readonly traceState = new TextColumn();
-  readonly name = new TextColumn();
-  readonly kind = new TextColumn();
-  readonly statusCode = new TextColumn();
-  readonly statusMessage = new TextColumn();
+  readonly traceId = new StringColumn();
+  readonly spanId = new StringColumn();
+  readonly parentSpanId = new StringColumn();
+  readonly traceState = new StringColumn();
+  readonly name = new StringColumn();
+  readonly kind = new StringColumn();
+  readonly statusCode = new StringColumn();
+  readonly statusMessage = new StringColumn();
   readonly attributes = new AttributeColumn();
   readonly start = new TimeColumn();
-  /** In ns. 0 if the span ends before it starts. */
+  /** In nanoseconds. 0 if the span ends before it starts. */
   readonly duration = new TimeColumn();
 
   readonly events = new ListOffsets();
   readonly eventTime = new TimeColumn();
-  readonly eventName = new TextColumn();
+  readonly eventName = new StringColumn();
   readonly eventAttributes = new AttributeColumn();
 
   readonly links = new ListOffsets();
-  readonly linkTraceId = new TextColumn();
-  readonly linkSpanId = new TextColumn();
-  readonly linkTraceState = new TextColumn();
+  readonly linkTraceId = new StringColumn();
+  readonly linkSpanId = new StringColumn();
+  readonly linkTraceState = new StringColumn();
   readonly linkAttributes = new AttributeColumn();
 
   get length(): number {
@@ -73,16 +74,17 @@ export class SpanColumns {
   addTimes(startNs: bigint, endNs: bigint): void {
     this.start.add(startNs);
     const duration = endNs > startNs ? endNs - startNs : 0n;
-    this.duration.add(duration > durationMax ? durationMax : duration);
+    this.duration.add(duration > maxDurationNs ? maxDurationNs : duration);
   }
 
   clear(): void {
     for (const column of Object.values(this) as { clear(): void }[]) column.clear();
   }
 
-  /** Replaces what is not UTF-8 in all texts that clients choose. */
-  makeUtf8(): void {
-    const texts = [this.traceState, this.name, this.statusMessage, this.eventName, this.linkTraceState];
-    for (const column of [...texts, this.attributes, this.eventAttributes, this.linkAttributes]) column.makeUtf8();
+  /** Replaces invalid UTF-8 in all client-supplied strings. */
+  sanitizeUtf8(): void {
+    const stringColumns = [this.traceState, this.name, this.statusMessage, this.eventName, this.linkTraceState];
+    for (const column of [...stringColumns, this.attributes, this.eventAttributes, this.linkAttributes])
+      column.sanitizeUtf8();
   }
 }

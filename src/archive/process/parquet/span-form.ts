@@ -1,172 +1,176 @@
 /**
- * The form of a span: in which order its client wrote the fields, and the types of its attributes. With the form, the readable
- * columns give back the very bytes that the client sent. A client has a few forms, so they take next to no space.
+ * A span's *form* describes its protobuf encoding: the order in which the client wrote the fields, and the types of its
+ * attributes. Given the form, the exact bytes that the client sent can be rebuilt from the queryable columns. A client
+ * uses only a few forms, so they take almost no space.
  *
  *   1 2 4 5 6 7 8 9sssi 15mc 16=257
  *
- * Each word is a field of `Span` in OTLP. After 9 comes a letter for each attribute: its value is a text (s), an integer (i),
- * a double (d) or true or false (b). In upper case, the value stands before the key, as the Collector writes it. After 15 come the
- * message (m) and the code (c). What no column has follows `=`.
+ * Each token is a field number of the OTLP `Span` message. Field 9 is followed by one letter per attribute for its
+ * type: string (s), integer (i), double (d) or boolean (b). An uppercase letter means that the value precedes the key,
+ * as the Collector writes it. Field 15 is followed by letters for the status message (m) and code (c). A value that has
+ * no column follows `=`.
  */
 import { putFieldHeader, putVarint, bytesFieldSize, varintSize } from '../../../otlp/wire.ts';
 import type { SpanColumns } from './span-columns.ts';
 import { kindNames, statusNames } from './span-columns.ts';
-import type { TextColumn } from './text-column.ts';
+import type { StringColumn } from './string-column.ts';
 
-/** Letters of the types of attribute values, as codes of their characters. */
-export const letters = { text: 0x73, integer: 0x69, double: 0x64, bool: 0x62 } as const;
-/** Added to a letter if the value stands before the key. */
-export const valueFirst = -0x20;
+/** The character codes of the letters for attribute types. */
+export const typeLetters = { string: 0x73, integer: 0x69, double: 0x64, bool: 0x62 } as const;
+/** Added to a letter, making it uppercase, if the value precedes the key. */
+export const valueFirstOffset = -0x20;
 
-interface Step {
+interface FormField {
   readonly field: number;
-  /** Codes of the letters after the field. */
+  /** The character codes of the letters after the field number. */
   readonly letters: Uint8Array;
   readonly value: number;
 }
 
-const plans = new Map<string, readonly Step[]>();
-/** Clients could send ever new forms. */
-const plansMax = 10_000;
+const parsedForms = new Map<string, readonly FormField[]>();
+/** The cache is bounded, because clients can send any number of distinct forms. */
+const maxCachedForms = 10_000;
 
-function planOf(form: string): readonly Step[] {
-  const known = plans.get(form);
-  if (known !== undefined) return known;
-  const plan = form.split(' ').map((word) => {
-    const [, field, types = '', value] = /^(\d+)([a-zA-Z]*)(?:=(\d+))?$/.exec(word) ?? [];
+function parseForm(form: string): readonly FormField[] {
+  const cached = parsedForms.get(form);
+  if (cached !== undefined) return cached;
+  const fields = form.split(' ').map((token) => {
+    const [, field, types = '', value] = /^(\d+)([a-zA-Z]*)(?:=(\d+))?$/.exec(token) ?? [];
     return { field: Number(field), letters: Buffer.from(types, 'latin1'), value: Number(value ?? 0) };
   });
-  if (plans.size >= plansMax) plans.clear();
-  plans.set(form, plan);
-  return plan;
+  if (parsedForms.size >= maxCachedForms) parsedForms.clear();
+  parsedForms.set(form, fields);
+  return fields;
 }
 
-/** Writes spans from their columns. The buffer is used again for the next span. */
+/** Encodes spans from their columns, into a buffer that is reused for each span. */
 export class SpanRebuilder {
   #out = Buffer.allocUnsafeSlow(65_536);
   #view = new DataView(this.#out.buffer);
-  #at = 0;
+  #offset = 0;
 
-  /** The bytes of the span in row `row`. They are valid until the next call. */
+  /** Returns the encoded span in `row`. The result is valid only until the next call. */
   rebuild(form: string, columns: SpanColumns, row: number): Buffer {
-    this.#makeRoom(columns, row);
-    this.#at = 0;
+    this.#reserve(columns, row);
+    this.#offset = 0;
     let attribute = columns.attributes.lists.offsets[row] as number;
-    for (const step of planOf(form)) {
-      if (step.field === 9) {
-        for (const letter of step.letters) {
-          this.#attribute(columns, attribute, letter);
+    for (const formField of parseForm(form)) {
+      if (formField.field === 9) {
+        for (const letter of formField.letters) {
+          this.#writeAttribute(columns, attribute, letter);
           attribute += 1;
         }
-      } else this.#field(step, columns, row);
+      } else this.#writeField(formField, columns, row);
     }
-    return this.#out.subarray(0, this.#at);
+    return this.#out.subarray(0, this.#offset);
   }
 
-  #field({ field, letters: parts, value }: Step, columns: SpanColumns, row: number): void {
+  #writeField({ field, letters: statusLetters, value }: FormField, columns: SpanColumns, row: number): void {
     switch (field) {
       case 1:
-        return this.#hex(field, columns.traceId, row);
+        return this.#writeId(field, columns.traceId, row);
       case 2:
-        return this.#hex(field, columns.spanId, row);
+        return this.#writeId(field, columns.spanId, row);
       case 3:
-        return this.#text(field, columns.traceState, row);
+        return this.#writeString(field, columns.traceState, row);
       case 4:
-        return this.#hex(field, columns.parentSpanId, row);
+        return this.#writeId(field, columns.parentSpanId, row);
       case 5:
-        return this.#text(field, columns.name, row);
+        return this.#writeString(field, columns.name, row);
       case 6:
-        return this.#number(field, numberOf(kindNames, columns.kind, row));
+        return this.#writeVarint(field, parseEnum(kindNames, columns.kind, row));
       case 7:
-        return this.#time(field, columns.start.times[row] as bigint);
+        return this.#writeTime(field, columns.start.times[row] as bigint);
       case 8:
-        return this.#time(field, (columns.start.times[row] as bigint) + (columns.duration.times[row] as bigint));
+        return this.#writeTime(field, (columns.start.times[row] as bigint) + (columns.duration.times[row] as bigint));
       case 15:
-        return this.#status(parts, columns, row);
+        return this.#writeStatus(statusLetters, columns, row);
       case 16:
-        this.#at = putVarint(this.#out, this.#at, 8 * field + 5);
-        this.#at = this.#out.writeUInt32LE(value, this.#at);
+        this.#offset = putVarint(this.#out, this.#offset, 8 * field + 5);
+        this.#offset = this.#out.writeUInt32LE(value, this.#offset);
         return undefined;
       default:
-        return this.#number(field, value);
+        return this.#writeVarint(field, value);
     }
   }
 
-  #status(parts: Uint8Array, columns: SpanColumns, row: number): void {
-    const code = numberOf(statusNames, columns.statusCode, row);
+  #writeStatus(statusLetters: Uint8Array, columns: SpanColumns, row: number): void {
+    const code = parseEnum(statusNames, columns.statusCode, row);
     let length = 0;
-    for (const part of parts)
-      length += part === messageLetter ? bytesFieldSize(2, sizeAt(columns.statusMessage, row)) : 1 + varintSize(code);
-    this.#at = putFieldHeader(this.#out, this.#at, 15, length);
-    for (const part of parts) {
-      if (part === messageLetter) this.#text(2, columns.statusMessage, row);
-      else this.#number(3, code);
+    for (const letter of statusLetters)
+      length +=
+        letter === messageLetter ? bytesFieldSize(2, getValueLength(columns.statusMessage, row)) : 1 + varintSize(code);
+    this.#offset = putFieldHeader(this.#out, this.#offset, 15, length);
+    for (const letter of statusLetters) {
+      if (letter === messageLetter) this.#writeString(2, columns.statusMessage, row);
+      else this.#writeVarint(3, code);
     }
   }
 
-  #attribute({ attributes: { keys, values } }: SpanColumns, row: number, letter: number): void {
-    const isValueFirst = letter < letters.bool;
-    const type = isValueFirst ? letter - valueFirst : letter;
-    const integer = type === letters.integer ? integerAt(values, row) : 0;
+  #writeAttribute({ attributes: { keys, values } }: SpanColumns, row: number, letter: number): void {
+    const isValueFirst = letter < typeLetters.bool;
+    const type = isValueFirst ? letter - valueFirstOffset : letter;
+    const integer = type === typeLetters.integer ? parseInteger(values, row) : 0;
     const valueSize =
-      type === letters.text
-        ? bytesFieldSize(1, sizeAt(values, row))
-        : type === letters.integer
+      type === typeLetters.string
+        ? bytesFieldSize(1, getValueLength(values, row))
+        : type === typeLetters.integer
           ? 1 + varintSize(integer)
-          : type === letters.bool
+          : type === typeLetters.bool
             ? 2
             : 9;
-    this.#at = putFieldHeader(
+    this.#offset = putFieldHeader(
       this.#out,
-      this.#at,
+      this.#offset,
       9,
-      bytesFieldSize(1, sizeAt(keys, row)) + bytesFieldSize(2, valueSize),
+      bytesFieldSize(1, getValueLength(keys, row)) + bytesFieldSize(2, valueSize),
     );
-    if (!isValueFirst) this.#text(1, keys, row);
-    this.#at = putFieldHeader(this.#out, this.#at, 2, valueSize);
-    if (type === letters.text) this.#text(1, values, row);
-    else if (type === letters.integer) this.#number(3, integer);
-    else if (type === letters.bool) this.#number(2, values.data[values.offsets[row] as number] === 0x74 ? 1 : 0);
+    if (!isValueFirst) this.#writeString(1, keys, row);
+    this.#offset = putFieldHeader(this.#out, this.#offset, 2, valueSize);
+    if (type === typeLetters.string) this.#writeString(1, values, row);
+    else if (type === typeLetters.integer) this.#writeVarint(3, integer);
+    else if (type === typeLetters.bool)
+      this.#writeVarint(2, values.data[values.offsets[row] as number] === 0x74 ? 1 : 0);
     else {
-      this.#out[this.#at] = 0x21;
-      this.#at = this.#out.writeDoubleLE(Number(values.at(row).toString('latin1')), this.#at + 1);
+      this.#out[this.#offset] = 0x21;
+      this.#offset = this.#out.writeDoubleLE(Number(values.at(row).toString('latin1')), this.#offset + 1);
     }
-    if (isValueFirst) this.#text(1, keys, row);
+    if (isValueFirst) this.#writeString(1, keys, row);
   }
 
-  #text(field: number, { data, offsets }: TextColumn, row: number): void {
+  #writeString(field: number, { data, offsets }: StringColumn, row: number): void {
     const start = offsets[row] as number;
     const length = (offsets[row + 1] as number) - start;
-    const at = putFieldHeader(this.#out, this.#at, field, length);
-    if (length < 48) for (let n = 0; n < length; n += 1) this.#out[at + n] = data[start + n] as number;
-    else data.copy(this.#out, at, start, start + length);
-    this.#at = at + length;
+    const offset = putFieldHeader(this.#out, this.#offset, field, length);
+    if (length < 48) for (let n = 0; n < length; n += 1) this.#out[offset + n] = data[start + n] as number;
+    else data.copy(this.#out, offset, start, start + length);
+    this.#offset = offset + length;
   }
 
-  #hex(field: number, { data, offsets }: TextColumn, row: number): void {
+  #writeId(field: number, { data, offsets }: StringColumn, row: number): void {
     const end = offsets[row + 1] as number;
     let from = offsets[row] as number;
-    this.#at = putFieldHeader(this.#out, this.#at, field, (end - from) / 2);
+    this.#offset = putFieldHeader(this.#out, this.#offset, field, (end - from) / 2);
     for (; from < end; from += 2) {
-      this.#out[this.#at] = (digitOf(data[from] as number) << 4) | digitOf(data[from + 1] as number);
-      this.#at += 1;
+      this.#out[this.#offset] = (parseHexDigit(data[from] as number) << 4) | parseHexDigit(data[from + 1] as number);
+      this.#offset += 1;
     }
   }
 
-  #number(field: number, value: number): void {
-    this.#at = putVarint(this.#out, putVarint(this.#out, this.#at, 8 * field), value);
+  #writeVarint(field: number, value: number): void {
+    this.#offset = putVarint(this.#out, putVarint(this.#out, this.#offset, 8 * field), value);
   }
 
-  #time(field: number, ns: bigint): void {
-    this.#out[this.#at] = 8 * field + 1;
-    this.#view.setBigUint64(this.#at + 1, ns, true);
-    this.#at += 9;
+  #writeTime(field: number, ns: bigint): void {
+    this.#out[this.#offset] = 8 * field + 1;
+    this.#view.setBigUint64(this.#offset + 1, ns, true);
+    this.#offset += 9;
   }
 
-  /** No field takes more than 20 bytes beside its texts. */
-  #makeRoom({ attributes, traceState, name, statusMessage }: SpanColumns, row: number): void {
+  /** Grows the buffer to fit the span. No field needs more than 20 bytes in addition to its strings. */
+  #reserve({ attributes, traceState, name, statusMessage }: SpanColumns, row: number): void {
     const [first, end] = [attributes.lists.offsets[row] as number, attributes.lists.offsets[row + 1] as number];
-    let bytes = 1024 + sizeAt(traceState, row) + sizeAt(name, row) + sizeAt(statusMessage, row);
+    let bytes = 1024 + getValueLength(traceState, row) + getValueLength(name, row) + getValueLength(statusMessage, row);
     for (const { offsets } of [attributes.keys, attributes.values])
       bytes += (offsets[end] as number) - (offsets[first] as number) + 20 * (end - first);
     if (bytes <= this.#out.length) return;
@@ -177,24 +181,27 @@ export class SpanRebuilder {
 
 const messageLetter = 0x6d;
 
-const sizeAt = ({ offsets }: TextColumn, row: number): number =>
+const getValueLength = ({ offsets }: StringColumn, row: number): number =>
   (offsets[row + 1] as number) - (offsets[row] as number);
 
-const digitOf = (character: number): number => (character < 0x3a ? character - 0x30 : character - 0x57);
+const parseHexDigit = (character: number): number => (character < 0x3a ? character - 0x30 : character - 0x57);
 
-/** The number of the name in this row. An unknown name is 0: then the bytes differ, and the file has them. */
-function numberOf(names: readonly string[], { data, offsets }: TextColumn, row: number): number {
+/**
+ * Returns the index of the enum name in this row. An unknown name gives 0; the rebuilt bytes then differ, so the file
+ * stores the raw span.
+ */
+function parseEnum(names: readonly string[], { data, offsets }: StringColumn, row: number): number {
   const start = offsets[row] as number;
   const length = (offsets[row + 1] as number) - start;
-  // The first letters of all names differ, but for Client and Consumer, whose lengths do.
-  const found = names.findIndex((name) => name.length === length && name.charCodeAt(0) === data[start]);
-  return Math.max(0, found);
+  // The first letter identifies every name except Client and Consumer, which differ in length.
+  const index = names.findIndex((name) => name.length === length && name.charCodeAt(0) === data[start]);
+  return Math.max(0, index);
 }
 
-/** An integer from 0 to 2^53. */
-function integerAt({ data, offsets }: TextColumn, row: number): number {
+/** Parses a decimal integer between 0 and 2^53. */
+function parseInteger({ data, offsets }: StringColumn, row: number): number {
   let value = 0;
-  for (let at = offsets[row] as number; at < (offsets[row + 1] as number); at += 1)
-    value = value * 10 + (data[at] as number) - 0x30;
+  for (let i = offsets[row] as number; i < (offsets[row + 1] as number); i += 1)
+    value = value * 10 + (data[i] as number) - 0x30;
   return value;
 }

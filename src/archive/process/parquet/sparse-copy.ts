@@ -1,6 +1,6 @@
 /**
- * Copies of a Parquet file some columns and the end, to the places where they stand in the file. All else is a hole. So DuckDB needs neither
- * the whole file nor an extension that reads buckets.
+ * Makes a sparse local copy of a Parquet file, with only the required columns and the footer at their original offsets.
+ * DuckDB then needs neither the whole file nor an extension for reading buckets.
  */
 import { open } from 'node:fs/promises';
 import { parquetMetadataAsync } from 'hyparquet';
@@ -11,11 +11,11 @@ import type { FileBytes } from './read-trace.ts';
 
 type Range = readonly [start: number, end: number];
 
-/** Ranges with less between them are read as one, because each read takes long. */
-const gapMax = blockBytes;
-const readBytesMax = 8 * MiB;
-/** Parquet files begin with these bytes. */
-const magic: Range = [0, 4];
+/** Ranges with a smaller gap are coalesced, because each read has high latency. */
+const maxGapBytes = blockBytes;
+const maxReadBytes = 8 * MiB;
+/** The magic number at the start of every Parquet file. */
+const magicRange: Range = [0, 4];
 
 export interface SparseCopyOptions {
   readonly isNeeded: (column: string) => boolean;
@@ -38,17 +38,17 @@ export async function copySparsely(
   );
   const dataEnd = Math.max(...chunks.map(({ range: [, end] }) => end));
   const needed = chunks.filter(({ column }) => isNeeded(column)).map(({ range }) => range);
-  // Errors of the source are not errors of this node's disk.
+  // Only local writes are wrapped, so that read errors of the source are not reported as errors of this node's disk.
   const file = await withDiskErrors(path, () => open(path, 'wx'));
   try {
     await withDiskErrors(path, () => file.truncate(source.byteLength));
-    for (const [from, to] of joined([magic, ...needed, [dataEnd, source.byteLength]]))
-      for (let at = from; at < to; at += readBytesMax) {
+    for (const [from, to] of coalesceRanges([magicRange, ...needed, [dataEnd, source.byteLength]]))
+      for (let offset = from; offset < to; offset += maxReadBytes) {
         signal.throwIfAborted();
-        const bytes = new Uint8Array(await source.slice(at, Math.min(to, at + readBytesMax)));
+        const bytes = new Uint8Array(await source.slice(offset, Math.min(to, offset + maxReadBytes)));
         await withDiskErrors(path, async () => {
-          for (let done = 0; done < bytes.length;)
-            done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
+          for (let written = 0; written < bytes.length;)
+            written += (await file.write(bytes, written, bytes.length - written, offset + written)).bytesWritten;
         });
       }
   } finally {
@@ -56,12 +56,12 @@ export async function copySparsely(
   }
 }
 
-function joined(ranges: readonly Range[]): Range[] {
-  const all: [start: number, end: number][] = [];
+function coalesceRanges(ranges: readonly Range[]): Range[] {
+  const merged: [start: number, end: number][] = [];
   for (const [start, end] of ranges.toSorted(([a], [b]) => a - b)) {
-    const last = all.at(-1);
-    if (last === undefined || start - last[1] > gapMax) all.push([start, end]);
+    const last = merged.at(-1);
+    if (last === undefined || start - last[1] > maxGapBytes) merged.push([start, end]);
     else last[1] = Math.max(last[1], end);
   }
-  return all;
+  return merged;
 }

@@ -3,9 +3,9 @@
  * a size limit, or at the end of the hour in which its spans were stored.
  */
 import { parseFileRange } from '../../../archive/file-name.ts';
-import { claimPlace, markerOf, placeAt } from '../../../archive/process/object-store/open-place.ts';
-import type { ObjectStore } from '../../../archive/process/object-store/place.ts';
-import { writeFiles } from '../../../archive/process/range-writer.ts';
+import { claimStore, readMarker, openObjectStore } from '../../../archive/process/object-store/store-ownership.ts';
+import type { ObjectStore } from '../../../archive/process/object-store/object-store.ts';
+import { writeRangeFiles } from '../../../archive/process/range-writer.ts';
 import { hourMs, MiB } from '../../../common/units.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
@@ -22,10 +22,10 @@ const formatCount = (number: number, noun: string): string =>
   `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;
 
 export async function addNewSpans(url: string, to: string): Promise<void> {
-  const store = placeAt(to);
+  const store = openObjectStore(to);
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.on(signal, () => {
-      store.abandon();
+      store.removeTempFilesSync();
       process.stderr.write('Interrupted. The archive has whole files only. The next run goes on after them.\n');
       process.exit(130);
     });
@@ -65,7 +65,7 @@ async function findResumeIndex(url: string, store: ObjectStore): Promise<LogInde
   // Start the iterator and stop it, or the request would stay open.
   for await (const _ of entries) break;
   const end = await findLastArchivedIndex(store);
-  await claimPlace(store, { cluster: base.clusterId, writer: 'command', isNew: end === null });
+  await claimStore(store, { cluster: base.clusterId, writer: 'command', isNew: end === null });
   if (end === null || end >= base.position.index) return end;
   process.stderr.write(
     `Warning: ${store.name} lacks the spans of the entries ${end + 1} to ${base.position.index}, stored until ${new Date(base.timeMs).toISOString()}. They expired before this run. Run this command more often than --retention.\n`,
@@ -76,7 +76,7 @@ async function findResumeIndex(url: string, store: ObjectStore): Promise<LogInde
 
 /** Returns the index of the last archived log entry, or null if the archive is empty. */
 async function findLastArchivedIndex(store: ObjectStore): Promise<LogIndex | null> {
-  const marker = await markerOf(store);
+  const marker = await readMarker(store);
   if (marker === null) return null;
   const epoch = getClusterEpoch(marker.cluster);
   let end: LogIndex | null = null;
@@ -112,7 +112,7 @@ async function addArchiveFile(url: string, store: ObjectStore, after: LogIndex |
     }
   }
   const range = { epoch: getClusterEpoch(base.clusterId), keep: [], first: null, last: null, cleanTo: asIndex(0) };
-  const [file = null] = await writeFiles(store, realCodec, { ...range, entries: readFileEntries });
+  const [file = null] = await writeRangeFiles(store, realCodec, { ...range, entries: readFileEntries });
   return {
     file,
     last,

@@ -3,7 +3,7 @@
  * contacting a node.
  */
 import { readFile } from 'node:fs/promises';
-import { type CheckpointAt, checkpointsIn } from '../../../archive/proofs/checkpoint.ts';
+import { type NumberedCheckpoint, parseCheckpoints } from '../../../archive/proofs/checkpoint.ts';
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../../../config/command-flags.ts';
@@ -34,7 +34,7 @@ export const proofVerify = defineCommand({
   run: async ({ checkpoint: path }, argv) => {
     const file = String(argv['proof']);
     const proofs = await readAndDecode(file, decodeProofs);
-    const checkpoints = await readAndDecode(path, checkpointsIn);
+    const checkpoints = await readAndDecode(path, parseCheckpoints);
     let parts: readonly ProvenPart[];
     try {
       parts = verifyProofs(proofs, checkpoints);
@@ -68,7 +68,7 @@ export const proofVerify = defineCommand({
   },
 });
 
-function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly CheckpointAt[]): string {
+function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly NumberedCheckpoint[]): string {
   const distinct = countDistinctSpans(proven);
   const listed = proven.flatMap(({ scopes }) => scopes.flatMap(({ spans }) => spans)).length;
   const absent = new Set(checkpoints.map(({ epoch }) => epoch)).difference(

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
+import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { errorResponse, MockBucket } from './mock-bucket.ts';
 import { MockIdentity } from './mock-identity.ts';
@@ -37,10 +37,10 @@ function file(name: string, content: string): string {
   return join(directory, name);
 }
 
-const open = (variables: NodeJS.ProcessEnv): Promise<BucketPlace> =>
+const open = (variables: NodeJS.ProcessEnv): Promise<BucketStore> =>
   bucket.listen(directory, { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined, ...variables });
-const use = (place: BucketPlace): Promise<unknown> => place.read('key', 0, 1);
-const errorOfUse = (place: BucketPlace): Promise<string> => use(place).then(() => 'no error', String);
+const use = (place: BucketStore): Promise<unknown> => place.read('key', 0, 1);
+const errorOfUse = (place: BucketStore): Promise<string> => use(place).then(() => 'no error', String);
 
 const role = 'arn:aws:iam::111122223333:role/quorate';
 const baseProfile = '[profile base]\naws_access_key_id = BASE\naws_secret_access_key = base-secret\n';

@@ -47,11 +47,11 @@ test.for<[NodeJS.ProcessEnv, string, string]>([
     'http://s3.example.com/traces/',
   ],
 ])('%j with the profile %j addresses %s', async ([variables, config, base]) => {
-  expect((await resolve(variables, config)).base).toBe(base);
+  expect((await resolve(variables, config)).baseUrl).toBe(base);
 });
 
 test('a bucket with a dot uses the path style on AWS', async () => {
-  expect((await resolve({}, '', 'my.traces')).base).toBe('https://s3.us-east-1.amazonaws.com/my.traces/');
+  expect((await resolve({}, '', 'my.traces')).baseUrl).toBe('https://s3.us-east-1.amazonaws.com/my.traces/');
 });
 
 test.for<[NodeJS.ProcessEnv, RegExp]>([

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
+import { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 
 interface Version {
   readonly key: string;
@@ -72,9 +72,9 @@ export class MockBucket {
   }
 
   /** `variables` replace the default ones; undefined removes one. */
-  async listen(scratch: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketPlace> {
+  async listen(scratch: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketStore> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
-    return new BucketPlace(location, scratch, {
+    return new BucketStore(location, scratch, {
       AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
       AWS_ACCESS_KEY_ID: 'key',
       AWS_SECRET_ACCESS_KEY: 'secret',

@@ -1,7 +1,7 @@
 /** Expiry and deletion erase the old versions of a file in a versioned bucket, or report that they could not. */
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { filterKey, spansKey } from '../../../../src/archive/file-name.ts';
-import type { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
+import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { removeFiles } from '../../../../src/archive/process/remove-files.ts';
 import { VerifiedFiles } from '../../../../src/archive/process/object-store/verified-files.ts';
 import type { ArchivedFile } from '../../../../src/store/log/archive-record.ts';
@@ -11,7 +11,7 @@ import { errorResponse, MockBucket, type MockRequest, type MockResponse } from '
 const scratch = directoryForTest('old-versions', afterAll);
 
 /** The files `a`, `a-c1` and `b`, with two versions of each object. */
-async function filledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket: MockBucket; place: BucketPlace }> {
+async function filledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket: MockBucket; place: BucketStore }> {
   const bucket = new MockBucket(format);
   onTestFinished(() => bucket.close());
   for (const name of ['a', 'a', 'a-c1', 'a-c1', 'b', 'b'])
@@ -19,7 +19,7 @@ async function filledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket: Mock
   return { bucket, place: await bucket.listen(scratch) };
 }
 
-const expire = (place: BucketPlace, ...names: string[]): Promise<string | null> =>
+const expire = (place: BucketStore, ...names: string[]): Promise<string | null> =>
   removeFiles(
     new VerifiedFiles(place),
     names.map((name) => ({ name }) as ArchivedFile),

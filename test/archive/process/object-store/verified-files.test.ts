@@ -6,13 +6,13 @@ import { type ArchiveEvent, type FileProblem, listSkippedFiles } from '../../../
 import { filterKey, spansKey, parseHeldTraceId } from '../../../../src/archive/file-name.ts';
 import { FilterReader } from '../../../../src/archive/filter-file.ts';
 import { blockBytes } from '../../../../src/archive/process/object-store/block-digests.ts';
-import type { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
-import { cleanFile } from '../../../../src/archive/process/clean-file.ts';
-import { DirectoryPlace } from '../../../../src/archive/process/object-store/directory-place.ts';
+import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
+import { purgeFile } from '../../../../src/archive/process/purge-file.ts';
+import { DirectoryStore } from '../../../../src/archive/process/object-store/directory-store.ts';
 import { FileReader } from '../../../../src/archive/process/file-reader.ts';
-import { writeFile, type WrittenFile } from '../../../../src/archive/process/parquet/file-writer.ts';
-import { copyTraces } from '../../../../src/archive/process/held-copies.ts';
-import { storeFile, writeFiles } from '../../../../src/archive/process/range-writer.ts';
+import { writeParquetFile, type WrittenFile } from '../../../../src/archive/process/parquet/file-writer.ts';
+import { copyHeldTraces } from '../../../../src/archive/process/held-copies.ts';
+import { storeFile, writeRangeFiles } from '../../../../src/archive/process/range-writer.ts';
 import { type RecordedObject, VerifiedFiles } from '../../../../src/archive/process/object-store/verified-files.ts';
 import { fullSha256 } from '../../../../src/platform/digest.ts';
 import { realCodec } from '../../../../src/platform/real/codec.ts';
@@ -36,7 +36,7 @@ const [first, second, third] = [2, 3, 4].map((spans) => smallExport(random, { sp
 ];
 const idOf = ({ traceId }: SmallExport): Buffer => Buffer.from(traceId, 'hex');
 const bucket = new MockBucket();
-let place: BucketPlace;
+let place: BucketStore;
 /** `file` has the first two traces, and `other` the third. */
 let file: ArchivedFile;
 let other: ArchivedFile;
@@ -47,7 +47,7 @@ async function write(index: number, traces: readonly SmallExport[]): Promise<Arc
   const payload = blockOf(Buffer.concat(traces.map(({ body }) => body)));
   const entry = { index: asIndex(index), kind: 'block', timeMs: 1_797_516_000_000, payload } as const;
   const range = { epoch: '687f40c2', first: entry.index, last: entry.index, keep: [], cleanTo: asIndex(0) };
-  const files = await writeFiles(place, realCodec, { ...range, proofs: true, entries: () => streamOf([entry]) });
+  const files = await writeRangeFiles(place, realCodec, { ...range, proofs: true, entries: () => streamOf([entry]) });
   return files[0] as ArchivedFile;
 }
 
@@ -66,7 +66,7 @@ beforeEach(() => {
 
 const open = (digestDirectory?: string): VerifiedFiles =>
   new VerifiedFiles(place, { listener: (event) => events.push(event), ...(digestDirectory && { digestDirectory }) });
-const readerOf = (files: VerifiedFiles): FileReader => new FileReader({ files, duckdb, scratch });
+const readerOf = (files: VerifiedFiles): FileReader => new FileReader({ files, duckdb, scratchDirectory: scratch });
 const reported = (): unknown[] => events.flatMap((event) => (event.kind === 'checked' ? (event.fault ?? []) : []));
 const stored = (key: string): Buffer => bucket.get(key) ?? Buffer.alloc(0);
 const flipped = (bytes: Buffer, at: number): Buffer =>
@@ -95,11 +95,11 @@ const damages: readonly { name: string; problem: FileProblem; apply: (key: strin
 ];
 
 const deleteFirst = (files: VerifiedFiles): Promise<readonly ArchivedFile[]> =>
-  cleanFile(files, { file, traceIds: idOf(first), cleanTo: asIndex(9) });
+  purgeFile(files, { file, traceIds: idOf(first), cleanTo: asIndex(9) });
 const lookUp = (files: VerifiedFiles): Promise<readonly Uint8Array[]> =>
   readerOf(files).readTrace(idOf(first), [{ file, groups: [0] }]);
 const copyHeld = (files: VerifiedFiles): Promise<readonly ArchivedFile[]> =>
-  copyTraces(files, realCodec, file, [first.traceId]);
+  copyHeldTraces(files, realCodec, file, [first.traceId]);
 const search = (files: VerifiedFiles): ReturnType<FileReader['findCandidates']> =>
   readerOf(files).findCandidates({
     files: [file, other],
@@ -133,7 +133,7 @@ describe.each(damages)('a Parquet file that $name', ({ problem, apply }) => {
   });
 
   test('may expire if its filter shows that it has no held trace', async () => {
-    expect(await copyTraces(open(), realCodec, file, [third.traceId])).toEqual([]);
+    expect(await copyHeldTraces(open(), realCodec, file, [third.traceId])).toEqual([]);
   });
 });
 
@@ -161,9 +161,9 @@ describe.each(damages)('a filter that $name', ({ problem, apply }) => {
 });
 
 test('a filter that is derived from a file has the same row groups as the stored one', async () => {
-  const path = await place.draft();
+  const path = await place.createTempPath();
   const blocks = [first, second, third, first].map(({ body }, counter) => blockOf(body, counter));
-  const written = (await writeFile(path, spansOf(blocks), { groupSpans: 3 })) as WrittenFile;
+  const written = (await writeParquetFile(path, spansOf(blocks), { maxGroupSpans: 3 })) as WrittenFile;
   const grouped = await storeFile(place, { ...file, name: 'grouped' }, { path, written });
   const tracesIn = async (): Promise<(readonly [unknown, number])[]> => [
     ...new FilterReader(await readerOf(open()).filter(grouped), 'the filter').traces(),
@@ -177,7 +177,7 @@ test('a filter that is derived from a file has the same row groups as the stored
 test('an outage fails the whole operation, and blames no file', async () => {
   bucket.override = () => errorResponse(403, 'ExpiredToken');
   for (const read of [lookUp, deleteFirst, copyHeld, search]) await expect(read(open())).rejects.toThrow('expired');
-  const unmounted = new VerifiedFiles(new DirectoryPlace(join(scratch, 'unmounted')));
+  const unmounted = new VerifiedFiles(new DirectoryStore(join(scratch, 'unmounted')));
   await expect(search(unmounted)).rejects.toThrow('Mount its disk');
   expect(reported()).toEqual([]);
 });
@@ -238,7 +238,7 @@ describe('accepting a file', () => {
     sha256: string | null,
     held: readonly SmallExport[],
   ): Promise<readonly ArchivedFile[]> =>
-    cleanFile(open(), {
+    purgeFile(open(), {
       ...{ file: of, traceIds: new Uint8Array(0), cleanTo: asIndex(9) },
       accepted: { sha256, heldTraceIds: held.map(({ traceId }) => traceId) },
     });

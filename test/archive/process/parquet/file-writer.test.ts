@@ -3,9 +3,9 @@ import { openAsBlob, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { hashAttribute, FilterReader } from '../../../../src/archive/filter-file.ts';
-import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
-import { type FileBytes, readTrace } from '../../../../src/archive/process/parquet/read-trace.ts';
-import { storedSpans } from '../../../../src/archive/process/parquet/stored-spans.ts';
+import { writeParquetFile } from '../../../../src/archive/process/parquet/file-writer.ts';
+import { type FileBytes, readTraceFromFile } from '../../../../src/archive/process/parquet/read-trace.ts';
+import { readStoredSpans } from '../../../../src/archive/process/parquet/stored-spans.ts';
 import { limits } from '../../../../src/common/limits.ts';
 import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../../../src/otlp/walk.ts';
@@ -38,17 +38,17 @@ test('each trace comes back byte for byte, and the filter names its row groups',
   const path = join(directory, 'all.parquet');
   // The last block comes twice, as if a client had sent it again. 200 of its spans are twice in the same row group.
   const blocks = [...bodies, bodies[3] as Buffer].map((body, n) => blockOf(body, n));
-  const written = await writeFile(path, spansOf(blocks), { groupSpans: 500 });
+  const written = await writeParquetFile(path, spansOf(blocks), { maxGroupSpans: 500 });
   expect(written).toMatchObject({ spans: 1_300, bytes: readFileSync(path).length });
 
   const file = bytesOf(path);
   const filter = new FilterReader(written?.filter ?? Buffer.alloc(0), 'the filter');
   for (const id of bodies.flatMap(traceIdsOf).slice(0, 12)) {
     const groups = filter.findGroupsWithTrace(computeFingerprint(id));
-    const found = await readTrace(file, id, groups);
+    const found = await readTraceFromFile(file, id, groups);
     expect(mergeTraceSync([found ?? Buffer.alloc(0)], id)).toEqual(mergeTraceSync(bodies, id));
   }
-  expect(await readTrace(file, Buffer.alloc(16, 1), [0, 1, 2])).toBeNull();
+  expect(await readTraceFromFile(file, Buffer.alloc(16, 1), [0, 1, 2])).toBeNull();
 
   const rowGroupsWith = (key: string, value: string): number[] => {
     const hash = hashAttribute(Buffer.from(key), Buffer.from(value));
@@ -64,10 +64,10 @@ test('the same blocks give the same bytes, and no spans give no file', async () 
   const workload = new OtlpWorkload({ seed: 8, batches: 2, spansPerBatch: 100, startMs: 1_797_516_000_000 });
   const blocks = [0, 1].map((n) => blockOf(workload.body(n), n));
   const [one, other] = [join(directory, 'one'), join(directory, 'other')];
-  const first = await writeFile(one, spansOf(blocks));
-  expect(await writeFile(other, spansOf(blocks))).toEqual(first);
+  const first = await writeParquetFile(one, spansOf(blocks));
+  expect(await writeParquetFile(other, spansOf(blocks))).toEqual(first);
   expect(readFileSync(one).equals(readFileSync(other))).toBe(true);
-  expect(await writeFile(join(directory, 'none'), spansOf([]))).toBeNull();
+  expect(await writeParquetFile(join(directory, 'none'), spansOf([]))).toBeNull();
 });
 
 test('a file is written again without some traces, and the others come back byte for byte', async () => {
@@ -75,21 +75,21 @@ test('a file is written again without some traces, and the others come back byte
   const bodies = [0, 1, 2, 3].map((n) => workload.body(n));
   const [before, after] = [join(directory, 'before'), join(directory, 'after')];
   const blocks = bodies.map((body, n) => blockOf(body, n));
-  await writeFile(before, spansOf(blocks), { groupSpans: 500 });
+  await writeParquetFile(before, spansOf(blocks), { maxGroupSpans: 500 });
   const ids = [...new Set(bodies.flatMap(traceIdsOf).map((id) => id.toString('hex')))];
   const erased = new Set(ids.filter((_, n) => n % 3 === 0));
-  const left = storedSpans(
+  const left = readStoredSpans(
     await openAsBlob(before),
     toTraceSet(Buffer.concat([...erased].map((id) => Buffer.from(id, 'hex')))),
   );
-  const written = await writeFile(after, left, { groupSpans: 500 });
+  const written = await writeParquetFile(after, left, { maxGroupSpans: 500 });
 
   const file = bytesOf(after);
   const filter = new FilterReader(written?.filter ?? Buffer.alloc(0), 'the filter');
   for (const id of ids.slice(0, 30)) {
     const bytes = Buffer.from(id, 'hex');
     const groups = filter.findGroupsWithTrace(computeFingerprint(bytes));
-    const found = await readTrace(file, bytes, erased.has(id) ? [0, 1] : groups);
+    const found = await readTraceFromFile(file, bytes, erased.has(id) ? [0, 1] : groups);
     if (erased.has(id)) expect([found, groups]).toEqual([null, []]);
     else expect(mergeTraceSync([found ?? Buffer.alloc(0)], bytes)).toEqual(mergeTraceSync(bodies, bytes));
   }
@@ -97,9 +97,11 @@ test('a file is written again without some traces, and the others come back byte
 
   // Without any of them, the file is the same as before.
   const same = join(directory, 'same');
-  await writeFile(same, storedSpans(await openAsBlob(before), toTraceSet(Buffer.alloc(0))), { groupSpans: 500 });
+  await writeParquetFile(same, readStoredSpans(await openAsBlob(before), toTraceSet(Buffer.alloc(0))), {
+    maxGroupSpans: 500,
+  });
   expect(readFileSync(same).equals(readFileSync(before))).toBe(true);
   expect(
-    await writeFile(join(directory, 'nothing'), storedSpans(await openAsBlob(before), { has: () => true })),
+    await writeParquetFile(join(directory, 'nothing'), readStoredSpans(await openAsBlob(before), { has: () => true })),
   ).toBeNull();
 });

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { askDuckDb } from '../../../../src/archive/process/duckdb.ts';
-import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
-import { readTrace } from '../../../../src/archive/process/parquet/read-trace.ts';
+import { runDuckDbQuery } from '../../../../src/archive/process/duckdb.ts';
+import { writeParquetFile } from '../../../../src/archive/process/parquet/file-writer.ts';
+import { readTraceFromFile } from '../../../../src/archive/process/parquet/read-trace.ts';
 import { buildSpanSql } from '../../../../src/archive/span-sql.ts';
 import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { exportOf, spanFields, traceIdA } from '../../../otlp/bytes.ts';
@@ -22,7 +22,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
   const request = exportOf(
     spanFields(attribute(9, 'user', 'ada'), attribute(9, 'user', 'bob'), attribute(9, 'user#2', 'cy'), event),
   );
-  await writeFile(path, spansOf([blockOf(request)]), { groupSpans: 10 });
+  await writeParquetFile(path, spansOf([blockOf(request)]), { maxGroupSpans: 10 });
 
   const time = { fromNs: 0n, toNs: 2n ** 64n - 1n };
   const isFound = ['ada', 'bob', 'fay', 'nobody'].map((text) =>
@@ -30,12 +30,12 @@ test('the maps of a file have unique keys, and lose no value', async () => {
   );
   const keys = ['SpanAttributes', 'Events[1].Attributes'].map((column) => `array_to_string(map_keys(${column}), ' ')`);
   const sql = `SELECT ${[...keys, ...isFound].join(', ')} FROM '${path}'`;
-  expect(await askDuckDb({ program: null, sql, directory, signal: new AbortController().signal })).toEqual([
+  expect(await runDuckDbQuery({ program: null, sql, directory, signal: new AbortController().signal })).toEqual([
     ['"user user#3 user#2"', '"user user#2"', 'true', 'true', 'true', 'false'],
   ]);
 
   const { buffer } = new Uint8Array(readFileSync(path));
-  const stored = await readTrace(
+  const stored = await readTraceFromFile(
     { byteLength: buffer.byteLength, slice: async (from, to) => buffer.slice(from, to) },
     traceIdA,
     [0],
@@ -50,5 +50,5 @@ test('an error of the bundled DuckDB is reported with its reason', async () => {
     directory: directoryForTest('duckdb'),
     signal: new AbortController().signal,
   };
-  await expect(askDuckDb(question)).rejects.toThrow(/DuckDB could not search the archive.*no_such_column/);
+  await expect(runDuckDbQuery(question)).rejects.toThrow(/DuckDB could not search the archive.*no_such_column/);
 });

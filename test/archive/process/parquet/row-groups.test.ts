@@ -1,12 +1,12 @@
 /** Which spans are in a row group, and how much of it goes to the Parquet writer at a time. */
 import { expect, test } from 'vitest';
 import {
-  batchesOf,
-  type BlockOptions,
+  splitIntoBatches,
+  type BlockSpanOptions,
   type Row,
   type RowGroup,
-  rowGroupsOf,
-  spansOfBlocks,
+  buildRowGroups,
+  readSpanBatches,
 } from '../../../../src/archive/process/parquet/row-groups.ts';
 import { realCodec as codec } from '../../../../src/platform/real/codec.ts';
 import { type Fingerprint, computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
@@ -19,9 +19,17 @@ const raw = new Uint8Array(0);
 
 /** The sizes of the batches of rows of so many bytes, whose resource has `resourceBytes`. */
 function sizes(rowBytes: readonly number[], resourceBytes: number): number[] {
-  const rows = rowBytes.map((end): Row => ({ raw, start: 0, end, traceIdOffset: 0, scope: 0, key: '', before: null }));
+  const rows = rowBytes.map((end): Row => ({
+    raw,
+    start: 0,
+    end,
+    traceIdOffset: 0,
+    scope: 0,
+    key: '',
+    previous: null,
+  }));
   const scopes = [{ resourceBytes: new Uint8Array(resourceBytes), scopeBytes: raw }];
-  return [...batchesOf({ rows, scopes })].map(({ length }) => length);
+  return [...splitIntoBatches({ rows, scopes })].map(({ length }) => length);
 }
 
 test.each([
@@ -34,10 +42,13 @@ test.each([
   expect(sizes(rowBytes, resourceBytes)).toEqual(expected);
 });
 
-async function groupsOf(blocks: readonly Uint8Array[], takes: BlockOptions['takes']): Promise<RowGroup[]> {
+async function groupsOf(
+  blocks: readonly Uint8Array[],
+  includesTrace: BlockSpanOptions['includesTrace'],
+): Promise<RowGroup[]> {
   const groups: RowGroup[] = [];
-  const spans = spansOfBlocks(streamOf(blocks), { codec, takes });
-  for await (const group of rowGroupsOf(spans, { groupSpans: 10, groupBytes: mib })) groups.push(group);
+  const spans = readSpanBatches(streamOf(blocks), { codec, includesTrace });
+  for await (const group of buildRowGroups(spans, { maxGroupSpans: 10, maxGroupBytes: mib })) groups.push(group);
   return groups;
 }
 

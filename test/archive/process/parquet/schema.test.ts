@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parquetMetadata, type SchemaElement } from 'hyparquet';
 import { afterAll, expect, test } from 'vitest';
-import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
+import { writeParquetFile } from '../../../../src/archive/process/parquet/file-writer.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { smallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -18,7 +18,7 @@ function typeOf({ type, logical_type: logical, converted_type: converted }: Sche
 
 test('names and types are those of every earlier file', async () => {
   const path = join(directory, 'one.parquet');
-  await writeFile(path, spansOf([blockOf(smallExport(new SeededRandom(1), { spans: 1 }).body)]));
+  await writeParquetFile(path, spansOf([blockOf(smallExport(new SeededRandom(1), { spans: 1 }).body)]));
   const { schema } = parquetMetadata(new Uint8Array(readFileSync(path)).buffer);
   const isNamed = ({ name }: SchemaElement): boolean => /^[A-Z]/.test(name);
   expect(schema.filter(isNamed).map((element) => `${element.name} ${typeOf(element)}`)).toEqual([

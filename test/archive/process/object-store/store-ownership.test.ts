@@ -2,19 +2,23 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { claimPlace, markerOf, placeAt } from '../../../../src/archive/process/object-store/open-place.ts';
+import {
+  claimStore,
+  readMarker,
+  openObjectStore,
+} from '../../../../src/archive/process/object-store/store-ownership.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 
 const directory = directoryForTest('archive-places', afterAll);
 const claim = (name: string): Promise<void> =>
-  claimPlace(placeAt(join(directory, name)), { cluster: 'c1', writer: 'nodes', isNew: true });
+  claimStore(openObjectStore(join(directory, name)), { cluster: 'c1', writer: 'nodes', isNew: true });
 
 test('the root of a file system is empty, also after a first write that was interrupted', async () => {
   mkdirSync(join(directory, 'disk', 'lost+found'), { recursive: true });
-  const place = placeAt(join(directory, 'disk'));
-  writeFileSync(await place.draft(), 'a part');
+  const place = openObjectStore(join(directory, 'disk'));
+  writeFileSync(await place.createTempPath(), 'a part');
   await claim('disk');
-  expect(await markerOf(place)).toEqual({ cluster: 'c1', writer: 'nodes' });
+  expect(await readMarker(place)).toEqual({ cluster: 'c1', writer: 'nodes' });
 });
 
 test.each(['notes.txt', 'unfinished', 'unfinished/notes.txt'])(

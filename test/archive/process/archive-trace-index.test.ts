@@ -13,14 +13,14 @@ import { join } from 'node:path';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
 import { FilterBuilder, FilterReader } from '../../../src/archive/filter-file.ts';
-import { TraceFilters } from '../../../src/archive/process/trace-filters.ts';
+import { ArchiveTraceIndex } from '../../../src/archive/process/archive-trace-index.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 
 const root = directoryForTest('trace-filters', afterAll);
-const opened: TraceFilters[] = [];
+const opened: ArchiveTraceIndex[] = [];
 let nowMs = 0;
 afterEach(async () => {
   nowMs = 0;
@@ -48,7 +48,7 @@ const filesTo = (count: number): readonly ArchivedFile[] =>
   }));
 
 interface Tried {
-  readonly filters: TraceFilters;
+  readonly filters: ArchiveTraceIndex;
   /** Names of the files whose filters were asked for. */
   readonly fetched: string[];
 }
@@ -60,14 +60,14 @@ function open(name: string, fail: (file: string) => Promise<void> | void = () =>
     await fail(file.name);
     return filterOf(Number(file.name.slice('file-'.length)));
   };
-  const filters = new TraceFilters(join(root, name), fetch, () => nowMs);
+  const filters = new ArchiveTraceIndex(join(root, name), fetch, () => nowMs);
   opened.push(filters);
   return { filters, fetched };
 }
 
 /** As `file:groups`, in the order of the files. */
 async function find({ filters }: Tried, trace: number, files: readonly ArchivedFile[]): Promise<string[]> {
-  const places = await filters.placesOf(idOf(trace), files);
+  const places = await filters.locateTrace(idOf(trace), files);
   return places.map(({ file, groups }) => `${file.name}:${groups.join()}`).toSorted();
 }
 
@@ -178,8 +178,8 @@ test('a filter that cannot be read hides no other file, and neither does a full 
   });
   const unknown = (file: number): object => ({
     message: 'the filter is damaged',
-    places: [{ file: { name: `file-${file}` }, groups: [0] }],
-    unknown: [{ name: 'file-1' }],
+    locations: [{ file: { name: `file-${file}` }, groups: [0] }],
+    unindexedFiles: [{ name: 'file-1' }],
   });
   await expect(find(tried, 0, filesTo(70))).rejects.toMatchObject(unknown(0));
   await expect(find(tried, 3 * 69 + 1, filesTo(70))).rejects.toMatchObject(unknown(69));
@@ -191,8 +191,8 @@ test('a filter that cannot be read hides no other file, and neither does a full 
   // Its runs cannot be written any more.
   mkdirSync(join(root, 'full/2.run'));
   await expect(find(full, 0, filesTo(2))).rejects.toMatchObject({
-    places: [{ file: { name: 'file-0' } }],
-    unknown: [{ name: 'file-1' }],
+    locations: [{ file: { name: 'file-0' } }],
+    unindexedFiles: [{ name: 'file-1' }],
   });
 });
 
@@ -227,7 +227,7 @@ test('many faulty files keep no later file out of the table, and are added once 
   const faults = [...cold].map((name) => ({ name }));
   for (const count of [10, 11])
     await expect(find(tried, 3 * count - 2, filesTo(count))).rejects.toMatchObject({
-      places: [{ file: { name: `file-${count - 1}` } }],
+      locations: [{ file: { name: `file-${count - 1}` } }],
       faults,
     });
   expect(tried.fetched).toHaveLength(11);

@@ -2,7 +2,7 @@
 import { existsSync, globSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
+import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
@@ -11,7 +11,7 @@ import { blockOf, streamOf } from './made-blocks.ts';
 
 const directory = directoryForTest('cleaned-files', afterAll);
 const place = join(directory, 'archive');
-const worker = archiveProcess({ place, directory: join(directory, 'scratch') });
+const worker = createWritingProcess({ location: place, directory: join(directory, 'scratch') });
 afterAll(async () => worker.close());
 
 const idOf = (trace: number): Buffer => Buffer.alloc(16, trace);

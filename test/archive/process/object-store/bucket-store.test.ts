@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
+import { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 
 interface Answer {
@@ -46,12 +46,12 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
 }
 
 const scratch = directoryForTest('bucket', afterAll);
-let place: BucketPlace;
+let place: BucketStore;
 beforeAll(async () => {
   await new Promise<void>((resolve) => {
     server.listen(0, '127.0.0.1', resolve);
   });
-  place = new BucketPlace('s3://traces/quorate', scratch, {
+  place = new BucketStore('s3://traces/quorate', scratch, {
     AWS_ENDPOINT_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     AWS_ACCESS_KEY_ID: 'key',
     AWS_SECRET_ACCESS_KEY: 'secret',

@@ -1,6 +1,7 @@
 /**
- * An archive in a bucket of an S3-compatible store. After an upload, size and checksum are compared, because not every store
- * refuses damaged bytes. An upload ends after ten minutes at most, so a file that another node writes again later stays.
+ * An object store backed by an S3-compatible bucket. After each upload, the size and checksum are verified, because not
+ * every store rejects corrupt bytes. Uploads time out after ten minutes, so a stalled upload cannot overwrite a file
+ * that another node rewrites later.
  */
 import { createHash } from 'node:crypto';
 import { openAsBlob } from 'node:fs';
@@ -10,7 +11,7 @@ import { MiB } from '../../../common/units.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { BucketClient, type BucketRequest, type BucketResponse } from './bucket-client.ts';
 import { listAllPages, type ObjectVersion, parseObjectPage, parseVersionPage } from './bucket-listing.ts';
-import { Drafts } from './drafts.ts';
+import { TempFiles } from './temp-files.ts';
 import {
   type ObjectStore,
   ColdStorageError,
@@ -18,47 +19,47 @@ import {
   markerKey,
   ObjectStoreError,
   type StoredFile,
-} from './place.ts';
+} from './object-store.ts';
 
-const uploadMs = 600_000;
-/** Bytes of a file that are read at a time to compare them. */
-const comparedBytes = 8 * MiB;
+const uploadTimeoutMs = 600_000;
+/** Chunk size for reading an uploaded file back to verify it. */
+const verifyChunkBytes = 8 * MiB;
 
 interface VersionSearch {
   readonly prefix: string;
-  readonly isMeant: (key: string) => Promise<boolean>;
-  /** Called if the store rejects the listing with this status. */
+  readonly matches: (key: string) => Promise<boolean>;
+  /** Called with the HTTP status if the store rejects the listing. */
   readonly mayHaveVersions: (status: number) => Promise<boolean>;
 }
 
-export class BucketPlace implements ObjectStore {
+export class BucketStore implements ObjectStore {
   readonly name: string;
   /** Ends with a slash, or is empty. */
   readonly #prefix: string;
-  readonly #scratch: string;
+  readonly #scratchDirectory: string;
   readonly #client: BucketClient;
-  readonly #drafts: Drafts;
+  readonly #tempFiles: TempFiles;
 
-  /** `name`: `s3://BUCKET/PREFIX`. New files are in the directory `scratch` until they are uploaded. */
-  constructor(name: string, scratch = tmpdir(), environment: NodeJS.ProcessEnv = process.env) {
+  /** `name` is `s3://BUCKET/PREFIX`. New files are kept in `scratchDirectory` until they are uploaded. */
+  constructor(name: string, scratchDirectory = tmpdir(), environment: NodeJS.ProcessEnv = process.env) {
     const [, bucket = '', prefix = ''] = /^s3:\/\/([^/]+)\/*(.*?)\/*$/.exec(name) ?? [];
     this.name = name;
     this.#prefix = prefix === '' ? '' : `${prefix}/`;
-    this.#scratch = scratch;
+    this.#scratchDirectory = scratchDirectory;
     this.#client = new BucketClient(name, bucket, environment);
-    this.#drafts = new Drafts(scratch);
+    this.#tempFiles = new TempFiles(scratchDirectory);
   }
 
-  draft(): Promise<string> {
-    return withDiskErrors(this.#scratch, async () => this.#drafts.next());
+  createTempPath(): Promise<string> {
+    return withDiskErrors(this.#scratchDirectory, async () => this.#tempFiles.createPath());
   }
 
-  removeLeftDrafts(isAll: boolean): Promise<void> {
-    return withDiskErrors(this.#scratch, async () => this.#drafts.removeLeft(isAll));
+  removeStaleTempFiles(includeRecent: boolean): Promise<void> {
+    return withDiskErrors(this.#scratchDirectory, async () => this.#tempFiles.removeStale(includeRecent));
   }
 
-  abandon(): void {
-    this.#drafts.abandon();
+  removeTempFilesSync(): void {
+    this.#tempFiles.removeAllSync();
   }
 
   async put(key: string, { path, bytes, sha256, md5 }: LocalFile): Promise<void> {
@@ -66,7 +67,7 @@ export class BucketPlace implements ObjectStore {
       await this.#upload(key, await openAsBlob(path), { bytes, sha256, md5 });
     } finally {
       await rm(path, { force: true });
-      this.#drafts.forget(path);
+      this.#tempFiles.untrack(path);
     }
   }
 
@@ -108,10 +109,10 @@ export class BucketPlace implements ObjectStore {
     await this.#send(key, { method: 'DELETE', allowed: [404] });
   }
 
-  removeVersions(isMeant: (key: string) => Promise<boolean>, newest: string | null): Promise<void> {
+  removeVersions(matches: (key: string) => Promise<boolean>, newest: string | null): Promise<void> {
     return this.#removeVersions({
       prefix: '',
-      isMeant,
+      matches,
       mayHaveVersions: async () => newest !== null && (await this.#hasVersion(newest)),
     });
   }
@@ -119,7 +120,7 @@ export class BucketPlace implements ObjectStore {
   removeVersionsOf(key: string): Promise<void> {
     return this.#removeVersions({
       prefix: key,
-      isMeant: async (found) => found === key,
+      matches: async (candidate) => candidate === key,
       // The other statuses mean that the store has no versioning.
       mayHaveVersions: async (status) => status === 403,
     });
@@ -127,30 +128,32 @@ export class BucketPlace implements ObjectStore {
 
   async #removeVersions(search: VersionSearch): Promise<void> {
     const versions = await this.#findVersions(search);
-    const remaining: ObjectVersion[] = [];
-    let hasDoubts = false;
+    const undeleted: ObjectVersion[] = [];
+    let needsRecheck = false;
     for (const version of versions.filter(({ isDeleteMarker }) => !isDeleteMarker)) {
       const status = await this.#deleteVersion(version);
-      if (status === 404) hasDoubts = true;
-      else if (status === null || status >= 400) remaining.push(version);
+      if (status === 404) needsRecheck = true;
+      else if (status === null || status >= 400) undeleted.push(version);
     }
-    // A store that does not understand the version parameter also returns 404.
-    const left = hasDoubts ? (await this.#findVersions(search)).filter((one) => !one.isDeleteMarker) : remaining;
+    // A store that does not support the version parameter also returns 404, so list the versions again.
+    const survivors = needsRecheck
+      ? (await this.#findVersions(search)).filter((survivor) => !survivor.isDeleteMarker)
+      : undeleted;
     // Without its delete marker, a remaining version would become the current file again.
-    const keys = new Set(left.map(({ key }) => key));
+    const keys = new Set(survivors.map(({ key }) => key));
     for (const version of versions)
       if (version.isDeleteMarker && !keys.has(version.key)) await this.#deleteVersion(version);
-    if (left.some(({ selector }) => selector === null))
+    if (survivors.some(({ selector }) => selector === null))
       throw new ObjectStoreError(
         `${this.name} lists old versions of files without a version ID, so they cannot be deleted. Delete them with the store's own tools.`,
       );
-    if (left.length > 0)
+    if (survivors.length > 0)
       throw new ObjectStoreError(
-        `${this.name} refuses to delete ${left.length} old ${left.length === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
+        `${this.name} refuses to delete ${survivors.length} old ${survivors.length === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
       );
   }
 
-  /** Returns the HTTP status, or null for a version without an ID: that request would delete no version. */
+  /** Returns the HTTP status, or null for a version without an ID, which cannot be deleted. */
   async #deleteVersion({ key, selector }: ObjectVersion): Promise<number | null> {
     if (selector === null) return null;
     const query = `?${String(new URLSearchParams(selector))}`;
@@ -158,10 +161,10 @@ export class BucketPlace implements ObjectStore {
     return response.status;
   }
 
-  async #findVersions({ prefix, isMeant, mayHaveVersions }: VersionSearch): Promise<readonly ObjectVersion[]> {
+  async #findVersions({ prefix, matches, mayHaveVersions }: VersionSearch): Promise<readonly ObjectVersion[]> {
     const versions = listAllPages(this.name, async (after) => {
       const query = `?${String(new URLSearchParams({ versions: '', prefix: this.#prefix + prefix, ...after }))}`;
-      // Some stores know no versions, and some credentials may not list them.
+      // Some stores do not support versioning, and some credentials are not allowed to list versions.
       const response = await this.#send('', { query, allowed: [400, 403, 405, 501] });
       const xml = Buffer.from(response.body).toString();
       if (response.ok) return parseVersionPage(xml, this.name);
@@ -170,12 +173,12 @@ export class BucketPlace implements ObjectStore {
         `${this.name} refuses to list old versions of files (${response.status}). Allow s3:ListBucketVersions and s3:DeleteObjectVersion.`,
       );
     });
-    const found: ObjectVersion[] = [];
+    const matching: ObjectVersion[] = [];
     for await (const version of versions) {
       const key = version.key.slice(this.#prefix.length);
-      if (await isMeant(key)) found.push({ ...version, key });
+      if (await matches(key)) matching.push({ ...version, key });
     }
-    return found;
+    return matching;
   }
 
   async #hasVersion(key: string): Promise<boolean> {
@@ -185,13 +188,13 @@ export class BucketPlace implements ObjectStore {
   }
 
   async #upload(key: string, body: Blob, file: Omit<LocalFile, 'path'>): Promise<void> {
-    const signal = AbortSignal.timeout(uploadMs);
+    const signal = AbortSignal.timeout(uploadTimeoutMs);
     const { sendsChecksums, encryption } = await this.#client.readSettings();
     const [sha256, md5] = [file.sha256, file.md5].map((hex) => Buffer.from(hex, 'hex').toString('base64')) as [
       string,
       string,
     ];
-    // A bucket with Object Lock requires one of the two.
+    // A bucket with Object Lock requires one of these two headers.
     const checksum = sendsChecksums ? { 'x-amz-checksum-sha256': sha256 } : { 'content-md5': md5 };
     const headers = { 'x-amz-content-sha256': file.sha256, ...checksum, ...encryption };
     await this.#send(key, { method: 'PUT', body, headers, signal });
@@ -200,22 +203,22 @@ export class BucketPlace implements ObjectStore {
       headers: sendsChecksums ? { 'x-amz-checksum-mode': 'ENABLED' } : {},
       signal,
     });
-    const isRight =
+    const isIntact =
       Number(head.headers.get('content-length')) === file.bytes &&
       (head.headers.get('x-amz-checksum-sha256') === sha256 ||
         head.headers.get('etag')?.replaceAll('"', '') === file.md5 ||
-        (await this.#hashOf(key, file.bytes)) === file.sha256);
-    if (!isRight)
+        (await this.#downloadAndHash(key, file.bytes)) === file.sha256);
+    if (!isIntact)
       throw new ObjectStoreError(
         `${this.name} has stored ${key} with other bytes than it was sent. Check that store. The file will be sent again.`,
       );
   }
 
-  /** For stores that return no checksum, and whose ETag is not the MD5 of the file. */
-  async #hashOf(key: string, bytes: number): Promise<string> {
+  /** The fallback for stores that return no checksum, and whose ETag is not the MD5 of the file. */
+  async #downloadAndHash(key: string, bytes: number): Promise<string> {
     const hash = createHash('sha256');
-    for (let at = 0; at < bytes; at += comparedBytes)
-      hash.update((await this.read(key, at, Math.min(bytes, at + comparedBytes))) ?? new Uint8Array(0));
+    for (let offset = 0; offset < bytes; offset += verifyChunkBytes)
+      hash.update((await this.read(key, offset, Math.min(bytes, offset + verifyChunkBytes))) ?? new Uint8Array(0));
     return hash.digest('hex');
   }
 

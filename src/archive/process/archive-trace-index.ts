@@ -1,0 +1,332 @@
+/**
+ * A node's local index from trace fingerprints to archive files and row groups, built from the files' filters. Every
+ * lookup consults it, even if the log has spans of the trace.
+ *
+ * The index is log-structured. It consists of runs (index-run.ts), and a lookup reads one bucket of each run. New files
+ * become a new run, which is then merged with all preceding runs that are less than twice as long, without blocking
+ * lookups. 10,000 files therefore take about seven runs.
+ *
+ * The manifest, a file named `table`, lists the runs and is replaced atomically, so a killed node keeps its previous
+ * index. A corrupt or lost index is rebuilt from the filters in the archive.
+ *
+ * A file whose traces cannot be listed stays out of the index, and every lookup reports it as unindexed. It is retried
+ * in the background.
+ */
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { performance } from 'node:perf_hooks';
+import { toError, QuorateError } from '../../common/errors.ts';
+import { MiB } from '../../common/units.ts';
+import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
+import type { ArchivedFile } from '../../store/log/archive-record.ts';
+import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
+import { type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
+import { FilterReader } from '../filter-file.ts';
+import { buildEntries, findRowGroups, countEntries, openRun, type IndexRun, writeRun } from './index-run.ts';
+
+/** Limits on the files that become one new run. Their traces are held in memory while it is built. */
+const maxFilesPerRun = 64;
+const maxBytesPerRun = 16 * MiB;
+const fetchConcurrency = 4;
+/** How long a failure is cached, so that not every lookup waits for an unreachable archive. */
+const retryDelayMs = 15_000;
+/**
+ * A new node can take minutes to build its index. Lookups that start more than this long into a build fail instead of
+ * waiting.
+ */
+const buildWaitMs = 2_000;
+/** Expired files stay in the index until they outnumber the live files by this many. */
+const minExpiredFiles = 1_000;
+
+interface IndexState {
+  /** File names, indexed by the file numbers that run entries refer to. */
+  readonly names: readonly string[];
+  readonly fileNumbers: ReadonlyMap<string, number>;
+  readonly runs: readonly IndexRun[];
+}
+
+interface FaultyFile {
+  readonly fault: FileFault;
+  readonly retryAtMs: number;
+}
+
+const emptyState: IndexState = { names: [], fileNumbers: new Map(), runs: [] };
+
+export class ArchiveTraceIndex {
+  readonly #directory: string;
+  readonly #fetch: (file: ArchivedFile) => Promise<Uint8Array>;
+  readonly #nowMs: () => number;
+  readonly #shutdown = new AbortController();
+  #state = emptyState;
+  #opening: Promise<void> | null = null;
+  /** Serializes changes to the index. */
+  #changeQueue: Promise<unknown> = Promise.resolve();
+  #build: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
+  #failure: { readonly error: unknown; readonly untilMs: number } | null = null;
+  /**
+   * Keyed by file name. Copied on every removal, so that a lookup can keep the version that matches its index state.
+   */
+  #faulty = new Map<string, FaultyFile>();
+  #isRetrying = false;
+  /** Each of these files is in the index or in `#faulty`. */
+  #coveredFiles: readonly ArchivedFile[] = [];
+
+  /** `fetch` reads the prefix of a file's filter, which lists its traces, from the archive. */
+  constructor(
+    directory: string,
+    fetch: (file: ArchivedFile) => Promise<Uint8Array>,
+    nowMs = (): number => performance.now(),
+  ) {
+    this.#directory = directory;
+    this.#fetch = fetch;
+    this.#nowMs = nowMs;
+  }
+
+  async locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
+    for (let isRetry = false; ; isRetry = true) {
+      const { names, fileNumbers, runs, faulty, failure } = await this.#ensureIndexed(files).then(
+        (state) => ({ ...state, failure: null }),
+        (error: unknown) => ({ ...this.#state, faulty: this.#faulty, failure: toError(error) }),
+      );
+      this.#shutdown.signal.throwIfAborted();
+      try {
+        const groupsByFile = await findRowGroups(runs, computeFingerprint(traceId));
+        const locations = [...groupsByFile].flatMap(([fileNumber, groups]) => {
+          const file = files.find(({ name }) => name === names[fileNumber]);
+          return file === undefined ? [] : [{ file, groups }];
+        });
+        if (failure === null && faulty.size === 0) return locations;
+        const unindexed = files.filter(({ name }) => !fileNumbers.has(name));
+        if (failure !== null) throw new UnindexedFilesError(failure, locations, unindexed);
+        if (unindexed.length === 0) return locations;
+        void this.#retryFaultyFiles(unindexed);
+        const faults = unindexed.flatMap(({ name }) => faulty.get(name)?.fault ?? []);
+        throw new UnindexedFilesError(new ArchiveFileError(faults), locations, unindexed);
+      } catch (error) {
+        if (error instanceof UnindexedFilesError) throw error;
+        const isReplaced = this.#state.runs !== runs;
+        if (isRetry || !(isReplaced || error instanceof CorruptionError)) throw error;
+        // Another lookup may already have reset the corrupt index.
+        await this.#enqueueChange(async () => (this.#state.runs === runs ? this.#reset() : undefined));
+      }
+    }
+  }
+
+  /** Makes the next lookup fetch the filter of a previously faulty file. */
+  retry({ name }: ArchivedFile): void {
+    if (!this.#faulty.has(name)) return;
+    this.#faulty = new Map(this.#faulty);
+    this.#faulty.delete(name);
+    this.#coveredFiles = [];
+  }
+
+  /** Retries the files that have waited longest. It tries only a few, because thousands can be in cold storage. */
+  async #retryFaultyFiles(files: readonly ArchivedFile[]): Promise<void> {
+    if (this.#isRetrying) return;
+    this.#isRetrying = true;
+    const getRetryAtMs = ({ name }: ArchivedFile): number => this.#faulty.get(name)?.retryAtMs ?? Infinity;
+    const due = files
+      .filter((file) => getRetryAtMs(file) <= this.#nowMs())
+      .sort((a, b) => getRetryAtMs(a) - getRetryAtMs(b));
+    for (const file of due.slice(0, fetchConcurrency))
+      await this.#fetch(file).then(
+        () => this.retry(file),
+        (error: unknown) => this.#recordFault(file, listSkippedFiles(error)[0] ?? this.#faulty.get(file.name)?.fault),
+      );
+    this.#isRetrying = false;
+  }
+
+  #recordFault({ name }: ArchivedFile, fault: FileFault | undefined): void {
+    if (fault !== undefined) this.#faulty.set(name, { fault, retryAtMs: this.#nowMs() + retryDelayMs });
+  }
+
+  /** Resolves with an index state that covers all these files, except those in `faulty`. */
+  async #ensureIndexed(
+    files: readonly ArchivedFile[],
+  ): Promise<IndexState & { readonly faulty: ReadonlyMap<string, FaultyFile> }> {
+    this.#shutdown.signal.throwIfAborted();
+    this.#opening ??= this.#enqueueChange(() => this.#open());
+    await this.#opening;
+    while (this.#listMissing(files).length > 0) {
+      const nowMs = this.#nowMs();
+      if (this.#failure !== null && nowMs < this.#failure.untilMs) throw this.#failure.error;
+      const { sinceMs, done } = (this.#build ??= { sinceMs: nowMs, done: this.#addAll(files) });
+      if (nowMs - sinceMs > buildWaitMs) {
+        const progress = `${this.#state.names.length} of ${files.length}`;
+        throw new QuorateError('unavailable', `this node still reads which traces the archive has: ${progress} files`);
+      }
+      await done;
+    }
+    return { ...this.#state, faulty: this.#faulty };
+  }
+
+  /** Almost always, `files` is the same list as in the previous lookup, so the common prefix is skipped. */
+  #listMissing(files: readonly ArchivedFile[]): readonly ArchivedFile[] {
+    let commonPrefix = 0;
+    while (commonPrefix < files.length && files[commonPrefix] === this.#coveredFiles[commonPrefix]) commonPrefix += 1;
+    const missing = files
+      .slice(commonPrefix)
+      .filter(({ name }) => !this.#state.fileNumbers.has(name) && !this.#faulty.has(name));
+    if (missing.length === 0 && commonPrefix < files.length) this.#coveredFiles = files;
+    return missing;
+  }
+
+  async #addAll(files: readonly ArchivedFile[]): Promise<void> {
+    try {
+      while (this.#listMissing(files).length > 0) {
+        await this.#enqueueChange(() => this.#addRun(this.#listMissing(files)));
+        // If the merge fails, for example because the disk is full, the index just has more runs until the next merge.
+        this.#enqueueChange(() => this.#merge(files)).catch(() => undefined);
+      }
+      this.#failure = null;
+    } catch (error) {
+      this.#failure = { error, untilMs: this.#nowMs() + retryDelayMs };
+      throw error;
+    } finally {
+      this.#build = null;
+    }
+  }
+
+  /** Indexes a batch from the start of `missing`. An unreadable file does not block the others. */
+  async #addRun(missing: readonly ArchivedFile[]): Promise<void> {
+    const filters = new Map<string, FilterReader>();
+    let bytes = 0;
+    for (
+      let start = 0;
+      start < missing.length && filters.size < maxFilesPerRun && bytes < maxBytesPerRun;
+      start += fetchConcurrency
+    ) {
+      this.#shutdown.signal.throwIfAborted();
+      const batch = missing.slice(start, start + fetchConcurrency);
+      const read = async (file: ArchivedFile): Promise<void> => {
+        const fetched = await this.#fetch(file).catch((error: unknown) => {
+          if (!(error instanceof ArchiveFileError)) throw error;
+          this.#recordFault(file, listSkippedFiles(error)[0]);
+          return null;
+        });
+        if (fetched === null) return;
+        const filter = new FilterReader(fetched, `the filter ${file.name}`);
+        filters.set(file.name, filter);
+        bytes += filter.bytes;
+      };
+      const failed = (await Promise.allSettled(batch.map(read))).find((result) => result.status === 'rejected');
+      // Fail early, or every file would be tried while the archive is unreachable.
+      if (failed !== undefined && filters.size === 0) throw toError(failed.reason);
+    }
+    if (filters.size === 0) return;
+    const { names, runs } = this.#state;
+    const added = await this.#writeRun([await buildEntries([...filters.values()], names.length)], null);
+    await this.#commitState([...names, ...filters.keys()], [...runs, added]);
+  }
+
+  /** `files` are the current live files. */
+  async #merge(files: readonly ArchivedFile[]): Promise<void> {
+    const { names, runs } = this.#state;
+    const needsCompaction = names.length > 2 * files.length + minExpiredFiles;
+    let from = runs.length;
+    for (let length = 0; from > 0; from -= 1) {
+      const runLength = countEntries(runs[from - 1] as IndexRun);
+      if (!needsCompaction && length > 0 && runLength >= 2 * length) break;
+      length += runLength;
+    }
+    if (runs.length - from < 2 && !needsCompaction) return;
+    const liveNames = new Set(files.map(({ name }) => name));
+    const remainingNames = needsCompaction ? names.filter((name) => liveNames.has(name)) : names;
+    const fileNumbers = needsCompaction
+      ? new Map(remainingNames.map((name, fileNumber) => [this.#state.fileNumbers.get(name) ?? 0, fileNumber]))
+      : null;
+    try {
+      await this.#commitState(remainingNames, [
+        ...runs.slice(0, from),
+        await this.#writeRun(runs.slice(from), fileNumbers),
+      ]);
+    } catch (error) {
+      if (error instanceof CorruptionError) await this.#reset();
+      throw error;
+    }
+  }
+
+  async #writeRun(
+    parts: Parameters<typeof writeRun>[1],
+    fileNumbers: ReadonlyMap<number, number> | null,
+  ): Promise<IndexRun> {
+    const name = `${1 + Math.max(0, ...this.#state.runs.map((run) => Number.parseInt(run.name, 10)))}.run`;
+    const path = join(this.#directory, name);
+    await mkdir(this.#directory, { recursive: true });
+    try {
+      await writeRun(path, parts, { renumbering: fileNumbers, signal: this.#shutdown.signal });
+      return await openRun(this.#directory, name);
+    } catch (error) {
+      await rm(path, { force: true });
+      throw error;
+    }
+  }
+
+  /** The last of `runs` is the new one. */
+  async #commitState(names: readonly string[], runs: readonly IndexRun[]): Promise<void> {
+    const manifestPath = join(this.#directory, 'table');
+    const previousRuns = this.#state.runs;
+    try {
+      await writeFile(`${manifestPath}.new`, encodeJsonRecord({ names, runs: runs.map(({ name }) => name) }));
+      await rename(`${manifestPath}.new`, manifestPath);
+    } catch (error) {
+      await this.#removeRuns(runs.slice(-1));
+      await rm(`${manifestPath}.new`, { force: true });
+      throw error;
+    }
+    this.#setState(names, runs);
+    await this.#removeRuns(previousRuns.filter((run) => !runs.includes(run)));
+  }
+
+  async #removeRuns(runs: readonly IndexRun[]): Promise<void> {
+    for (const { name, file } of runs) {
+      await file.close();
+      await rm(join(this.#directory, name), { force: true });
+    }
+  }
+
+  #setState(names: readonly string[], runs: readonly IndexRun[]): void {
+    this.#state = { names, fileNumbers: new Map(names.map((name, fileNumber) => [name, fileNumber])), runs };
+    this.#coveredFiles = [];
+  }
+
+  async #open(): Promise<void> {
+    const opened: IndexRun[] = [];
+    try {
+      const manifest = decodeJsonRecord(await readFile(join(this.#directory, 'table')), 'the table of archived traces');
+      const { names, runs } = manifest as { readonly names: readonly string[]; readonly runs: readonly string[] };
+      for (const name of runs) opened.push(await openRun(this.#directory, name));
+      this.#setState(names, opened);
+      // Remove the leftovers of a node that was killed during a write.
+      for (const name of await readdir(this.#directory))
+        if (name !== 'table' && !runs.includes(name)) await rm(join(this.#directory, name), { recursive: true });
+    } catch {
+      this.#setState([], opened);
+      await this.#reset().catch(() => undefined);
+    }
+  }
+
+  async #reset(): Promise<void> {
+    await this.#closeRuns();
+    await rm(this.#directory, { recursive: true, force: true });
+  }
+
+  async #closeRuns(): Promise<void> {
+    const { runs } = this.#state;
+    this.#setState([], []);
+    for (const { file } of runs) await file.close();
+  }
+
+  #enqueueChange(work: () => Promise<void>): Promise<void> {
+    const done = this.#changeQueue.then(work);
+    this.#changeQueue = done.catch(() => undefined);
+    return done;
+  }
+
+  async close(): Promise<void> {
+    this.#shutdown.abort(new QuorateError('unavailable', 'this node stops: ask another one'));
+    await this.#enqueueChange(() => this.#closeRuns());
+  }
+}

@@ -1,0 +1,200 @@
+/**
+ * One run of the archive trace index (archive-trace-index.ts): an immutable hash table with the traces of some files,
+ * in 65,536 buckets.
+ *
+ *   run:     checksum u32 | end of each bucket u32, counted in entries | buckets
+ *   bucket:  checksum u32 | entries: lower 32 bits of the fingerprint u32, file and row group u32
+ *
+ * The upper 16 bits of a fingerprint select its bucket. The header is written last, so a partially written run fails
+ * its checksum.
+ */
+import { type FileHandle, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { KiB } from '../../common/units.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
+import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
+import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../../store/record.ts';
+import type { FilterReader } from '../filter-file.ts';
+
+const bucketCount = 65_536;
+const headerBytes = checksumBytes + 4 * bucketCount;
+const entryBytes = 8;
+/** Exceeds the number of row groups in any file. */
+const maxRowGroups = 1_024;
+/** A merge copies about this many bytes per step, so that it does not block the node's other work. */
+const mergeStepBytes = 512 * KiB;
+const maxBucketsPerStep = 1_024;
+const noEntries = new Uint8Array(0);
+
+interface BucketedEntries {
+  /** The end of each bucket, counted in entries. */
+  readonly ends: Uint32Array;
+  /** Returns the entries of each bucket in [from, to). */
+  readonly read: (from: number, to: number) => Promise<readonly Uint8Array[]>;
+}
+
+export interface IndexRun extends BucketedEntries {
+  readonly name: string;
+  readonly file: FileHandle;
+}
+
+const getBucket = (fingerprint: Fingerprint): number => Math.floor(fingerprint / 0x1_0000_0000);
+const getLowBits = (fingerprint: Fingerprint): number => fingerprint % 0x1_0000_0000;
+const getBucketStart = (ends: Uint32Array, bucket: number): number => (bucket === 0 ? 0 : (ends[bucket - 1] as number));
+export const countEntries = ({ ends }: BucketedEntries): number => ends[bucketCount - 1] as number;
+
+/** Returns the row groups that may contain the trace, keyed by file number. */
+export async function findRowGroups(
+  runs: readonly IndexRun[],
+  fingerprint: Fingerprint,
+): Promise<ReadonlyMap<number, readonly number[]>> {
+  const [bucket, lowBits] = [getBucket(fingerprint), getLowBits(fingerprint)];
+  const groups = new Map<number, number[]>();
+  // Start all reads immediately, because a merge may replace a run at any time. Its file is closed only after pending
+  // reads finish.
+  for (const [entries] of await Promise.all(runs.map(({ read }) => read(bucket, bucket + 1)))) {
+    const view = toDataView(entries as Uint8Array);
+    for (let offset = 0; offset < view.byteLength; offset += entryBytes) {
+      if (view.getUint32(offset) !== lowBits) continue;
+      const position = view.getUint32(offset + 4);
+      const fileNumber = Math.floor(position / maxRowGroups);
+      groups.set(fileNumber, [...(groups.get(fileNumber) ?? []), position % maxRowGroups]);
+    }
+  }
+  return groups;
+}
+
+/**
+ * Sorts the traces of these filters into buckets (counting sort). The filters get consecutive file numbers from
+ * `firstFileNumber`.
+ */
+export async function buildEntries(
+  filters: readonly FilterReader[],
+  firstFileNumber: number,
+): Promise<BucketedEntries> {
+  const ends = new Uint32Array(bucketCount);
+  for (const filter of filters) {
+    for (const [fingerprint] of filter.traces())
+      ends[getBucket(fingerprint)] = (ends[getBucket(fingerprint)] as number) + 1;
+    await nextTurn();
+  }
+  for (let bucket = 1; bucket < bucketCount; bucket += 1)
+    ends[bucket] = (ends[bucket] as number) + getBucketStart(ends, bucket);
+  const cursors = new Uint32Array(bucketCount);
+  cursors.set(ends.subarray(0, -1), 1);
+  const bytes = new Uint8Array(entryBytes * (ends[bucketCount - 1] as number));
+  const view = toDataView(bytes);
+  for (const [filterIndex, filter] of filters.entries()) {
+    for (const [fingerprint, group] of filter.traces()) {
+      const entry = cursors[getBucket(fingerprint)] as number;
+      cursors[getBucket(fingerprint)] = entry + 1;
+      view.setUint32(entryBytes * entry, getLowBits(fingerprint));
+      view.setUint32(entryBytes * entry + 4, (firstFileNumber + filterIndex) * maxRowGroups + group);
+    }
+    await nextTurn();
+  }
+  const getBucketEntries = (bucket: number): Uint8Array => {
+    const [start, end] = [getBucketStart(ends, bucket), ends[bucket] as number];
+    return start === end ? noEntries : bytes.subarray(entryBytes * start, entryBytes * end);
+  };
+  return { ends, read: async (from, to) => Array.from({ length: to - from }, (_, n) => getBucketEntries(from + n)) };
+}
+
+export interface WriteRunOptions {
+  /** Maps old file numbers to new ones, dropping files that have no mapping. If null, all files keep their numbers. */
+  readonly renumbering: ReadonlyMap<number, number> | null;
+  readonly signal: AbortSignal;
+}
+
+/** Merges the entries of `parts` into one run file. */
+export async function writeRun(
+  path: string,
+  parts: readonly BucketedEntries[],
+  { renumbering, signal }: WriteRunOptions,
+): Promise<void> {
+  const bucketBytes =
+    checksumBytes + (entryBytes * parts.reduce((sum, part) => sum + countEntries(part), 0)) / bucketCount;
+  const step = Math.min(maxBucketsPerStep, 2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / bucketBytes))));
+  const header = new Uint8Array(headerBytes);
+  const ends = toDataView(header);
+  let end = 0;
+  const file = await open(path, 'w');
+  try {
+    await file.writeFile(header);
+    for (let from = 0; from < bucketCount; from += step) {
+      signal.throwIfAborted();
+      const partBuckets = await Promise.all(parts.map((part) => part.read(from, from + step)));
+      const size = partBuckets.flat().reduce((sum, { length }) => sum + length, checksumBytes * step);
+      const bytes = new Uint8Array(size);
+      let offset = 0;
+      for (let n = 0; n < step; n += 1) {
+        const start = offset;
+        offset += checksumBytes;
+        for (const part of partBuckets) {
+          const entries = part[n] ?? noEntries;
+          if (entries.length === 0) continue;
+          const output = renumbering === null ? entries : renumberEntries(entries, renumbering);
+          bytes.set(output, offset);
+          offset += output.length;
+        }
+        if (offset > start + checksumBytes) writeChecksum(bytes.subarray(start, offset));
+        end += (offset - start - checksumBytes) / entryBytes;
+        ends.setUint32(checksumBytes + 4 * (from + n), end);
+      }
+      await file.writeFile(bytes.subarray(0, offset));
+    }
+    writeChecksum(header);
+    await file.write(header, 0, headerBytes, 0);
+  } finally {
+    await file.close();
+  }
+}
+
+function renumberEntries(entries: Uint8Array, renumbering: ReadonlyMap<number, number>): Uint8Array {
+  const output = Uint8Array.from(entries);
+  const view = toDataView(output);
+  let end = 0;
+  for (let offset = 0; offset < output.length; offset += entryBytes) {
+    const position = view.getUint32(offset + 4);
+    const fileNumber = renumbering.get(Math.floor(position / maxRowGroups));
+    if (fileNumber === undefined) continue;
+    view.setUint32(end, view.getUint32(offset));
+    view.setUint32(end + 4, fileNumber * maxRowGroups + (position % maxRowGroups));
+    end += entryBytes;
+  }
+  return output.subarray(0, end);
+}
+
+/** Throws `CorruptionError`, as do the run's reads. */
+export async function openRun(directory: string, name: string): Promise<IndexRun> {
+  const file = await open(join(directory, name));
+  const context = `the table of archived traces (${name})`;
+  const readBytes = async (start: number, length: number): Promise<Uint8Array> => {
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, start);
+    if (bytesRead < length) throw new CorruptionError(context, 'it is cut');
+    return buffer;
+  };
+  try {
+    const header = toDataView(verifyChecksum(await readBytes(0, headerBytes), context));
+    const ends = new Uint32Array(bucketCount);
+    for (let bucket = 0; bucket < bucketCount; bucket += 1) ends[bucket] = header.getUint32(4 * bucket);
+    const getBucketOffset = (bucket: number): number =>
+      headerBytes + checksumBytes * bucket + entryBytes * getBucketStart(ends, bucket);
+    const read = async (from: number, to: number): Promise<Uint8Array[]> => {
+      const start = getBucketOffset(from);
+      const bytes = await readBytes(start, getBucketOffset(to) - start);
+      return Array.from({ length: to - from }, (_, n) => {
+        if (getBucketStart(ends, from + n) === ends[from + n]) return noEntries;
+        return verifyChecksum(
+          bytes.subarray(getBucketOffset(from + n) - start, getBucketOffset(from + n + 1) - start),
+          context,
+        );
+      });
+    };
+    return { name, file, ends, read };
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}

@@ -1,0 +1,60 @@
+/** The interface to the storage for archive files: a directory, or a bucket in an S3-compatible store. */
+
+/** The object that records which cluster writes to an archive. */
+export const markerKey = 'quorate-archive.json';
+
+/** A local file that is ready to be stored. */
+export interface LocalFile {
+  readonly path: string;
+  readonly bytes: number;
+  /** Both hashes are in hex. */
+  readonly sha256: string;
+  readonly md5: string;
+}
+
+export interface StoredFile {
+  readonly key: string;
+  readonly bytes: number;
+}
+
+export interface ObjectStore {
+  /** The location, as the operator specified it. */
+  readonly name: string;
+  /** Returns a local path at which to write a new file before passing it to `put`. */
+  createTempPath(): Promise<string>;
+  /** Deletes all of this process's temporary files synchronously, because it is about to exit. */
+  removeTempFilesSync(): void;
+  /** Deletes the temporary files of killed processes, as `createTempPath` also does. See `TempFiles.removeStale`. */
+  removeStaleTempFiles(includeRecent: boolean): Promise<void>;
+  /** Stores the file atomically under `key`, and removes it from its local path. */
+  put(key: string, file: LocalFile): Promise<void>;
+  putBytes(key: string, bytes: Uint8Array): Promise<void>;
+  /**
+   * Returns the bytes [start, end) of an object, or fewer if it is shorter. Returns null if the object does not exist.
+   */
+  read(key: string, start: number, end: number, signal?: AbortSignal): Promise<Uint8Array | null>;
+  /** Rejects if the store as a whole is unavailable. This distinguishes an outage from a fault of one file. */
+  checkAvailable(): Promise<void>;
+  /** Lists the objects whose keys start with `prefix`, which must end with a slash. */
+  list(prefix: string): AsyncIterable<StoredFile>;
+  /** Succeeds even if the object does not exist. */
+  remove(key: string): Promise<void>;
+  /**
+   * Deletes all versions of the matching objects, which a versioned bucket keeps after `remove`. If the bucket rejects
+   * version listings, `recentKey` is used to check whether it is versioned. It is null if there is no recent file.
+   */
+  removeVersions?(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void>;
+  /** Deletes all versions of one removed file. Rejects if some may remain. */
+  removeVersionsOf?(key: string): Promise<void>;
+}
+
+/** The message describes the problem with the store, and how to fix it. */
+export class ObjectStoreError extends Error {
+  override readonly name = 'ObjectStoreError';
+}
+
+/** The store sent no response, or there are no credentials for it. */
+export class UnreachableError extends ObjectStoreError {}
+
+/** The object must be restored from an archival storage class before it can be read. */
+export class ColdStorageError extends ObjectStoreError {}

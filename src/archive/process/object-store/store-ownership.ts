@@ -1,0 +1,174 @@
+/**
+ * Opens an archive's object store, and enforces that only its owner changes it (rule J8). The marker,
+ * `quorate-archive.json`, names the owner. A directory without a marker may be the mount point of an unmounted disk,
+ * where the archive would fill the underlying file system.
+ *
+ * A take-over also leaves an object in `fences/` for each previous owner, so that a lost marker does not let any of
+ * them resume writing.
+ */
+import { readdir } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { lostAndFound } from '../../../platform/real/new-directory.ts';
+import { ignoreNotFound } from '../../../platform/real/system-error.ts';
+import { getClusterEpoch } from '../../../store/epoch.ts';
+import type { LocationOperations, OwnerClaim } from '../../location-control.ts';
+import { listEpochs } from '../../ownership.ts';
+import { parseKey } from '../../sweep.ts';
+import { BucketStore } from './bucket-store.ts';
+import { DirectoryStore, tempDirectoryName } from './directory-store.ts';
+import { isTempFile } from './temp-files.ts';
+import { type ObjectStore, markerKey, ObjectStoreError } from './object-store.ts';
+
+const maxMarkerBytes = 65_536;
+const formatVersion = 1;
+const archiveDirectories = ['spans', 'filters', 'state', 'fences'];
+
+const fenceKey = (epoch: string): string => `fences/${epoch}.json`;
+
+/** `name` is a directory or `s3://BUCKET/PREFIX`. New files are kept in `scratchDirectory` until they are uploaded. */
+export const openObjectStore = (name: string, scratchDirectory = tmpdir()): ObjectStore =>
+  name.startsWith('s3://') ? new BucketStore(name, scratchDirectory) : new DirectoryStore(name);
+
+interface Marker {
+  /** The ID of the cluster that owns the archive. */
+  readonly cluster: string;
+  /** Whether the archive is written by nodes with --archive, or by `quorate archive write`. */
+  readonly writer: 'nodes' | 'command';
+}
+
+/** Returns null if the store has no marker. Throws `ObjectStoreError`. */
+export async function readMarker(store: ObjectStore): Promise<Marker | null> {
+  const bytes = await store.read(markerKey, 0, maxMarkerBytes);
+  if (bytes === null) return null;
+  let parsed: Partial<Marker> & { readonly format?: unknown } = {};
+  try {
+    parsed = JSON.parse(Buffer.from(bytes).toString()) as typeof parsed;
+  } catch {
+    // Reported as a damaged marker below.
+  }
+  const { cluster, writer, format } = parsed;
+  if (typeof format === 'number' && format > formatVersion)
+    throw new ObjectStoreError(`A newer version of Quorate writes to ${store.name}. Use that version.`);
+  if (cluster === undefined || writer === undefined)
+    throw new ObjectStoreError(
+      `${markerKey} in ${store.name} is damaged. Put it back from a copy, or choose another place.`,
+    );
+  return { cluster, writer };
+}
+
+const putJson = (store: ObjectStore, key: string, value: object): Promise<void> =>
+  store.putBytes(key, Buffer.from(`${JSON.stringify(value)}\n`));
+
+const writeMarker = (store: ObjectStore, { cluster, writer }: Marker): Promise<void> =>
+  putJson(store, markerKey, { format: formatVersion, cluster, writer });
+
+/** Returns the names of the archive files under `prefix`. */
+export async function listNames(store: ObjectStore, prefix: 'spans/' | 'filters/'): Promise<readonly string[]> {
+  const keys: string[] = [];
+  for await (const { key } of store.list(prefix)) keys.push(key);
+  return keys.flatMap((key) => parseKey(key) ?? []);
+}
+
+/**
+ * Throws `ObjectStoreError` unless this writer may write to the store for this cluster. Writes the marker if the
+ * archive is new, or if the marker is missing although the store demonstrably belongs to this cluster.
+ */
+export async function claimStore(
+  store: ObjectStore,
+  claim: Marker & Pick<OwnerClaim, 'isNew'> & Partial<OwnerClaim>,
+): Promise<void> {
+  const { cluster, writer, isNew, newest = null, epochs = [getClusterEpoch(cluster)] } = claim;
+  const marker = await readMarker(store);
+  if (writer === 'nodes' && (await store.read(fenceKey(getClusterEpoch(cluster)), 0, maxMarkerBytes)) !== null)
+    throw new ObjectStoreError(
+      `${marker === null || marker.cluster === cluster ? 'Another cluster' : `The cluster ${marker.cluster}`} has taken over the archive in ${store.name}, so this cluster no longer changes it. Stop this cluster if that one replaces it.`,
+    );
+  if (marker !== null && marker.cluster !== cluster)
+    throw new ObjectStoreError(
+      `${store.name} has the archive of the cluster ${marker.cluster}, and this is the cluster ${cluster}. Choose another place.${writer === 'nodes' ? ' If this cluster was restored or recovered from that one, run `quorate archive take-over`.' : ''}`,
+    );
+  if (marker?.writer === writer) return;
+  if (marker !== null)
+    throw new ObjectStoreError(
+      writer === 'command'
+        ? `The nodes of the cluster write to ${store.name} by themselves. To have another archive, choose another place.`
+        : `\`quorate archive write\` has written to ${store.name}. Choose another place for --archive, so that no span is there twice.`,
+    );
+  if (isNew) await assertNoOtherFiles(store, ['state']);
+  const names = await listNames(store, 'spans/');
+  if (!isNew && (newest === null || !names.includes(newest)))
+    throw new ObjectStoreError(
+      `${store.name} has no ${markerKey}, although spans were archived there. Mount its disk, or correct the place. If a lifecycle rule deleted the files, remove the rule and run \`quorate archive take-over\`.`,
+    );
+  if (listEpochs(names).some((epoch) => !epochs.includes(epoch)))
+    throw new ObjectStoreError(
+      `${store.name} has no ${markerKey}, and has files of another cluster. Choose another place, or run \`quorate archive take-over\` if this cluster replaces that one.`,
+    );
+  await writeMarker(store, claim);
+}
+
+/** Wraps the store so that it calls `claimStore` before each change. Without a claim, returns the store unchanged. */
+export function guardStore(store: ObjectStore, claim: OwnerClaim | null): ObjectStore {
+  if (claim === null) return store;
+  const guarded =
+    <Args extends unknown[], Result>(change: (...args: Args) => Promise<Result>) =>
+    async (...args: Args): Promise<Result> => {
+      await claimStore(store, { ...claim, writer: 'nodes' });
+      return change(...args);
+    };
+  return {
+    name: store.name,
+    removeTempFilesSync: () => store.removeTempFilesSync(),
+    read: (...args) => store.read(...args),
+    list: (prefix) => store.list(prefix),
+    checkAvailable: async () => store.checkAvailable?.(),
+    createTempPath: guarded(store.createTempPath.bind(store)),
+    removeStaleTempFiles: guarded(store.removeStaleTempFiles.bind(store)),
+    put: guarded(store.put.bind(store)),
+    putBytes: guarded(store.putBytes.bind(store)),
+    remove: guarded(store.remove.bind(store)),
+    ...(store.removeVersions === undefined ? {} : { removeVersions: guarded(store.removeVersions.bind(store)) }),
+    ...(store.removeVersionsOf === undefined ? {} : { removeVersionsOf: guarded(store.removeVersionsOf.bind(store)) }),
+  };
+}
+
+/** See `LocationOperations.fence`. */
+export async function fenceStore(
+  store: ObjectStore,
+  { cluster, from, epochs }: Parameters<LocationOperations['fence']>[0],
+): Promise<void> {
+  const marker = await readMarker(store);
+  const owner = marker?.cluster ?? null;
+  if (owner !== from && owner !== cluster)
+    throw new ObjectStoreError(
+      `${store.name} now belongs to ${owner === null ? 'no cluster' : `the cluster ${owner}`}, which differs from when the take-over was requested. Check --archive on all nodes, and run \`quorate archive take-over\` again.`,
+    );
+  if (marker === null) await assertNoOtherFiles(store, archiveDirectories);
+  const ownEpoch = getClusterEpoch(cluster);
+  for (const epoch of new Set(from === null ? epochs : [getClusterEpoch(from), ...epochs]))
+    if (epoch !== ownEpoch) await putJson(store, fenceKey(epoch), { takenOverBy: cluster });
+  await writeMarker(store, { cluster, writer: 'nodes' });
+  await store.remove(fenceKey(ownEpoch));
+}
+
+/**
+ * Throws `ObjectStoreError` if a directory contains unrelated files. Temporary files from an interrupted first write
+ * are allowed.
+ */
+async function assertNoOtherFiles({ name }: ObjectStore, allowed: readonly string[]): Promise<void> {
+  if (name.startsWith('s3://')) return;
+  for (const entry of (await readdir(name).catch(ignoreNotFound)) ?? [])
+    if (
+      entry !== lostAndFound &&
+      !allowed.includes(entry) &&
+      !(entry === tempDirectoryName && (await hasOnlyTempFiles(join(name, entry))))
+    )
+      throw new ObjectStoreError(`${name} has other files. Give an empty directory, or one that does not exist yet.`);
+}
+
+const hasOnlyTempFiles = (path: string): Promise<boolean> =>
+  readdir(path).then(
+    (names) => names.every(isTempFile),
+    () => false,
+  );

@@ -1,0 +1,68 @@
+/**
+ * Computes the retention period of each trace in a set of blocks (--archive-keep). All spans of a trace are kept
+ * together, for the longest period among the rules of its services.
+ */
+import { readServiceName } from '../../otlp/span-fields.ts';
+import type { Codec } from '../../platform/codec.ts';
+import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
+import { getScope } from '../../store/blocks/scope-table.ts';
+import { SpanCursor } from '../../store/blocks/span-cursor.ts';
+import type { KeepRule } from '../../store/log/archive-record.ts';
+
+/** A trace that matches no rule is kept forever. */
+const forever = Infinity;
+
+export class TraceRetention {
+  readonly #traces = new FingerprintTable();
+  /** Retention in days, indexed by the trace's number in `#traces`. */
+  readonly #days: number[] = [];
+  readonly #rules: ReadonlyMap<string, number>;
+  readonly #defaultDays: number;
+
+  constructor(rules: readonly KeepRule[]) {
+    this.#rules = new Map(rules.map(({ service, days }) => [service, days]));
+    this.#defaultDays = this.#rules.get('*') ?? forever;
+  }
+
+  /** The distinct retention periods, shortest first. */
+  get days(): readonly number[] {
+    return [...new Set(this.#days)].toSorted((a, b) => a - b);
+  }
+
+  getDays(trace: Fingerprint): number {
+    return this.#days[this.#traces.find(trace)] ?? forever;
+  }
+
+  /** Throws `CorruptionError` for a corrupt block. */
+  add(payload: Uint8Array, codec: Codec): void {
+    this.#applyRules(payload, codec, (fingerprint) => this.#traces.add(fingerprint));
+  }
+
+  /** Adds a block from just outside the range. It affects only traces that were already added. */
+  addAdjacent(payload: Uint8Array, codec: Codec): void {
+    this.#applyRules(payload, codec, (fingerprint) => this.#traces.find(fingerprint));
+  }
+
+  #applyRules(payload: Uint8Array, codec: Codec, getTraceNumber: (trace: Fingerprint) => number): void {
+    const daysByScope: number[] = [];
+    for (const { fingerprint, raw, start, end, scopes } of new BlockReader(payload, codec).slices()) {
+      const trace = getTraceNumber(fingerprint);
+      if (trace < 0) continue;
+      const cursor = new SpanCursor(raw, start, end);
+      while (cursor.next()) {
+        const days = (daysByScope[cursor.scope] ??= this.#getServiceDays(
+          Buffer.from(readServiceName(getScope(scopes, cursor.scope).resourceBytes)).toString(),
+        ));
+        this.#days[trace] = Math.max(this.#days[trace] ?? 0, days);
+      }
+    }
+  }
+
+  #getServiceDays(name: string): number {
+    return this.#rules.get(name) ?? this.#defaultDays;
+  }
+}
+
+/** Formats a retention period for the `keep=` part of a file name. */
+export const formatRetention = (days: number): string => (days === forever ? 'always' : `${days}d`);

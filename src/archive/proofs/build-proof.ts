@@ -1,0 +1,137 @@
+/** Builds the inclusion proof of a trace from the archive files and the `archive` entries that list them. */
+import { fullSha256 } from '../../platform/digest.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { readTrace } from '../../otlp/read-trace.ts';
+import { noSpanLimits } from '../../otlp/span-limits.ts';
+import { walkExportSync } from '../../otlp/walk.ts';
+import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
+import type { FileFault } from '../../common/archive-faults.ts';
+import { type ArchiveReader, UnindexedFilesError } from '../archive-reader.ts';
+import { spansKey } from '../file-name.ts';
+import { initialChainHash, extendChainHash } from './checkpoint.ts';
+import { hashBytes, buildInclusionPath } from './merkle-tree.ts';
+import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
+import { encodeProof, type TraceProof } from './trace-proof.ts';
+import { type FileWithTree, hasTree, listProvableFiles } from './provable-files.ts';
+
+export type ProofReader = Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'>;
+type ProofPart = TraceProof['parts'][number];
+type LocatedPart = Omit<ProofPart, 'entry' | 'file'> & { readonly source: FileWithTree };
+
+export interface ProofSources {
+  readonly files: readonly ArchivedFile[];
+  /** The payloads of all `archive` entries, oldest first. */
+  readonly payloads: readonly Uint8Array[];
+  readonly reader: ProofReader;
+}
+
+export interface ProofResult {
+  /** Null if no file with a Merkle tree contains the trace. */
+  readonly proof: string | null;
+  /** The IDs of the spans that the proof covers. */
+  readonly spanIds: ReadonlySet<string>;
+  /** Whether some spans of the trace are in a file without a Merkle tree. */
+  readonly lacksTree: boolean;
+  /** Faulty files that could not be indexed, and so may contain more spans. */
+  readonly skippedFiles: readonly FileFault[];
+}
+
+export async function buildProof(traceId: Uint8Array, { files, payloads, reader }: ProofSources): Promise<ProofResult> {
+  const locatedParts: LocatedPart[] = [];
+  const spanIds = new Set<string>();
+  let [bytes, lacksTree] = [0, false];
+  const { locations, faults: skippedFiles } = await reader.locateTrace(traceId, files).then(
+    (allLocations) => ({ locations: allLocations, faults: [] }),
+    (error: unknown) => {
+      if (error instanceof UnindexedFilesError && error.faults.length > 0) return error;
+      throw error;
+    },
+  );
+  for (const { file, groups } of locations) {
+    const messages = await reader.readTrace(traceId, [{ file, groups }]);
+    // A false positive: another trace has the same fingerprint.
+    if (messages.length === 0) continue;
+    if (!hasTree(file)) {
+      lacksTree = true;
+      continue;
+    }
+    bytes += messages.reduce((sum, { length }) => sum + length, 0);
+    if (bytes > limits.lookupBytesMax) throw new QuorateError('too-large', 'this trace is too large for a proof');
+    const scopes = messages.flatMap(groupSpansByScope);
+    const part = { ...(await findLeaf(reader, { file, traceId, scopes })), scopes, source: file };
+    // Two files with the same spans, for example after a retried export, have the same tree.
+    if (!locatedParts.some(({ source }) => source.tree.root === file.tree.root)) locatedParts.push(part);
+    for (const { spanId } of messages.flatMap(readTrace)) spanIds.add(spanId);
+  }
+  const proof =
+    locatedParts.length === 0 ? null : { traceId: Buffer.from(traceId), ...buildChain(payloads, locatedParts) };
+  return { proof: proof && encodeProof(proof), spanIds, lacksTree, skippedFiles };
+}
+
+/** A span that was stored twice is listed once. */
+function groupSpansByScope(message: Uint8Array): ProofPart['scopes'][number][] {
+  const { spanCount, scopes, spans } = walkExportSync(message, noSpanLimits);
+  const result = scopes.map(({ resourceBytes, scopeBytes }) => ({
+    resource: Buffer.from(resourceBytes),
+    scope: Buffer.from(scopeBytes),
+    spans: [] as Buffer[],
+  }));
+  const seen = new Set<string>();
+  const hashes = scopes.map(hashScope);
+  for (let row = 0; row < spanCount; row += 1) {
+    const scope = spans.scope[row] as number;
+    const span = Buffer.from(message.subarray(spans.start[row], spans.end[row]));
+    const hash = hashSpan(hashes[scope] as Buffer, span).toString('hex');
+    if (!seen.has(hash)) result[scope]?.spans.push(span);
+    seen.add(hash);
+  }
+  return result;
+}
+
+/** Returns the index of the trace's leaf in the file's tree, and its inclusion path. */
+async function findLeaf(
+  reader: ProofReader,
+  { file, traceId, scopes }: { readonly file: FileWithTree; readonly traceId: Uint8Array } & Pick<ProofPart, 'scopes'>,
+): Promise<Pick<ProofPart, 'leaf' | 'path'>> {
+  const hashes = scopes.flatMap(({ resource, scope, spans }) => {
+    const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
+    return spans.map((span) => hashSpan(scopeDigest, span));
+  });
+  const expectedLeaf = computeTraceLeaf(traceId, hashes);
+  const leaves = Buffer.from((await reader.readLeaves(file)) ?? []);
+  for (let leaf = 0; hashBytes * leaf < leaves.length; leaf += 1)
+    if (expectedLeaf.equals(leaves.subarray(hashBytes * leaf, hashBytes * (leaf + 1))))
+      return { leaf, path: buildInclusionPath(leaves, leaf).map((hash) => Buffer.from(hash)) };
+  throw new QuorateError(
+    'conflict',
+    `this trace cannot be proven: its spans in archive file ${spansKey(file.name)} differ from those that were archived, because the file was rewritten by hand`,
+  );
+}
+
+/**
+ * Builds the hash chain from the first entry that lists one of these trees. A rewritten file has the same tree as its
+ * original.
+ */
+function buildChain(
+  payloads: readonly Uint8Array[],
+  locatedParts: readonly LocatedPart[],
+): Omit<TraceProof, 'traceId'> {
+  const records = payloads.map(decodeArchiveRecord);
+  const parts = locatedParts.map(({ source, ...part }) => {
+    const findFileIndex = (record: (typeof records)[number]): number =>
+      listProvableFiles(record).findIndex(({ tree }) => tree.root === source.tree.root);
+    const entry = records.findIndex((record) => findFileIndex(record) >= 0);
+    return { ...part, entry, file: findFileIndex(records[entry] as (typeof records)[number]) };
+  });
+  const first = Math.min(...parts.map(({ entry }) => entry));
+  const referenced = new Set(parts.map(({ entry }) => entry));
+  const hashes = payloads.map((payload) => fullSha256(payload));
+  return {
+    before: { entries: first, hash: hashes.slice(0, first).reduce(extendChainHash, initialChainHash) },
+    chain: payloads.flatMap((payload, index) =>
+      index < first ? [] : [referenced.has(index) ? Buffer.from(payload).toString() : (hashes[index] as Buffer)],
+    ),
+    parts: parts.map((part) => ({ ...part, entry: part.entry - first })),
+  };
+}

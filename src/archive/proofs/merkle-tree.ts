@@ -1,0 +1,61 @@
+/** The Merkle tree of RFC 9162, section 2.1, with SHA-256. Leaves are passed as concatenated 32-byte hashes. */
+import { fullSha256 } from '../../platform/digest.ts';
+import type { MerkleTreeHead } from '../../store/log/archive-record.ts';
+
+export const hashBytes = 32;
+
+const [leafPrefix, nodePrefix] = [Uint8Array.of(0), Uint8Array.of(1)];
+export const hashLeaf = (...parts: readonly Uint8Array[]): Buffer => fullSha256(leafPrefix, ...parts);
+const hashNode = (left: Uint8Array, right: Uint8Array): Buffer => fullSha256(nodePrefix, left, right);
+
+/**
+ * Returns the size of the left subtree, which is the largest power of two below `count`. Requires at least two leaves.
+ */
+const countLeftLeaves = (count: number): number => 2 ** Math.ceil(Math.log2(count) - 1);
+
+/** Requires at least one leaf. */
+function computeRoot(leaves: Uint8Array): Uint8Array {
+  if (leaves.length === hashBytes) return leaves;
+  const left = hashBytes * countLeftLeaves(leaves.length / hashBytes);
+  return hashNode(computeRoot(leaves.subarray(0, left)), computeRoot(leaves.subarray(left)));
+}
+
+export const buildMerkleTree = (leaves: Uint8Array): MerkleTreeHead => ({
+  root: Buffer.from(computeRoot(leaves)).toString('hex'),
+  leaves: leaves.length / hashBytes,
+});
+
+/** Returns the sibling hashes from the leaf at `leafIndex` up to the root, lowest first. */
+export function buildInclusionPath(leaves: Uint8Array, leafIndex: number): Uint8Array[] {
+  if (leaves.length === hashBytes) return [];
+  const left = countLeftLeaves(leaves.length / hashBytes);
+  const [leftLeaves, rightLeaves] = [leaves.subarray(0, hashBytes * left), leaves.subarray(hashBytes * left)];
+  return leafIndex < left
+    ? [...buildInclusionPath(leftLeaves, leafIndex), computeRoot(rightLeaves)]
+    : [...buildInclusionPath(rightLeaves, leafIndex - left), computeRoot(leftLeaves)];
+}
+
+/**
+ * Computes the root of a tree with `count` leaves from one leaf and its inclusion path. Returns null if the path does
+ * not match the tree's shape.
+ */
+export function computeRootFromPath(
+  leaf: Uint8Array,
+  {
+    leafIndex,
+    count,
+    path,
+  }: { readonly leafIndex: number; readonly count: number; readonly path: readonly Uint8Array[] },
+): Uint8Array | null {
+  const sibling = path.at(-1);
+  if (count === 1 || sibling === undefined)
+    return count === 1 && leafIndex === 0 && sibling === undefined ? leaf : null;
+  const left = countLeftLeaves(count);
+  const isLeft = leafIndex < left;
+  const subtreeRoot = computeRootFromPath(leaf, {
+    ...(isLeft ? { leafIndex, count: left } : { leafIndex: leafIndex - left, count: count - left }),
+    path: path.slice(0, -1),
+  });
+  if (subtreeRoot === null) return null;
+  return isLeft ? hashNode(subtreeRoot, sibling) : hashNode(sibling, subtreeRoot);
+}
