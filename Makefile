@@ -20,7 +20,7 @@ node_modules/.package-lock.json: package-lock.json
 	@test -x node_modules/.bin/node || command -v node >/dev/null
 	@touch $@
 
-$(wasm): node_modules/.package-lock.json $(wildcard src/store/blocks/wasm/*.ts) src/store/blocks/summary-numbers.ts src/otlp/span-tags.ts
+$(wasm): node_modules/.package-lock.json $(wildcard src/store/blocks/wasm/*.ts) src/store/blocks/summary-constants.ts src/otlp/span-tags.ts
 	@npm run --silent build:wasm
 	@touch $@
 

@@ -1,6 +1,6 @@
 /**
  * Selects the attribute that names the peer of a span: the target of a call, or the source of a message. Rollups apply
- * the same rule (store/blocks/wasm/texts.ts). The web UI imports this file, so it must not use Node.js modules.
+ * the same rule (store/blocks/wasm/string-labels.ts). The web UI imports this file, so it must not use Node.js modules.
  */
 
 const kinds = { client: 3, producer: 4, consumer: 5 } as const;

@@ -7,7 +7,7 @@ import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { getResourceAttributes, readServiceName, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
-import { maxNameBytes } from '../../store/blocks/summary-numbers.ts';
+import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 
 /** An upper bound on the series index, which is packed into one key with the minute. */

@@ -5,7 +5,7 @@
 import { nsPerMinute } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
-import { maxNameBytes } from '../../store/blocks/summary-numbers.ts';
+import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
 import { countRollupSpans } from '../counts.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';

@@ -2,7 +2,7 @@
  * Group-by keys: an indexed field or any attribute. Each group has a condition that matches exactly its spans. A span
  * with several values, such as an array, belongs to the group of each.
  */
-import { maxNameBytes } from '../../store/blocks/summary-numbers.ts';
+import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { SpanCondition } from './query.ts';
 import { escapes, quote, spanKinds, statuses } from './keywords.ts';
 import { parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';

@@ -1,6 +1,6 @@
 /** Services whose names are too long for the index. Their rollups have no labels, so their spans must be scanned. */
 import { readServiceName } from '../../otlp/span-fields.ts';
-import { maxNameBytes } from '../../store/blocks/summary-numbers.ts';
+import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { SpanCondition } from './query.ts';
 
 const maxBytesPerCharacter = 4;

@@ -14,7 +14,7 @@ import {
 } from '../../otlp/span-fields.ts';
 import { putVarint, varintSize, WireReader } from '../../otlp/wire.ts';
 import { toDataView } from '../record.ts';
-import { boolType, doubleType, integerType, stringType } from './summary-numbers.ts';
+import { boolType, doubleType, integerType, stringType } from './summary-constants.ts';
 
 /** Value types as bit flags. An array has the types of its elements. `other` covers maps, bytes and missing values. */
 export const valueTypes = {

@@ -3,7 +3,7 @@
  * layout of a format 1 summary (see `sectionTags.summary`).
  */
 import type { ByteWriter, VarintReader } from '../varint.ts';
-import { durationBuckets } from './summary-numbers.ts';
+import { durationBuckets } from './summary-constants.ts';
 
 /**
  * Longest durations are quantized logarithmically, with eight steps per doubling from 1 microsecond. The last step is

@@ -1,5 +1,5 @@
 /** The labels of a series, and the byte that packs all of them except the names. */
-import { rootBit, statusBit } from './summary-numbers.ts';
+import { rootBit, statusBit } from './summary-constants.ts';
 
 /**
  * The spans of a series have the same service, operation, kind and status, and are either all roots or all non-roots.

@@ -32,7 +32,7 @@ import {
   nameEntryBytes,
   overflowDeployment,
   rareEntryBytes,
-} from './summary-numbers.ts';
+} from './summary-constants.ts';
 import { computeShardBytes, filterShards } from './value-filter.ts';
 import { canonicalizeAttribute } from './canonical-value.ts';
 

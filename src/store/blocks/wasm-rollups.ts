@@ -11,7 +11,7 @@ import {
   nameEntryBytes,
   overflowAddress,
   rowEntryBytes,
-} from './summary-numbers.ts';
+} from './summary-constants.ts';
 
 /** The series in the WebAssembly table. Series 0 is the catch-all. */
 export interface WasmSeries {

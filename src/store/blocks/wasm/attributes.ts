@@ -5,7 +5,7 @@
 import { boolTag, doubleTag, integerTag, keyTag, textTag, valueTag } from '../../../otlp/span-tags';
 import {
   boolType, doubleType, maxLowCardinalityPairs, integerType, maxNameBytes, rareEntryBytes, stringType,
-} from '../summary-numbers';
+} from '../summary-constants';
 import { cursor, multiplier, hashBytes, readVarint, skipValue } from './bytes';
 import { nameSlots, none, internName } from './names';
 

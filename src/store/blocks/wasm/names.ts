@@ -2,7 +2,7 @@
  * Interning tables. A table assigns dense IDs to names in insertion order, and stores the first `maxNameBytes` bytes of
  * each.
  */
-import { maxNameBytes, nameEntryBytes } from '../summary-numbers';
+import { maxNameBytes, nameEntryBytes } from '../summary-constants';
 import { isEqual } from './bytes';
 
 /** The sentinel for a missing ID. */

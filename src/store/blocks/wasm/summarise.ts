@@ -13,19 +13,19 @@ import {
 } from '../../../otlp/span-tags';
 import {
   anyDeployment, durationBuckets, labelsPerDeployment, maxNameBytes, nameEntryBytes, overflowAddress, rootBit, statusBit,
-} from '../summary-numbers';
+} from '../summary-constants';
 import { addAttribute, addAttributes, resetAttributes } from './attributes';
 import { cursor, hashBytes, readVarint, skipValue } from './bytes';
 import { Name, maxNames, nameSlots, none, internName } from './names';
-import { resetRows, countInRow } from './rows';
-import { addressEnd, addressStart, resetAddress, canHaveAddress, matchAddressAttribute } from './texts';
+import { resetRows, countInRow } from './rollup-rows';
+import { addressEnd, addressStart, resetAddress, canHaveAddress, matchAddressAttribute } from './string-labels';
 
 export {
   addAttribute, addName, attributeNames, attributeTexts, countFew, fillFilter, filterHash, hasMoreNames, namesSize, pairsOfName,
   pairsSize, rare, rareSize, types,
 } from './attributes';
-export { closeRows, codeCounts, codes, codesSize, rows, rowsSize } from './rows';
-export { readResource, serviceEnd, serviceStart, versionEnd, versionStart } from './texts';
+export { closeRows, codeCounts, codes, codesSize, rows, rowsSize } from './rollup-rows';
+export { readResource, serviceEnd, serviceStart, versionEnd, versionStart } from './string-labels';
 
 /** The limit on a service's called addresses in one block. Spans with additional addresses go to an overflow series. */
 const maxAddressesPerService: u8 = 64;

@@ -3,7 +3,7 @@
  * span is recorded as the code `row << fineBucketBits | bucket`. Finally the codes are sorted, and runs of equal codes
  * are counted.
  */
-import { fineBucketBits, rowEntryBytes } from '../summary-numbers';
+import { fineBucketBits, rowEntryBytes } from '../summary-constants';
 
 const none: i32 = -1;
 
