@@ -1,4 +1,4 @@
-/** Assembles one gateway: the servers of a node, and cells in place of a store. Only this file knows them all. */
+/** Assembles a gateway: the same API servers as a node, backed by cells instead of a local store. */
 import { Audit } from './api/auth/audit.ts';
 import { openAuth } from './api/auth/auth-files.ts';
 import { ClientWarnings } from './api/http/client-warnings.ts';
@@ -43,13 +43,13 @@ import { realRandom as random } from './platform/real/random.ts';
 export interface RunningGateway {
   readonly http: Address;
   readonly grpc: Address;
-  /** Looks at once at the files that the gateway follows while it runs. */
-  readonly reread: () => Promise<void>;
-  /** Waits for the requests in progress, but no longer than `stopPatienceMs`, then closes everything. */
+  /** Immediately reloads the watched files, such as certificates. */
+  readonly reloadFiles: () => Promise<void>;
+  /** Waits up to `stopPatienceMs` for requests in flight, then closes everything. */
   stop(): Promise<void>;
 }
 
-/** Rejects with one sentence that says what to do. */
+/** Rejects with a message for the operator. */
 export async function startGateway(config: GatewayConfig, logger: Logger): Promise<RunningGateway> {
   const { access, limits } = config;
   const meters = new Meters();
@@ -59,7 +59,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     { id: 'gateway', tls: config.tls, peerTls: null },
     { clock, logger, meters },
   );
-  const followed: Pick<WatchedFile, 'begin' | 'look' | 'close'>[] = [...files, ...auth.files];
+  const watchedFiles: Pick<WatchedFile, 'begin' | 'look' | 'close'>[] = [...files, ...auth.files];
   const executor = openRealExecutor();
   const json = new JsonCodec({ clock, executor, logger });
   const cells = new Cells(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
@@ -70,7 +70,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   });
   if (config.cells !== null) {
     const load = (text: string): void => cells.use(parseCellsFile(text));
-    followed.push(await WatchedFile.open(config.cells, { clock, logger, meters, flag: 'cells', load }));
+    watchedFiles.push(await WatchedFile.open(config.cells, { clock, logger, meters, flag: 'cells', load }));
   }
   const token = auth.authorizer === null ? null : access.token;
   const store = new ExportSender({
@@ -81,7 +81,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       ? {}
       : { sent: new SentExports(clock), router: new TraceRouter({ clock, executor, meters, limits, cells }) }),
   });
-  const reading = boundedReads({
+  const readDeps = boundedReads({
     clock,
     codec,
     executor,
@@ -108,25 +108,25 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     endWithRights(server, options);
     await server.register(signals.routes);
     await server.register(zipkinTakeRoutes, { ...options, executor, prefix: '/zipkin' });
-    const hasSeveral = config.cells !== null;
-    const joined: JoinedRoutesOptions = {
-      ...reading,
+    const hasMultipleCells = config.cells !== null;
+    const federationOptions: JoinedRoutesOptions = {
+      ...readDeps,
       json,
       logger,
       meters,
       credentialsFor: ({ principal }) => credentialsOf(principal, token),
     };
-    if (hasSeveral) {
-      await server.register(joinedRoutes, joined);
+    if (hasMultipleCells) {
+      await server.register(joinedRoutes, federationOptions);
       const deletionBackend = joinedDeleting({ cells, clock, executor, token });
       await server.register(deletionRoutes, { ...options, deletionBackend });
-    } else await server.register(joinedLookups, joined);
+    } else await server.register(joinedLookups, federationOptions);
     await server.register(passOnRoutes, {
       ...options,
       token,
-      passesOn: (route) => !hasSeveral || isAboutCluster(route),
+      passesOn: (route) => !hasMultipleCells || isAboutCluster(route),
       ask: (request) => askOneCell(cells.all, request),
-      ...(hasSeveral && { overrides: createAdminOverrides(cells, token, clock) }),
+      ...(hasMultipleCells && { overrides: createAdminOverrides(cells, token, clock) }),
       cellForSocket: () => cells.all[0] as Cell,
     });
     await server.register(ownRoutes, { ...options, cells });
@@ -139,13 +139,16 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     signals: signals.calls,
     store: {
       get ready() {
-        return cells.all.some((one) => one.answers);
+        return cells.all.some((cell) => cell.answers);
       },
-      unconfirmed: new QuorateError('unavailable', 'no member confirmed the spans in time: send them again later'),
+      unconfirmedWriteError: new QuorateError(
+        'unavailable',
+        'no member confirmed the spans in time: send them again later',
+      ),
       readsFor: (services, { principal, signal }) => {
         const headers = credentialsOf(principal, token);
         const client = { headers, takesPartial: false, missing: new Set<string>(), isTold: false, signal };
-        return new JoinedReads({ ...reading, client }, services);
+        return new JoinedReads({ ...readDeps, client }, services);
       },
     },
   });
@@ -155,7 +158,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   };
   try {
     const { http, grpc } = await listen({ http: httpServer, grpc: grpcServer }, config, options);
-    for (const one of followed) one.begin();
+    for (const file of watchedFiles) file.begin();
     logger.info(
       { http: formatAddress(http), grpc: formatAddress(grpc), members: config.members?.join(',') ?? config.cells },
       'this gateway has started',
@@ -163,11 +166,11 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     return {
       http,
       grpc,
-      reread: async () => {
-        for (const one of followed) await one.look();
+      reloadFiles: async () => {
+        for (const file of watchedFiles) await file.look();
       },
       stop: async () => {
-        for (const one of followed) one.close();
+        for (const file of watchedFiles) file.close();
         await close();
         options.audit.flush();
       },

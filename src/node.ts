@@ -25,24 +25,24 @@ export interface RunningNode {
   readonly http: Address;
   readonly grpc: Address;
   readonly peer: Address;
-  /** Resolves with the reason when the node had to stop by itself. */
+  /** Resolves with the cause if the node stops because of a fatal error. */
   readonly failed: Promise<Error>;
-  /** Looks at once at the files that the node follows while it runs. */
-  readonly reread: () => Promise<void>;
-  /** Waits for the requests in progress, but no longer than `stopPatienceMs`, then closes everything. */
+  /** Immediately reloads the watched files, such as certificates. */
+  readonly reloadFiles: () => Promise<void>;
+  /** Waits up to `stopPatienceMs` for requests in flight, then closes everything. */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a node. If its disk is full, the start waits for space until `signal` is aborted. Rejects with one sentence
- * that says what to do, or with the reason of `signal`.
+ * Starts a node. If the disk is full, waits for space until `signal` is aborted. Rejects with a message for the
+ * operator, or with the abort reason.
  */
 export async function startNode(config: NodeConfig, logger: Logger, signal?: AbortSignal): Promise<RunningNode> {
   const platform = await openRealPlatform({ dataDir: config.data });
   const record = await CrashLoopDetector.recordStart(config.data, platform.clock.nowMs());
   try {
-    if (record.isCrashLoop) await checkTables(record, { config, platform, logger });
-    const node = await startOn(platform, { config, logger, signal });
+    if (record.isCrashLoop) await verifyTablesAfterCrashLoop(record, { config, platform, logger });
+    const node = await startOnPlatform(platform, { config, logger, signal });
     return {
       ...node,
       stop: async () => {
@@ -51,17 +51,17 @@ export async function startNode(config: NodeConfig, logger: Logger, signal?: Abo
       },
     };
   } catch (error) {
-    // The start failed with an error message, so it does not count as a crash.
+    // A startup failure that is reported as an error does not count as a crash.
     await record.recordCleanExit();
     throw error;
   }
 }
 
 /**
- * Checks the files of a node that keeps crashing, because LevelDB would crash it again at damaged ones. A damaged index
- * is deleted and rebuilt. With a damaged log the node does not start.
+ * Verifies the LevelDB tables of a node in a crash loop, because opening a corrupt table would crash it again. A
+ * corrupt index is deleted and rebuilt. A corrupt log prevents startup.
  */
-async function checkTables(
+async function verifyTablesAfterCrashLoop(
   record: CrashLoopDetector,
   { config, platform, logger }: { config: NodeConfig; platform: Platform; logger: Logger },
 ): Promise<void> {
@@ -70,29 +70,29 @@ async function checkTables(
     'this node crashed several times in the last ten minutes, so it checks all its files before it opens them',
   );
   for (const index of ['index', localStores.index] as const) {
-    const [inIndex] = await record.findCorruptTables(index);
-    if (inIndex === undefined) continue;
+    const [indexDamage] = await record.findCorruptTables(index);
+    if (indexDamage === undefined) continue;
     logger.warn(
       {},
-      `the index is rebuilt from the log, because its file ${inIndex.file} is damaged (${inIndex.what}); no action is needed`,
+      `the index is rebuilt from the log, because its file ${indexDamage.file} is damaged (${indexDamage.what}); no action is needed`,
     );
     await platform.disk.destroyKeyValue(index);
   }
-  const [inLog] = await record.findCorruptTables('log');
-  if (inLog !== undefined)
+  const [logDamage] = await record.findCorruptTables('log');
+  if (logDamage !== undefined)
     throw new Error(
-      `the log in ${config.data} is damaged (${inLog.what} in file ${inLog.file}), and this node crashes when it reads it. ` +
+      `the log in ${config.data} is damaged (${logDamage.what} in file ${logDamage.file}), and this node crashes when it reads it. ` +
         'If the other nodes run, start this node with an empty --data: they send it all spans. `quorate verify --data DIR` shows the damage.',
     );
-  const [inOwnLog] = await record.findCorruptTables(localStores.log);
-  if (inOwnLog !== undefined)
+  const [localLogDamage] = await record.findCorruptTables(localStores.log);
+  if (localLogDamage !== undefined)
     throw new Error(
-      `the log of spans that only this node may have is damaged (${inOwnLog.what} in file ${inOwnLog.file}), and this node crashes when it reads it. ` +
+      `the log of spans that only this node may have is damaged (${localLogDamage.what} in file ${localLogDamage.file}), and this node crashes when it reads it. ` +
         `Move ${config.data}/${localStores.log} elsewhere and start the node: it goes on without the spans that had not been copied.`,
     );
 }
 
-async function startOn(
+async function startOnPlatform(
   platform: Platform,
   { config, logger, signal }: { config: NodeConfig; logger: Logger; signal: AbortSignal | undefined },
 ): Promise<RunningNode> {
@@ -111,13 +111,13 @@ async function startOn(
   });
   const redactor = config.redaction && new Redactor(config.redaction);
   const { promise: failed, resolve: fail } = Promise.withResolvers<Error>();
-  // While the store opens, this node leads nothing.
-  let opened: TraceStore | null = null;
-  const ledTerm = (): Term | null => {
-    const status = opened?.cluster.replicaStatus;
+  // Null while the store is opening, when this node cannot be the leader.
+  let openedStore: TraceStore | null = null;
+  const getLeaderTerm = (): Term | null => {
+    const status = openedStore?.cluster.replicaStatus;
     return status?.role === 'leader' ? status.term : null;
   };
-  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, meters, ledTerm })] : [];
+  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, meters, ledTerm: getLeaderTerm })] : [];
   const store = await TraceStore.open({
     consumers,
     platform,
@@ -139,7 +139,7 @@ async function startOn(
   }).catch((error: unknown) => {
     throw toListenError(error, '--peer', config.peer) ?? error;
   });
-  opened = store;
+  openedStore = store;
   await removeTemporaryArchiveFiles(config.data, logger);
   const api = await startNodeApi(config, { platform, logger, resources, store, redactor }).catch(
     async (error: unknown) => {
@@ -159,12 +159,12 @@ async function startOn(
     grpc,
     peer,
     failed,
-    reread: async () => {
+    reloadFiles: async () => {
       for (const file of watchedFiles) await file.look();
     },
     stop: async () => {
       for (const file of watchedFiles) file.close();
-      // A leader hands over first. Then no harm is done if the operator loses patience and kills the process.
+      // Transfer leadership first, so that no harm is done if the process is killed during a slow shutdown.
       await store.leave();
       await api.close();
       await store.close();

@@ -66,7 +66,10 @@ export interface ApiOptions extends ServerOptions {
     | 'takeOverService'
     | 'loadFiles'
   >;
-  readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf' | 'nodesBehind' | 'prepareSearch'>;
+  readonly deletions: Pick<
+    Deletions,
+    'all' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
+  >;
   /** The redaction flags of this node, or null if it has none. */
   readonly redaction: RedactionRules | null;
   readonly executor: Executor;

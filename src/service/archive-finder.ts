@@ -1,9 +1,10 @@
 /**
- * Finds traces in the archive for a search, the newest first. SQL proposes them, file by file, and the search checks them whole
- * (rule S1).
+ * Finds candidate traces in the archive for a search, newest first. SQL queries over batches of files produce the
+ * candidates, and the search then evaluates each complete trace (rule S1).
  *
- * Most spans of a file started while it was written. A few come from clients with a wrong clock, or days late. They would stretch the time
- * of each file until every file had to be read for the newest trace, so their times are asked for on their own.
+ * Most spans in a file started around the time that its entries were written. A few outliers arrive days late or come
+ * from clients with a wrong clock. They would widen the time range of each file until finding the newest trace meant
+ * reading every file, so the outlier ranges of a file are queried separately.
  */
 import type { ArchiveReader } from '../archive/archive-reader.ts';
 import { spansKey } from '../archive/file-name.ts';
@@ -16,124 +17,133 @@ import type { TraceIdPage, TraceFinder } from '../query/read-view.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 
-/** A file, and a part of the time in which its spans started. */
-interface Part extends TimeRangeNs {
+/** A file, and one subrange of the start times of its spans. */
+interface FileTimeRange extends TimeRangeNs {
   readonly file: ArchivedFile;
-  /** The search reads about this many bytes. */
+  /** The estimated number of bytes that a query of this range reads. */
   readonly bytes: number;
 }
 
-const clockAheadMs = 60_000;
-const lateMs = 3_600_000;
-/** Few row groups have spans with other times. */
-const shareOfOthers = 0.1;
-/** DuckDB reads as much at a time. */
+const maxClockSkewMs = 60_000;
+const maxLatenessMs = 3_600_000;
+/** The estimated fraction of a file's row groups that contain outliers. */
+const outlierFraction = 0.1;
+/** The target size of one DuckDB query. */
 const batchBytes = 200_000_000;
-const batchPartsMax = 100;
-/** Traces that it proposes at a time. */
-const proposalsUsual = 1_000;
+const maxBatchRanges = 100;
+/** The number of candidates to fetch per query. */
+const defaultCandidateLimit = 1_000;
 
-export interface SearchedArchive {
+export interface ArchiveSearchContext {
   readonly files: readonly ArchivedFile[];
   readonly reader: Pick<ArchiveReader, 'findCandidates'>;
-  /** Receives the files that could not be searched, by name. They are not tried again. */
+  /** Collects the files that could not be searched, by name. They are not retried. */
   readonly skipped: Map<string, FileFault>;
 }
 
-export const finderIn =
-  (archive: SearchedArchive, signal: AbortSignal, most = proposalsUsual): TraceFinder =>
+export const createArchiveFinder =
+  (archive: ArchiveSearchContext, signal: AbortSignal, initialLimit = defaultCandidateLimit): TraceFinder =>
   (spans, time) =>
-    finding(archive, { spans, time, signal, most });
+    findCandidates(archive, { spans, time, signal, initialLimit });
 
-interface Wanted {
+interface CandidateQuery {
   readonly spans: SpanCondition;
   readonly time: TimeRangeNs;
   readonly signal: AbortSignal;
-  readonly most: number;
+  readonly initialLimit: number;
 }
 
-async function* finding(
-  { files, reader, skipped }: SearchedArchive,
-  { spans, time, signal, most: usual }: Wanted,
+async function* findCandidates(
+  { files, reader, skipped }: ArchiveSearchContext,
+  { spans, time, signal, initialLimit }: CandidateQuery,
 ): AsyncGenerator<TraceIdPage, void, void> {
-  const parts = partsIn(files, time);
-  // The log may have newer traces, so nothing is read until it is the turn of the archive.
-  yield { traces: [], searchedToNs: parts[0]?.toNs ?? null };
-  for (let at = 0; at < parts.length;) {
-    const batch = batchFrom(parts, at);
-    at += batch.length;
-    const nextNs = parts[at]?.toNs ?? null;
-    const fromNs = batch.reduce((least, part) => (part.fromNs < least ? part.fromNs : least), time.toNs);
+  const ranges = splitTimeRanges(files, time);
+  // Report only the upper bound at first. The log may have newer traces, so nothing is read until the search reaches
+  // it.
+  yield { traces: [], searchedToNs: ranges[0]?.toNs ?? null };
+  for (let index = 0; index < ranges.length;) {
+    const batch = takeBatch(ranges, index);
+    index += batch.length;
+    const nextNs = ranges[index]?.toNs ?? null;
+    const fromNs = batch.reduce((earliest, range) => (range.fromNs < earliest ? range.fromNs : earliest), time.toNs);
     const batchFiles = [...new Set(batch.map(({ file }) => file))];
-    let limit = usual;
+    let limit = initialLimit;
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
-      const asked = batchFiles.filter(({ name }) => !skipped.has(spansKey(name)));
+      const readableFiles = batchFiles.filter(({ name }) => !skipped.has(spansKey(name)));
       const proposal = await reader.findCandidates({
-        files: asked,
+        files: readableFiles,
         where: buildSpanSql(spans, { fromNs, toNs }),
         limit,
         signal,
       });
-      for (const fault of proposal.skipped) skipped.set(fault.name, fault);
-      const found = proposal.traces;
-      const leftNs: bigint | null = found.length < limit ? null : (found.at(-1)?.newestNs ?? null);
-      if (leftNs !== null && leftNs >= toNs) {
-        // All of them have their newest span in the same microsecond.
+      for (const error of proposal.skipped) skipped.set(error.name, error);
+      const candidates = proposal.traces;
+      const resumeNs: bigint | null = candidates.length < limit ? null : (candidates.at(-1)?.newestNs ?? null);
+      if (resumeNs !== null && resumeNs >= toNs) {
+        // All candidates have their newest span in the same microsecond, so the time cursor cannot advance.
         limit *= 2;
         continue;
       }
       const endNs = toNs;
       yield {
-        traces: found.map(({ traceId, newestNs }) => ({
+        traces: candidates.map(({ traceId, newestNs }) => ({
           id: Buffer.from(traceId, 'hex').toString('latin1'),
           newestNs: newestNs < endNs ? newestNs : endNs,
         })),
-        searchedToNs: leftNs === null || (nextNs !== null && nextNs > leftNs) ? nextNs : leftNs,
+        searchedToNs: resumeNs === null || (nextNs !== null && nextNs > resumeNs) ? nextNs : resumeNs,
       };
-      toNs = leftNs;
+      toNs = resumeNs;
     }
   }
 }
 
-function batchFrom(parts: readonly Part[], from: number): readonly Part[] {
+function takeBatch(ranges: readonly FileTimeRange[], from: number): readonly FileTimeRange[] {
   let bytes = 0;
   let to = from;
-  while (to < parts.length && to - from < batchPartsMax && (to === from || bytes < batchBytes)) {
-    bytes += parts[to]?.bytes ?? 0;
+  while (to < ranges.length && to - from < maxBatchRanges && (to === from || bytes < batchBytes)) {
+    bytes += ranges[to]?.bytes ?? 0;
     to += 1;
   }
-  return parts.slice(from, to);
+  return ranges.slice(from, to);
 }
 
-/** The parts that can have spans from this time, the latest first. */
-function partsIn(files: readonly ArchivedFile[], { fromNs, toNs }: TimeRangeNs): readonly Part[] {
-  const parts = files.flatMap((file): Part[] => {
+/**
+ * Splits each file into its typical range and two outlier ranges, clipped to the given time range. Returns the latest
+ * first.
+ */
+function splitTimeRanges(files: readonly ArchivedFile[], { fromNs, toNs }: TimeRangeNs): readonly FileTimeRange[] {
+  const ranges = files.flatMap((file): FileTimeRange[] => {
     const [earliest, latest] = [BigInt(file.earliestNanos), BigInt(file.latestNanos)];
-    const begin = BigInt(Math.max(0, file.firstMs - lateMs)) * nsPerMs;
-    const end = BigInt(file.lastMs + clockAheadMs) * nsPerMs;
-    const others = file.bytes * shareOfOthers;
+    const typicalFromNs = BigInt(Math.max(0, file.firstMs - maxLatenessMs)) * nsPerMs;
+    const typicalToNs = BigInt(file.lastMs + maxClockSkewMs) * nsPerMs;
+    const outlierBytes = file.bytes * outlierFraction;
     return [
-      { file, fromNs: end + 1n, toNs: latest, bytes: others },
-      { file, fromNs: earliest > begin ? earliest : begin, toNs: latest < end ? latest : end, bytes: file.bytes },
-      { file, fromNs: earliest, toNs: begin - 1n, bytes: others },
+      { file, fromNs: typicalToNs + 1n, toNs: latest, bytes: outlierBytes },
+      {
+        file,
+        fromNs: earliest > typicalFromNs ? earliest : typicalFromNs,
+        toNs: latest < typicalToNs ? latest : typicalToNs,
+        bytes: file.bytes,
+      },
+      { file, fromNs: earliest, toNs: typicalFromNs - 1n, bytes: outlierBytes },
     ];
   });
-  return parts
-    .map((part) => ({
-      ...part,
-      fromNs: part.fromNs > fromNs ? part.fromNs : fromNs,
-      toNs: part.toNs < toNs ? part.toNs : toNs,
+  return ranges
+    .map((range) => ({
+      ...range,
+      fromNs: range.fromNs > fromNs ? range.fromNs : fromNs,
+      toNs: range.toNs < toNs ? range.toNs : toNs,
     }))
-    .filter((part) => part.fromNs <= part.toNs)
+    .filter((range) => range.fromNs <= range.toNs)
     .toSorted((a, b) => (a.toNs > b.toNs ? -1 : a.toNs < b.toNs ? 1 : 0));
 }
 
-/** What a search of this time may have to read. */
-export function reachOf(
+/** Returns the number and total size of the files that a search of this time range may read. */
+export function estimateArchiveScan(
   files: readonly ArchivedFile[],
   time: TimeRangeNs,
 ): Pick<ArchiveScanEstimate, 'files' | 'bytes'> {
-  const read = new Set(partsIn(files, time).map(({ file }) => file));
-  return { files: read.size, bytes: [...read].reduce((sum, { bytes }) => sum + bytes, 0) };
+  const relevantFiles = new Set(splitTimeRanges(files, time).map(({ file }) => file));
+  return { files: relevantFiles.size, bytes: [...relevantFiles].reduce((sum, { bytes }) => sum + bytes, 0) };
 }

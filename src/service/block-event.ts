@@ -1,4 +1,6 @@
-/** What one block tells those who follow the log: a CloudEvent with its traces, services and errors (docs/events.md). */
+/**
+ * Builds the CloudEvent that announces a committed block, with its traces, services and error count (docs/events.md).
+ */
 import { limits } from '../common/limits.ts';
 import { statusCode as statusCodes, traceIdBytes } from '../otlp/constants.ts';
 import type { Services } from '../otlp/services.ts';
@@ -11,7 +13,7 @@ import { labelBits } from '../store/blocks/block-summary.ts';
 import type { Scope } from '../store/blocks/scope-table.ts';
 import { SpanCursor } from '../store/blocks/span-cursor.ts';
 
-/** Which spans an event is about. A block without such spans has no event. */
+/** Selects the spans that an event covers. A block without matching spans has no event. */
 export interface EventFilter {
   readonly services: Services;
   /** Only spans with status error. */
@@ -24,106 +26,110 @@ export interface VisibleEventFilter extends Pick<EventFilter, 'onlyErrors'> {
 }
 
 export interface BlockEvent {
-  /** Names the place in the log: see `EventPlaces`. */
+  /** Identifies the log entry. See `Events.formatId`. */
   readonly id: string;
-  /** A CloudEvent, on one line. */
+  /** The CloudEvent, as single-line JSON. */
   readonly json: string;
 }
 
-/** The spans that one service has in one trace, as far as they are in the block. */
-interface ServiceInTrace {
+/** The spans of one service in one trace, within one block. */
+interface ServiceSpanCounts {
   readonly service: string;
   spans: number;
   errors: number;
 }
 
-export interface BlockFacts {
+export interface BlockTraceCounts {
   readonly index: LogIndex;
   readonly timeMs: number;
-  /** By trace id. */
-  readonly traces: ReadonlyMap<string, readonly ServiceInTrace[]>;
+  /** Keyed by trace ID. */
+  readonly traces: ReadonlyMap<string, readonly ServiceSpanCounts[]>;
 }
 
-/** Reads every span of a block. A job that can pause. Throws `DamagedError` or `WireError`. */
-export function* readingFacts({ index, timeMs }: Entry, block: BlockReader): Generator<void, BlockFacts, void> {
+/** Counts the spans of a block by trace and service. Yields periodically. Throws `CorruptionError` or `WireError`. */
+export function* readTraceCounts(
+  { index, timeMs }: Entry,
+  block: BlockReader,
+): Generator<void, BlockTraceCounts, void> {
   const services = new Map<Scope, string>();
-  const traces = new Map<string, ServiceInTrace[]>();
-  // Spans of a trace stand side by side, so its id is read once for them.
-  let trace: ServiceInTrace[] = [];
-  let last: { readonly bytes: Uint8Array; readonly at: number } = { bytes: new Uint8Array(0), at: 0 };
-  const take = ({ bytes, fields, scope }: StoredSpan): void => {
-    const { traceIdOffset: at, statusCode } = fields;
-    if (last.bytes !== bytes || !isSameId(bytes, last.at, at)) {
-      const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + at, traceIdBytes).toString('hex');
+  const traces = new Map<string, ServiceSpanCounts[]>();
+  // The spans of a trace are adjacent, so its ID is decoded only once.
+  let trace: ServiceSpanCounts[] = [];
+  let last: { readonly bytes: Uint8Array; readonly offset: number } = { bytes: new Uint8Array(0), offset: 0 };
+  const countSpan = ({ bytes, fields, scope }: StoredSpan): void => {
+    const { traceIdOffset: offset, statusCode } = fields;
+    if (last.bytes !== bytes || !isSameId(bytes, last.offset, offset)) {
+      const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('hex');
       trace = traces.get(traceId) ?? [];
       traces.set(traceId, trace);
-      last = { bytes, at };
+      last = { bytes, offset };
     }
     let service = services.get(scope);
     if (service === undefined) {
       service = Buffer.from(readServiceName(scope.resourceBytes)).toString();
       services.set(scope, service);
     }
-    let found: ServiceInTrace | undefined;
-    for (const one of trace) if (one.service === service) found = one;
-    if (found === undefined) {
-      found = { service, spans: 0, errors: 0 };
-      trace.push(found);
+    let serviceCounts: ServiceSpanCounts | undefined;
+    for (const candidate of trace) if (candidate.service === service) serviceCounts = candidate;
+    if (serviceCounts === undefined) {
+      serviceCounts = { service, spans: 0, errors: 0 };
+      trace.push(serviceCounts);
     }
-    found.spans += 1;
-    if (statusCode === statusCodes.error) found.errors += 1;
+    serviceCounts.spans += 1;
+    if (statusCode === statusCodes.error) serviceCounts.errors += 1;
   };
-  yield* visitBlockSpans(block, Visibility.all, take, new Uint8Array(limits.frameRawBytesTarget + 1));
+  yield* visitBlockSpans(block, Visibility.all, countSpan, new Uint8Array(limits.frameRawBytesTarget + 1));
   return { index, timeMs, traces };
 }
 
-function isSameId(bytes: Uint8Array, one: number, other: number): boolean {
-  for (let byte = 0; byte < traceIdBytes; byte += 1) if (bytes[one + byte] !== bytes[other + byte]) return false;
+function isSameId(bytes: Uint8Array, offsetA: number, offsetB: number): boolean {
+  for (let byte = 0; byte < traceIdBytes; byte += 1) if (bytes[offsetA + byte] !== bytes[offsetB + byte]) return false;
   return true;
 }
 
-/** What an event says. */
-interface Totals {
+/** The `data` of an event, serialized as is. */
+interface EventTotals {
   readonly spans: number;
   readonly errors: number;
   readonly services: readonly string[];
   readonly traceIds: readonly string[];
 }
 
-function totalsOf({ traces }: BlockFacts, { visibility, onlyErrors }: VisibleEventFilter): Totals {
+function computeTotals({ traces }: BlockTraceCounts, { visibility, onlyErrors }: VisibleEventFilter): EventTotals {
   const traceIds = new Set<string>();
   const names = new Set<string>();
   let spans = 0;
   let errors = 0;
-  for (const [traceId, inTrace] of traces)
-    for (const found of inTrace) {
-      if ((onlyErrors && found.errors === 0) || !visibility.allowsService(found.service)) continue;
+  for (const [traceId, traceServices] of traces)
+    for (const serviceCounts of traceServices) {
+      if ((onlyErrors && serviceCounts.errors === 0) || !visibility.allowsService(serviceCounts.service)) continue;
       traceIds.add(traceId);
-      names.add(found.service);
-      spans += onlyErrors ? found.errors : found.spans;
-      errors += found.errors;
+      names.add(serviceCounts.service);
+      spans += onlyErrors ? serviceCounts.errors : serviceCounts.spans;
+      errors += serviceCounts.errors;
     }
   return { spans, errors, services: [...names], traceIds: [...traceIds] };
 }
 
 /**
- * The event about all spans of a block; null if they were deleted. Its summary counts them, so only the first span of each trace is read, for the id. A job
- * that can pause. Throws `DamagedError` or `WireError`.
+ * Builds the unfiltered event of a block, or returns null if all its spans were deleted. The counts come from the
+ * block's summary, so only the first span of each trace is read, for its ID. Yields periodically. Throws
+ * `CorruptionError` or `WireError`.
  */
-export function* readingEvent(
+export function* readBlockEvent(
   entry: Entry,
   block: BlockReader,
-  name: EventName,
+  identity: EventIdentity,
 ): Generator<void, BlockEvent | null, void> {
   if (block.header.spanCount === 0) return null;
-  const totals = (yield* readingTotals(block)) ?? totalsOf(yield* readingFacts(entry, block), allEvents);
-  return eventWith(entry, totals, name);
+  const totals = (yield* readSummaryTotals(block)) ?? computeTotals(yield* readTraceCounts(entry, block), unfiltered);
+  return formatEvent(entry, totals, identity);
 }
 
-/** null: the summary does not say enough. */
-function* readingTotals(block: BlockReader): Generator<void, Totals | null, void> {
+/** Returns null if the summary is missing or incomplete. */
+function* readSummaryTotals(block: BlockReader): Generator<void, EventTotals | null, void> {
   const summary = block.storedSummary;
-  // Series 0 stands for spans whose labels are not known.
+  // Series 0 holds the spans whose labels are unknown.
   if (summary === null || summary.columns.frames[0] !== 0) return null;
   const { columns, spanCounts } = summary;
   const services = new Set<string>();
@@ -140,34 +146,42 @@ function* readingTotals(block: BlockReader): Generator<void, Totals | null, void
     span.next();
     fields.read(raw, span.start, span.end);
     traceIds.add(Buffer.from(raw.buffer, raw.byteOffset + fields.traceIdOffset, traceIdBytes).toString('hex'));
-    // Once for each frame: opening it takes longest.
+    // Yield once per frame, because decompression dominates the cost.
     if (start === 0) yield;
   }
   return { spans: block.header.spanCount, errors, services: [...services], traceIds: [...traceIds] };
 }
 
-export const allEvents: VisibleEventFilter = { visibility: Visibility.all, onlyErrors: false };
+export const unfiltered: VisibleEventFilter = { visibility: Visibility.all, onlyErrors: false };
 
-export interface EventName {
+export interface EventIdentity {
   readonly id: string;
   readonly source: string;
 }
 
-/** The event of a block; null if no span in it passes the filter. */
-export function eventOf(facts: BlockFacts, filter: VisibleEventFilter, name: EventName): BlockEvent | null {
-  const totals = totalsOf(facts, filter);
-  return totals.spans === 0 ? null : eventWith(facts, totals, name);
+/** Returns null if no span in the block passes the filter. */
+export function createFilteredEvent(
+  counts: BlockTraceCounts,
+  filter: VisibleEventFilter,
+  identity: EventIdentity,
+): BlockEvent | null {
+  const totals = computeTotals(counts, filter);
+  return totals.spans === 0 ? null : formatEvent(counts, totals, identity);
 }
 
-function eventWith({ index, timeMs }: Pick<Entry, 'index' | 'timeMs'>, totals: Totals, name: EventName): BlockEvent {
+function formatEvent(
+  { index, timeMs }: Pick<Entry, 'index' | 'timeMs'>,
+  totals: EventTotals,
+  identity: EventIdentity,
+): BlockEvent {
   const event = {
     specversion: '1.0',
-    ...name,
+    ...identity,
     type: 'io.quorate.spans.committed',
     // oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.
     time: new Date(timeMs).toISOString(),
     datacontenttype: 'application/json',
     data: { index, ...totals },
   };
-  return { id: name.id, json: JSON.stringify(event) };
+  return { id: identity.id, json: JSON.stringify(event) };
 }

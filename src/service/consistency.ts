@@ -1,6 +1,6 @@
 /**
- * What all reads have in common: how fresh their answers are, when they give up, and which errors clients get. Data that
- * cannot be read causes an error that says what to do, never a smaller answer.
+ * Consistency levels, deadlines and error mapping, shared by all reads. Unreadable data causes an actionable error,
+ * never a silently incomplete result.
  */
 import { toError, QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -12,61 +12,62 @@ import { CorruptionError } from '../store/storage-errors.ts';
 
 export type Consistency = 'linearizable' | 'stale';
 
-/** How an answer was read. */
+/** Describes how current the result of a read is. */
 export interface Freshness {
-  /** The last entry of the log that this node had applied. */
+  /** The last log entry that this node had applied. */
   readonly applied: LogIndex;
   readonly mode: Mode;
   readonly consistency: Consistency;
-  /** Of a linearizable read: members whose spans from mode ap may be missing (rule H7). */
-  readonly unsettled: readonly NodeId[];
+  /** For a linearizable read, the members whose spans from mode ap may not be in the Raft log yet (rule H7). */
+  readonly undrainedMembers: readonly NodeId[];
 }
 
-/** The result of an aggregation or listing, and how it was read. */
-export interface StatisticsRead<Answer extends object> extends Freshness {
-  readonly answer: Answer;
+/** The result of an aggregation or listing, with its freshness. */
+export interface AggregationResult<Result extends object> extends Freshness {
+  readonly result: Result;
 }
 
-/** What a read may look at, now that the node is as fresh as it must be. */
-export interface FreshNode {
+/** The state available to a read once its consistency level is satisfied. */
+export interface ReadContext {
   readonly group: LogGroup;
-  /** A linearizable read comes from the log alone, without the own log of mode ap. */
+  /** A linearizable read uses only the Raft log, not the local log of mode ap. */
   readonly consistency: Consistency;
   readonly applied: LogIndex;
-  /** The monotonic time at which the read gives up. */
-  readonly untilMs: number;
+  /** On the monotonic clock. */
+  readonly deadlineMs: number;
 }
 
 const graceMs = 50;
 
 /**
- * Waits until this node may answer, then calls `look`. Without `asked`, the mode decides: linearizable in CP, stale in AP.
- * `dropped` gets a result that came after the deadline.
+ * Waits until the consistency level is satisfied, then calls `read`. If `requested` is null, the default is
+ * linearizable in mode cp and stale in mode ap. `onLateResult` receives a result that arrives after the deadline, so
+ * that it can be released.
  *
- * Rejects with `conflict` if a linearizable read is asked for in AP, with `unavailable` at the deadline, and with `not-ready`
- * or `damaged`.
+ * Rejects with `conflict` if a linearizable read is requested in mode ap, with `unavailable` at the deadline, and with
+ * `not-ready` or `damaged`.
  */
-export async function readFresh<Result extends object>(
+export async function readWithConsistency<Result extends object>(
   node: RaftNode,
-  asked: Consistency | null,
-  look: (fresh: FreshNode) => Promise<Result>,
-  dropped: (result: Result) => void = () => undefined,
+  requested: Consistency | null,
+  read: (context: ReadContext) => Promise<Result>,
+  onLateResult: (result: Result) => void = () => undefined,
 ): Promise<Result & Freshness> {
   const group = node.requireGroup();
   const { localWrites } = group;
   const { platform, logger, limits } = node.parts;
   const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-  const consistency = asked ?? (localWrites.modeApplied === 'ap' ? 'stale' : 'linearizable');
-  const { applied, unsettled } =
-    consistency === 'linearizable' ? await linearize(group, deadlineMs) : await appliedHere(group, deadlineMs);
+  const consistency = requested ?? (localWrites.modeApplied === 'ap' ? 'stale' : 'linearizable');
+  const { applied, undrainedMembers } =
+    consistency === 'linearizable' ? await linearize(group, deadlineMs) : await awaitLocalReplay(group, deadlineMs);
   try {
-    const result = await inTime(
-      look({ group, consistency, applied, untilMs: deadlineMs }),
+    const result = await withDeadline(
+      read({ group, consistency, applied, deadlineMs }),
       deadlineMs,
       platform.clock,
-      dropped,
+      onLateResult,
     );
-    return { ...result, applied, mode: localWrites.mode, consistency, unsettled };
+    return { ...result, applied, mode: localWrites.mode, consistency, undrainedMembers };
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     if (node.stopping !== null) throw node.stopping;
@@ -80,24 +81,24 @@ export async function readFresh<Result extends object>(
 }
 
 /**
- * Rejects shortly after the deadline, so that a client does not wait for a disk that hangs. Every other wait in a read
- * ends at the deadline, with an error of its own.
+ * Rejects shortly after the deadline, so that a hung disk cannot block the client. The grace period lets every other
+ * wait in a read time out first, with its own error.
  */
-function inTime<Result>(
-  found: Promise<Result>,
+function withDeadline<Result>(
+  promise: Promise<Result>,
   deadlineMs: number,
   clock: Clock,
-  dropped: (result: Result) => void,
+  onLateResult: (result: Result) => void,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
-    let over = false;
+    let isExpired = false;
     const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()) + graceMs, () => {
-      over = true;
+      isExpired = true;
       reject(new QuorateError('unavailable', 'the disk of this node did not answer in time: ask another node'));
     });
-    found.then(
+    promise.then(
       (result) => {
-        if (over) return dropped(result);
+        if (isExpired) return onLateResult(result);
         cancel();
         resolve(result);
       },
@@ -110,10 +111,14 @@ function inTime<Result>(
 }
 
 /**
- * Waits until a linearizable read may be answered, from the log alone. The mode counts as of the read index, so it is
- * looked at after the wait. Spans that this node acknowledged in AP must be in the log by then (rule H7).
+ * Waits until a linearizable read can be served from the Raft log alone. The mode that applies is the one at the read
+ * index, so it is checked again after the wait. Spans that this node acknowledged in mode ap must be in the Raft log by
+ * then (rule H7).
  */
-async function linearize(group: LogGroup, deadlineMs: number): Promise<Pick<Freshness, 'applied' | 'unsettled'>> {
+async function linearize(
+  group: LogGroup,
+  deadlineMs: number,
+): Promise<Pick<Freshness, 'applied' | 'undrainedMembers'>> {
   const { replica, localWrites } = group;
   for (;;) {
     const { modeEpoch } = localWrites;
@@ -122,24 +127,27 @@ async function linearize(group: LogGroup, deadlineMs: number): Promise<Pick<Fres
         'conflict',
         'the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
       );
-    // Before the read index: what a member copied later may be missing.
-    const { unsettled } = group;
+    // Capture this before the read index, because spans that a member replicates later may be missing from the result.
+    const { unsettled: undrainedMembers } = group;
     await replica.linearize();
     await localWrites.whenSettled(deadlineMs);
-    if (localWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, unsettled };
+    if (localWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, undrainedMembers };
   }
 }
 
 /**
- * Waits until this node has applied what it had before its start: in AP it shows all that it has acknowledged. A node whose
- * disk lost entries shows what is left.
+ * Waits until this node has reapplied the entries that it had before it restarted, so that in mode ap it returns
+ * everything that it has acknowledged. A node that lost the tail of its log serves what remains.
  */
-async function appliedHere(group: LogGroup, deadlineMs: number): Promise<Pick<Freshness, 'applied' | 'unsettled'>> {
+async function awaitLocalReplay(
+  group: LogGroup,
+  deadlineMs: number,
+): Promise<Pick<Freshness, 'applied' | 'undrainedMembers'>> {
   const { localWrites, replica } = group;
-  const isWhole = replica.status.lostTail === null;
-  if (localWrites.modeEpoch > 0 && isWhole && !(await group.whenReplayed(deadlineMs)))
+  const hasCompleteLog = replica.status.lostTail === null;
+  if (localWrites.modeEpoch > 0 && hasCompleteLog && !(await group.whenReplayed(deadlineMs)))
     throw new QuorateError('not-ready', 'this node still reads its log after its start: ask another node, or retry');
-  // Otherwise, blocks that are in both logs would count twice.
+  // Otherwise, blocks that are in both logs would be counted twice.
   await localWrites.whenExact(deadlineMs);
-  return { applied: replica.status.applied, unsettled: [] };
+  return { applied: replica.status.applied, undrainedMembers: [] };
 }

@@ -1,10 +1,9 @@
 /**
- * One event for each committed block, in the order of the log (docs/events.md). The log is the queue: a node keeps nothing
- * for those who listen, and reads the log only when one of them asks for more.
+ * A feed with one event per committed block, in log order (docs/events.md). The log is the queue: a node keeps no state
+ * for subscribers, and reads the log only when one requests more events. Every node has the same entries, so a log
+ * index is a valid cursor on all of them.
  *
- * Every node has the same entries, so a place in the log means the same on all of them. Must always hold:
- *
- *   a listener that goes on after a place gets every block after it, or is told that some have expired
+ * Invariant: a subscriber that resumes after an index receives every later block, or an error if some have expired.
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -21,98 +20,114 @@ import { decodeConfiguration } from '../store/log/configuration-record.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import {
   type BlockEvent,
-  type BlockFacts,
+  type BlockTraceCounts,
   type EventFilter,
-  type EventName,
-  eventOf,
-  readingEvent,
-  readingFacts,
+  type EventIdentity,
+  createFilteredEvent,
+  readBlockEvent,
+  readTraceCounts,
   type VisibleEventFilter,
 } from './block-event.ts';
 import { changeEvent, changeIn } from './changes/change-event.ts';
 
 export interface EventPage {
   readonly events: readonly BlockEvent[];
-  /** All events up to this place are on this page or on earlier ones. */
+  /** All events up to this index are on this page or an earlier one. */
   readonly upTo: LogIndex;
 }
 
-/** The epoch of the cluster, and the index of the entry. */
+/** An event ID consists of the cluster's epoch and the log index. */
 const idPattern = /^([\da-f]{8})-(\d{1,15})$/;
-/** Log entries that are read for one page. */
-const entriesAtOnce = 64;
+const maxPageEntries = 64;
 
-/** What the newest blocks say, read once for all listeners of a node. */
-class Shared<Read> {
-  readonly #blocks = new Map<LogIndex, { readonly read: Promise<Read>; readonly traces: number }>();
+/** Caches a value derived from each of the newest blocks, so that a block is decoded once for all subscribers. */
+class RecentBlockCache<Value> {
+  readonly #blocks = new Map<LogIndex, { readonly value: Promise<Value>; readonly traces: number }>();
   #traces = 0;
 
-  /** `begin` reads the block if nobody has yet. */
-  of(index: LogIndex, { header: { traceCount: traces } }: BlockReader, begin: () => Promise<Read>): Promise<Read> {
-    const known = this.#blocks.get(index);
-    if (known !== undefined) return known.read;
-    const read = begin();
-    this.#blocks.set(index, { read, traces });
+  /** Calls `load` on a cache miss. */
+  getOrLoad(
+    index: LogIndex,
+    { header: { traceCount: traces } }: BlockReader,
+    load: () => Promise<Value>,
+  ): Promise<Value> {
+    const cached = this.#blocks.get(index);
+    if (cached !== undefined) return cached.value;
+    const value = load();
+    this.#blocks.set(index, { value, traces });
     this.#traces += traces;
-    while (this.#traces > limits.eventTracesKept) this.#forgetOldest();
-    return read;
+    while (this.#traces > limits.eventTracesKept) this.#evictOldest();
+    return value;
   }
 
-  /** A listener that reads old blocks does not push out the new ones, which others are about to read. */
-  #forgetOldest(): void {
+  /** Evicts by log index, so that a lagging subscriber cannot push out the new blocks that others are about to read. */
+  #evictOldest(): void {
     const oldest = asIndex(Math.min(...this.#blocks.keys()));
     this.#traces -= this.#blocks.get(oldest)?.traces ?? 0;
     this.#blocks.delete(oldest);
   }
 }
 
-/** What all listeners of a node share. */
-export class EventMeans {
+/** Reads events from the log. All subscribers of a node share one instance. */
+export class EventReader {
   readonly #log: NodeContext['log'];
-  readonly #shown: NodeContext['shown'];
-  /** Reads of listeners that are far behind. Lookups and writes do not wait for them. */
+  readonly #filteredLog: NodeContext['shown'];
+  /** Limits the disk reads of lagging subscribers, so that lookups and writes do not queue behind them. */
   readonly #reads: DiskReadSemaphore;
-  readonly #pace: QueryThrottle;
+  readonly #throttle: QueryThrottle;
   readonly #platform: NodeContext['platform'];
-  /** `whole`: most listeners want events about all spans of a block. */
-  readonly #shared: () => { readonly whole: Shared<BlockEvent | null>; readonly facts: Shared<BlockFacts> };
+  /** Most subscribers use no filter, so their finished events are cached separately. */
+  readonly #caches: () => {
+    readonly unfilteredEvents: RecentBlockCache<BlockEvent | null>;
+    readonly traceCounts: RecentBlockCache<BlockTraceCounts>;
+  };
 
-  /** A listener that is far behind works at this pace. */
-  constructor({ parts }: RaftNode, pace: QueryThrottle) {
+  /** `throttle` applies to lagging subscribers. */
+  constructor({ parts }: RaftNode, throttle: QueryThrottle) {
     const { platform, log, shown } = parts;
     this.#platform = platform;
     this.#log = log;
-    this.#shown = shown;
-    this.#shared = shown.keeping(() => ({ whole: new Shared(), facts: new Shared() }));
+    this.#filteredLog = shown;
+    this.#caches = shown.keeping(() => ({ whole: new RecentBlockCache(), facts: new RecentBlockCache() }));
     this.#reads = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
-    this.#pace = pace;
+    this.#throttle = throttle;
   }
 
-  /** The events of entries from `first` on. Rejects with `NotInLogError` if they have expired, and as `LogReader.readRange` does. */
+  /**
+   * Returns the events of the entries from `first` on. Rejects with `NotInLogError` if they have expired, and like
+   * `LogReader.readRange`.
+   */
   async read(
     first: LogIndex,
     last: LogIndex,
     filter: VisibleEventFilter & { readonly withChanges: boolean },
-    nameOf: (index: LogIndex) => EventName,
+    identify: (index: LogIndex) => EventIdentity,
   ): Promise<EventPage> {
     const { clock, executor, codec } = this.#platform;
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-    const read = (): Promise<Entry[]> => this.#shown.readRange(first, last, limits.appendBytesMax, deadlineMs);
-    const { erasedTo } = this.#shown;
-    const { whole, facts } = this.#shared();
+    const read = (): Promise<Entry[]> => this.#filteredLog.readRange(first, last, limits.appendBytesMax, deadlineMs);
+    const { erasedTo } = this.#filteredLog;
+    const { unfilteredEvents, traceCounts } = this.#caches();
     const isRecent = this.#log.getCached(first, last) !== null;
     const entries = await (isRecent ? read() : this.#reads.limiter(deadlineMs)(read));
-    const pace = isRecent ? executor : this.#pace;
-    const isAll = !filter.visibility.isRestricted && !filter.onlyErrors;
+    const runner = isRecent ? executor : this.#throttle;
+    const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
-      // A change from before a deletion may name what was deleted.
+      // A change event from before a deletion may mention deleted data.
       .filter(({ kind, index }) => kind === 'block' || (kind === 'notice' && filter.withChanges && index > erasedTo))
       .map(async (entry) => {
         const { index } = entry;
-        if (entry.kind === 'notice') return changeEvent(changeIn(entry), filter, nameOf(index));
+        if (entry.kind === 'notice') return changeEvent(changeIn(entry), filter, identify(index));
         const block = new BlockReader(entry.payload, codec);
-        if (isAll) return whole.of(index, block, () => pace.run(readingEvent(entry, block, nameOf(index))));
-        return eventOf(await facts.of(index, block, () => pace.run(readingFacts(entry, block))), filter, nameOf(index));
+        if (isUnfiltered)
+          return unfilteredEvents.getOrLoad(index, block, () =>
+            runner.run(readBlockEvent(entry, block, identify(index))),
+          );
+        return createFilteredEvent(
+          await traceCounts.getOrLoad(index, block, () => runner.run(readTraceCounts(entry, block))),
+          filter,
+          identify(index),
+        );
       });
     return {
       events: (await Promise.all(events)).filter((event) => event !== null),
@@ -123,76 +138,80 @@ export class EventMeans {
 
 export class Events {
   readonly #node: RaftNode;
-  readonly #means: EventMeans;
+  readonly #reader: EventReader;
   readonly #visibility: Visibility;
 
-  constructor(node: RaftNode, means: EventMeans, visibility: Visibility) {
+  constructor(node: RaftNode, reader: EventReader, visibility: Visibility) {
     this.#node = node;
-    this.#means = means;
+    this.#reader = reader;
     this.#visibility = visibility;
   }
 
-  /** The place that this node has reached. Throws `not-ready`. */
-  get now(): LogIndex {
+  /** Throws `not-ready`. */
+  get appliedIndex(): LogIndex {
     return this.#node.requireGroup().index.applied;
   }
 
-  /** The time that the next entry would get: a wrong clock of this node alone does not count. Throws `not-ready`. */
-  get nowMs(): number {
+  /**
+   * The time that the next entry would get, which a wrong clock on this node alone does not affect. Throws `not-ready`.
+   */
+  get logTimeMs(): number {
     return this.#node.requireGroup().expiry.entryTimeMs(this.#node.parts.log.lastTimeMs);
   }
 
-  /** The place before the oldest event that is left. */
-  get oldest(): LogIndex {
+  /** The index just before the oldest retained event. */
+  get baseIndex(): LogIndex {
     return this.#base.position.index;
   }
 
   /**
-   * The place that an id names. Throws `bad-request` if it is no id, and `expired` if events after it are gone, or if it is of
-   * the cluster before a restore, which counted in another way.
+   * Returns the log index of an event ID. Throws `bad-request` if the ID is malformed. Throws `expired` if later events
+   * have expired, or if the ID belongs to another cluster or predates a restore.
    */
-  placeOf(id: string): LogIndex {
+  resolveId(id: string): LogIndex {
     if (!idPattern.test(id))
       throw new QuorateError(
         'bad-request',
         `${JSON.stringify(id.slice(0, 64))} is not the id of an event: give the id of the last one that you have, or 0 for all events that are left`,
       );
-    const place = this.placeIn(id);
-    if (place === null)
-      throw this.#expired('this id is of another cluster, or of this one before it was restored from a backup');
-    this.#check(place);
-    return place;
+    const index = this.parseId(id);
+    if (index === null)
+      throw this.#createExpiredError(
+        'this id is of another cluster, or of this one before it was restored from a backup',
+      );
+    this.#requireRetained(index);
+    return index;
   }
 
-  /** The place that an id names, whether or not it has expired; null if it is no id of this cluster. */
-  placeIn(id: string): LogIndex | null {
+  /** Returns the log index of an event ID, even if it has expired. Returns null if it is not an ID of this cluster. */
+  parseId(id: string): LogIndex | null {
     const [, epoch, digits] = idPattern.exec(id) ?? [];
     return epoch === this.epoch ? asIndex(Number(digits)) : null;
   }
 
   /**
-   * The clusters that this one continues since a restore or `quorate recover`: the epoch of each, and the last place that both
-   * logs share. A cluster is left out once that place has expired. Rejects as `read` does.
+   * Returns the predecessors of this cluster from a restore or `quorate recover`: the epoch of each, mapped to the last
+   * index that both logs share. A predecessor is omitted once that index has expired. Rejects like `read`.
    */
   async ancestors(): Promise<ReadonlyMap<string, LogIndex>> {
     const { shown, platform } = this.#node.parts;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    const shared = new Map<string, LogIndex>();
+    const lastSharedIndexes = new Map<string, LogIndex>();
     let index = this.#node.requireGroup().replica.status.configuration.index;
-    while (index > this.oldest) {
+    while (index > this.baseIndex) {
       const { previous, recovery } = decodeConfiguration((await shown.read(index, deadlineMs)).payload);
-      if (recovery !== null) shared.set(getClusterEpoch(recovery.clusterId), asIndex(index - 1));
+      if (recovery !== null) lastSharedIndexes.set(getClusterEpoch(recovery.clusterId), asIndex(index - 1));
       index = previous;
     }
-    return shared;
+    return lastSharedIndexes;
   }
 
-  /** A place before all entries from this time on. Rejects as `read` does. */
-  async placeBefore(timeMs: number): Promise<LogIndex> {
+  /** Binary search for the index just before the first entry at or after `timeMs`. Rejects like `read`. */
+  async findIndexBefore(timeMs: number): Promise<LogIndex> {
     const { shown, platform } = this.#node.parts;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    let [low, high] = [this.oldest, this.now];
-    // Entry times never fall (rule E3).
+    let [low, high] = [this.baseIndex, this.appliedIndex];
+    // Entry times never decrease (rule E3).
     while (low < high) {
       const middle = asIndex(Math.ceil((low + high) / 2));
       const entry = await shown.read(middle, deadlineMs);
@@ -202,48 +221,49 @@ export class Events {
     return low;
   }
 
-  idOf(place: LogIndex): string {
-    return `${this.epoch}-${place}`;
+  formatId(index: LogIndex): string {
+    return `${this.epoch}-${index}`;
   }
 
   /**
-   * The next events after a place, if this node has any. Throws `expired` if some of them are gone, `not-ready`, and
-   * `unavailable` or `damaged` if the log cannot be read.
+   * Returns the next events after an index, if this node has any. Throws `expired` if some have expired, `not-ready`,
+   * and `unavailable` or `damaged` if the log cannot be read.
    */
-  async read(after: LogIndex, { services: asked, onlyErrors }: EventFilter): Promise<EventPage> {
-    const applied = this.now;
+  async read(after: LogIndex, { services: requestedServices, onlyErrors }: EventFilter): Promise<EventPage> {
+    const applied = this.appliedIndex;
     const filter = {
-      visibility: this.#visibility.narrow(asked),
+      visibility: this.#visibility.narrow(requestedServices),
       onlyErrors,
-      // What changed may depend on services that this client must not see.
+      // Change events can be derived from services that this client may not see.
       withChanges: !this.#visibility.isRestricted,
     };
     if (applied <= after) return { events: [], upTo: after };
-    this.#check(after);
-    const last = asIndex(Math.min(applied, after + entriesAtOnce));
+    this.#requireRetained(after);
+    const last = asIndex(Math.min(applied, after + maxPageEntries));
     const { source } = this;
-    const nameOf = (index: LogIndex): EventName => ({ id: this.idOf(index), source });
-    return this.#means.read(asIndex(after + 1), last, filter, nameOf).catch((error: unknown) => {
-      // Retention was faster.
-      if (error instanceof NotInLogError) this.#check(after);
+    const identify = (index: LogIndex): EventIdentity => ({ id: this.formatId(index), source });
+    return this.#reader.read(asIndex(after + 1), last, filter, identify).catch((error: unknown) => {
+      // Retention trimmed the entries during the read.
+      if (error instanceof NotInLogError) this.#requireRetained(after);
       throw error;
     });
   }
 
-  /** Whose events these are. */
+  /** The CloudEvents `source` attribute. */
   get source(): string {
     return `/clusters/${this.#base.clusterId}`;
   }
 
-  #check(place: LogIndex): void {
-    if (place < this.oldest) throw this.#expired(`some of the events after ${this.idOf(place)} have expired`);
+  #requireRetained(index: LogIndex): void {
+    if (index < this.baseIndex)
+      throw this.#createExpiredError(`some of the events after ${this.formatId(index)} have expired`);
   }
 
-  #expired(what: string): QuorateError {
-    const oldest = this.idOf(this.oldest);
+  #createExpiredError(problem: string): QuorateError {
+    const oldest = this.formatId(this.baseIndex);
     return new QuorateError(
       'expired',
-      `${what}: to go on with the oldest event that is left, ask with ?after=${oldest}`,
+      `${problem}: to go on with the oldest event that is left, ask with ?after=${oldest}`,
       {
         details: { oldest },
       },
@@ -256,7 +276,7 @@ export class Events {
     return base;
   }
 
-  /** Another cluster has other ids, and so has this one after a restore. */
+  /** The prefix of event IDs. It differs between clusters, and changes with a restore. */
   get epoch(): string {
     return getClusterEpoch(this.#base.clusterId);
   }

@@ -1,8 +1,8 @@
 /**
- * Puts exports into blocks (rules C3, F4). An export is checked whole before any part of it is proposed. Exports that
- * arrive together share a block. While one block is being proposed, the next one fills. It is proposed soon after the earlier
- * block has its outcome, or when it is full itself. A small block then waits for the clients that were just answered, so
- * that their next exports join it. A single client never waits.
+ * Batches exports into blocks with group commit (rules C3, F4). An export is validated completely before any part of it
+ * is proposed. Exports that arrive together share a block. While one block is in flight, the next one fills, and is
+ * proposed when it is full or soon after the earlier one completes. A small block first waits briefly for the clients
+ * that were just acknowledged, so that their next exports can join it. A single client never waits.
  */
 import { QuorateError } from '../common/errors.ts';
 import { type Limits, limits } from '../common/limits.ts';
@@ -26,111 +26,111 @@ export interface IngestOptions {
   readonly clock: Clock;
   readonly codec: Codec;
   readonly executor: Executor;
-  /** Makes block ids unique: 32 hex digits, new at every start of the process. */
+  /** Makes block IDs unique: 32 hex digits, regenerated at every process start. */
   readonly bootId: string;
   readonly propose: (blockId: string, payload: Uint8Array) => Promise<ProposalOutcome>;
-  /** The format level in force (rule B4). Blocks must not say more than all members can read. */
+  /** The cluster's current format level (rule B4). Blocks must use a format that all members can read. */
   readonly formatLevel: () => number;
-  /** What an export comes to whose blocks are on this disk alone; see `LocalWrites.confirm`. */
-  readonly confirmAlone: () => ProposalOutcome | Promise<ProposalOutcome>;
+  /** Determines the outcome of an export whose blocks are only in the local log. See `LocalWrites.confirm`. */
+  readonly confirmLocalAck: () => ProposalOutcome | Promise<ProposalOutcome>;
   readonly limits: SpanLimits & Pick<Limits, 'blockRawBytesTarget'>;
-  /** null: spans are stored as they came. */
+  /** Null if redaction is disabled. */
   readonly redactor: Redactor | null;
-  /** null: no trace was ever deleted. */
-  readonly deleted: () => Pick<TombstoneSet, 'has' | 'newest'> | null;
+  /** Returns null if no trace has ever been deleted. */
+  readonly getTombstones: () => Pick<TombstoneSet, 'has' | 'newest'> | null;
   /** Whether this node has applied deletions whose trace IDs it still has to fetch from another node. */
   readonly lacksTombstones: () => boolean;
   /** The error for a write whose outcome is unknown. */
-  readonly unavailable: () => QuorateError;
-  /** Called for every export that is stored, with the time that it took. */
-  readonly acknowledged: (tookMs: number) => void;
+  readonly createUnavailableError: () => QuorateError;
+  /** Called with the latency of every stored export. */
+  readonly onAcknowledged: (elapsedMs: number) => void;
 }
 
 /** The result for the spans of an acknowledged export. */
 export interface WriteResult {
   readonly accepted: number;
   readonly rejected: number;
-  /** Why the first rejected span was rejected; null if no span was. */
+  /** Describes why the first rejected span was rejected. Null if none was. */
   readonly firstMessage: string | null;
   readonly countsByReason: ReadonlyMap<SpanRejectionReason, number>;
-  /** A likely mistake in spans that were stored. */
+  /** Describes a likely error in spans that were nevertheless stored. */
   readonly warning?: string;
-  /** What the acknowledgement means: `ap` if any part of the export is on the disk of this node alone so far. */
+  /** The durability of the acknowledgment: `ap` if any part of the export is so far only on this node's disk. */
   readonly mode: Mode;
 }
 
-interface Waiting {
-  readonly sinceMs: number;
+interface PendingExport {
+  readonly enqueuedAtMs: number;
   readonly request: Uint8Array;
   readonly walked: WalkedExport;
   readonly origin: ExportOrigin;
-  /** How many spans are in a block already. */
-  taken: number;
-  /** How many blocks hold a part of this export and have no outcome yet. */
+  /** The number of spans already added to a block. */
+  addedSpans: number;
+  /** The number of blocks that hold a part of this export and have no outcome yet. */
   pendingBlocks: number;
   outcome: ProposalOutcome;
-  /** The client has its answer. At the deadline it is answered even if blocks have no outcome yet. */
-  answered: boolean;
-  readonly answer: (outcome: ProposalOutcome) => void;
+  /** Set once the client has its outcome, which happens at the deadline even if blocks are still pending. */
+  isResolved: boolean;
+  readonly resolve: (outcome: ProposalOutcome) => void;
 }
 
 /**
- * Before a block is sent, exports may join it for this number of event loop turns. Clients that were just answered send their
- * next exports in this time. Otherwise every second block of a busy node would hold one export, and each block costs CPU time
- * on all nodes. A turn of an idle node takes microseconds.
+ * The number of event loop turns for which exports may join a block before it is proposed. Clients that were just
+ * acknowledged send their next exports during this time. Without the delay, every second block of a busy node would
+ * hold a single export, and each block costs CPU time on all nodes. On an idle node, a turn takes microseconds.
  */
-const gatheringTurns = 4;
-/** Exports that are put into blocks per turn of the event loop. More of them would delay other work (rule F4). */
+const batchingTurns = 4;
+/** Maximum number of exports added to blocks per event loop turn, so that other work is not delayed (rule F4). */
 const exportsPerTurn = 4;
-/** Requests up to this size are walked without a pause, which takes about half a millisecond. */
-const walkedAtOnceBytes = 256 * 1024;
-/** Blocks up to this size are compressed without a pause, which takes about 2 ms. */
-const sealedAtOnceBytes = 512 * 1024;
+/** Requests up to this size are walked without yielding, which takes about half a millisecond. */
+const maxSyncWalkBytes = 256 * 1024;
+/** Blocks up to this size are compressed without yielding, which takes about 2 ms. */
+const maxSyncSealBytes = 512 * 1024;
 
 export class Ingest {
   readonly #options: IngestOptions;
-  readonly #queue: Waiting[] = [];
+  readonly #queue: PendingExport[] = [];
   #builder: BlockBuilder;
-  /** A builder whose block was sealed, kept for the next block. */
+  /** The builder of a sealed block, kept for reuse. */
   #spare: BlockBuilder | null = null;
-  /** Exports with spans in the block that is filling. */
-  #inBlock = new Set<Waiting>();
+  /** The exports that have spans in the open block. */
+  #blockExports = new Set<PendingExport>();
   #inFlight = 0;
-  /** The clients with exports in the block that got its outcome last. */
+  /** Tracks the clients of the most recently completed block, which are likely to send again soon. */
   readonly #clients: BatchDelayEstimator;
   #cancelWait: (() => void) | null = null;
-  #counter = 0;
-  #running = false;
+  #blockCounter = 0;
+  #isRunning = false;
 
   constructor(options: IngestOptions) {
     this.#options = options;
     this.#clients = new BatchDelayEstimator(options.clock);
-    this.#builder = this.#newBuilder();
+    this.#builder = this.#acquireBuilder();
   }
 
-  #newBuilder(): BlockBuilder {
+  #acquireBuilder(): BlockBuilder {
     const spare = this.#spare;
     this.#spare = null;
     if (spare !== null) return spare;
-    const { codec, bootId, limits: bounds } = this.#options;
-    return new BlockBuilder({ codec, bootId, blockRawBytesTarget: bounds.blockRawBytesTarget });
+    const { codec, bootId, limits: blockLimits } = this.#options;
+    return new BlockBuilder({ codec, bootId, blockRawBytesTarget: blockLimits.blockRawBytesTarget });
   }
 
   /**
-   * Stores an ExportTraceServiceRequest. Resolves once all its accepted spans are stored as `mode` says. Rejects with `bad-request`
-   * if the request is damaged: then nothing is stored. Rejects with `unavailable` if the outcome is unknown, at the
-   * latest at the write deadline, however long the queue is.
+   * Stores an ExportTraceServiceRequest. Resolves once all accepted spans are durable, as described by `mode`. Rejects
+   * with `bad-request` if the request is malformed, in which case nothing is stored. Rejects with `unavailable` if the
+   * outcome is unknown, no later than the write deadline, regardless of the queue length.
    */
   async write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
-    const deletedTo = this.#options.deleted()?.newest;
+    const knownDeletionIndex = this.#options.getTombstones()?.newest;
     const walked = await this.#walk(request);
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
-    // Nothing that must not be stored gets any further, so no block ever has it.
-    const clean = redactor && (await executor.run(redactor.redact({ request, walked })));
-    const outcome = spanCount > 0 ? await this.#store(clean ?? { request, walked }, origin) : 'committed';
-    if (outcome === 'unknown') throw this.#options.unavailable();
-    if (spanCount > 0) this.#checkTombstones({ request, walked }, deletedTo, outcome);
+    // Redact first, so that sensitive data never enters a block.
+    const redacted = redactor && (await executor.run(redactor.redact({ request, walked })));
+    const outcome = spanCount > 0 ? await this.#store(redacted ?? { request, walked }, origin) : 'committed';
+    if (outcome === 'unknown') throw this.#options.createUnavailableError();
+    if (spanCount > 0) this.#checkTombstones({ request, walked }, knownDeletionIndex, outcome);
     const { count, firstMessage, countsByReason } = rejected;
     const warning = checkTimeUnit(walked);
     return {
@@ -144,14 +144,14 @@ export class Ingest {
   }
 
   /**
-   * Throws `unavailable` if the export has a span of a trace that was deleted after entry `deletedTo`, the newest deletion that this node
-   * knew when the export arrived. A committed block is applied after every deletion that precedes it, so even a lagging node knows them
-   * by now. The span may also have been readable briefly, which is why the outcome is unknown rather than a rejection. The retry
-   * gets the rejection.
+   * Throws `unavailable` if the export has a span of a trace that was deleted after `knownDeletionIndex`, the newest
+   * deletion that this node had applied when the export arrived. A committed block is applied after every deletion that
+   * precedes it, so even a lagging node has applied them by now. The span may have been readable briefly, which is why
+   * the outcome is unknown rather than a rejection. The retry is then rejected.
    */
   #checkTombstones(
     { request, walked }: ExportWithSpans,
-    deletedTo: LogIndex | undefined,
+    knownDeletionIndex: LogIndex | undefined,
     outcome: ProposalOutcome,
   ): void {
     if (outcome === 'committed' && this.#options.lacksTombstones())
@@ -159,9 +159,9 @@ export class Ingest {
         'unavailable',
         'this node is still fetching the list of deleted traces: send the spans again',
       );
-    const deleted = this.#options.deleted();
-    if (deleted === null || deleted.newest === deletedTo) return;
-    if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((at) => deleted.has(request, at)))
+    const tombstones = this.#options.getTombstones();
+    if (tombstones === null || tombstones.newest === knownDeletionIndex) return;
+    if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((at) => tombstones.has(request, at)))
       throw new QuorateError(
         'unavailable',
         'a trace in this export was deleted while the export was being stored: send it again to learn which spans are rejected',
@@ -169,15 +169,15 @@ export class Ingest {
   }
 
   /**
-   * True if exports already wait so long that a new one would miss its deadline. Such an export is refused before it is
-   * read. So the exports that the node does take meet their deadline, however many are offered.
+   * True if the queueing delay is so long that a new export would miss its deadline. The node then sheds new exports
+   * before reading them, so that those it accepts meet their deadline under any load.
    */
   get isBehind(): boolean {
-    const longest = this.#queue[0];
-    return longest !== undefined && this.#options.clock.monotonicMs() - longest.sinceMs > limits.queueWaitMsMax;
+    const oldest = this.#queue[0];
+    return oldest !== undefined && this.#options.clock.monotonicMs() - oldest.enqueuedAtMs > limits.queueWaitMsMax;
   }
 
-  /** Exports that are not completely in a block yet. */
+  /** The number of exports that have not been completely added to blocks. */
   get waiting(): number {
     return this.#queue.length;
   }
@@ -185,29 +185,30 @@ export class Ingest {
   #store({ request, walked }: ExportWithSpans, origin: ExportOrigin): Promise<ProposalOutcome> {
     return new Promise((resolve) => {
       const cancelDeadline = this.#options.clock.after(limits.writeDeadlineMs, () => {
-        // Spans that are not in a block yet are dropped. Spans that are in a block may still be committed.
-        const place = this.#queue.indexOf(waiting);
-        if (place >= 0) this.#queue.splice(place, 1);
-        waiting.answer('unknown');
+        // Spans that are not in a block yet are dropped. Those in a block may still be committed.
+        const index = this.#queue.indexOf(pending);
+        if (index >= 0) this.#queue.splice(index, 1);
+        pending.resolve('unknown');
       });
-      const waiting: Waiting = {
-        sinceMs: this.#options.clock.monotonicMs(),
+      const pending: PendingExport = {
+        enqueuedAtMs: this.#options.clock.monotonicMs(),
         request,
         walked,
         origin,
-        taken: 0,
+        addedSpans: 0,
         pendingBlocks: 0,
         outcome: 'committed',
-        answered: false,
-        answer: (outcome) => {
-          if (waiting.answered) return;
-          waiting.answered = true;
+        isResolved: false,
+        resolve: (outcome) => {
+          if (pending.isResolved) return;
+          pending.isResolved = true;
           cancelDeadline();
-          if (outcome !== 'unknown') this.#options.acknowledged(this.#options.clock.monotonicMs() - waiting.sinceMs);
+          if (outcome !== 'unknown')
+            this.#options.onAcknowledged(this.#options.clock.monotonicMs() - pending.enqueuedAtMs);
           resolve(outcome);
         },
       };
-      this.#queue.push(waiting);
+      this.#queue.push(pending);
       this.#clients.recordArrival();
       void this.#run();
     });
@@ -216,9 +217,9 @@ export class Ingest {
   async #walk(request: Uint8Array): Promise<WalkedExport> {
     const spanLimits = this.#options.limits;
     try {
-      const deleted = this.#options.deleted();
-      if (request.length <= walkedAtOnceBytes) return walkExportSync(request, spanLimits, deleted);
-      return await this.#options.executor.run(walkExport(request, spanLimits, deleted));
+      const tombstones = this.#options.getTombstones();
+      if (request.length <= maxSyncWalkBytes) return walkExportSync(request, spanLimits, tombstones);
+      return await this.#options.executor.run(walkExport(request, spanLimits, tombstones));
     } catch (error) {
       if (error instanceof WireError)
         throw new QuorateError(
@@ -230,25 +231,25 @@ export class Ingest {
   }
 
   async #run(): Promise<void> {
-    if (this.#running) return;
-    this.#running = true;
-    for (let turn = 0; turn < gatheringTurns; turn += 1) await this.#options.executor.nextTurn();
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    for (let turn = 0; turn < batchingTurns; turn += 1) await this.#options.executor.nextTurn();
     for (;;) {
       for (let built = 0; built < exportsPerTurn && this.#hasRoom; built += 1) {
-        const waiting = this.#queue[0];
-        if (waiting === undefined) break;
-        this.#build(waiting);
-        if (waiting.taken === waiting.walked.spanCount) this.#queue.shift();
+        const pending = this.#queue[0];
+        if (pending === undefined) break;
+        this.#addToBlock(pending);
+        if (pending.addedSpans === pending.walked.spanCount) this.#queue.shift();
       }
-      if (this.#inFlight === 0 && !this.#waitsForClients()) this.#send();
+      if (this.#inFlight === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
       if (this.#queue.length === 0 || !this.#hasRoom) break;
       await this.#options.executor.nextTurn();
     }
-    this.#running = false;
+    this.#isRunning = false;
   }
 
-  /** True while the block is small, and more exports are about to come; then `#run` looks again in time. */
-  #waitsForClients(): boolean {
+  /** True while the block is small and more exports are expected. Schedules another `#run` for the end of the wait. */
+  #shouldWaitForClients(): boolean {
     const { waitMs } = this.#clients;
     if (waitMs === 0 || this.#builder.isEmpty || this.#builder.rawBytes >= limits.sharedBytesTarget) return false;
     this.#cancelWait ??= this.#options.clock.after(waitMs, () => {
@@ -262,55 +263,55 @@ export class Ingest {
     return this.#inFlight < limits.blocksInFlightMax;
   }
 
-  #build(waiting: Waiting): void {
-    const before = waiting.taken;
-    waiting.taken = this.#builder.add(waiting.request, waiting.walked, before, waiting.origin);
-    if (waiting.taken > before) {
-      this.#inBlock.add(waiting);
-      waiting.pendingBlocks += 1;
+  #addToBlock(pending: PendingExport): void {
+    const previouslyAdded = pending.addedSpans;
+    pending.addedSpans = this.#builder.add(pending.request, pending.walked, previouslyAdded, pending.origin);
+    if (pending.addedSpans > previouslyAdded) {
+      this.#blockExports.add(pending);
+      pending.pendingBlocks += 1;
     }
-    if (waiting.taken < waiting.walked.spanCount) this.#send();
+    if (pending.addedSpans < pending.walked.spanCount) this.#flushBlock();
   }
 
-  #send(): void {
+  #flushBlock(): void {
     if (this.#builder.isEmpty) return;
     this.#cancelWait?.();
     this.#cancelWait = null;
     const builder = this.#builder;
-    const exports = this.#inBlock;
-    this.#builder = this.#newBuilder();
-    this.#inBlock = new Set();
+    const exports = this.#blockExports;
+    this.#builder = this.#acquireBuilder();
+    this.#blockExports = new Set();
     this.#inFlight += 1;
     void this.#propose(builder).then((outcome) => {
       this.#inFlight -= 1;
-      for (const waiting of exports) this.#noteOutcome(waiting, outcome);
+      for (const pending of exports) this.#recordOutcome(pending, outcome);
       this.#clients.recordAcknowledged(exports.size);
       void this.#run();
     });
   }
 
-  /** Compressing a large block takes many milliseconds, so it is done in slices (rule F4). */
+  /** Compressing a large block takes many milliseconds, so it is done incrementally (rule F4). */
   async #propose(builder: BlockBuilder): Promise<ProposalOutcome> {
     const { executor, propose, clock, formatLevel } = this.#options;
-    this.#counter += 1;
-    const counter = this.#counter;
+    this.#blockCounter += 1;
+    const counter = this.#blockCounter;
     const timeMs = Math.round(clock.nowMs());
     const format = getSummaryFormat(formatLevel());
     const { id, payload } =
-      builder.rawBytes <= sealedAtOnceBytes
+      builder.rawBytes <= maxSyncSealBytes
         ? builder.seal(counter, timeMs, format)
         : await executor.run(builder.sealIncrementally(counter, timeMs, format));
     if (builder.tryReset()) this.#spare = builder;
     return propose(id, payload);
   }
 
-  #noteOutcome(waiting: Waiting, outcome: ProposalOutcome): void {
-    waiting.pendingBlocks -= 1;
-    // The weakest outcome of its blocks counts.
-    if (outcome === 'unknown' || waiting.outcome === 'committed') waiting.outcome = outcome;
-    if (waiting.pendingBlocks > 0 || waiting.taken < waiting.walked.spanCount) return;
-    const weakest = waiting.outcome === 'alone' ? this.#options.confirmAlone() : waiting.outcome;
-    if (typeof weakest === 'string') waiting.answer(weakest);
-    else void weakest.then(waiting.answer);
+  #recordOutcome(pending: PendingExport, outcome: ProposalOutcome): void {
+    pending.pendingBlocks -= 1;
+    // The outcome of an export is the weakest outcome of its blocks.
+    if (outcome === 'unknown' || pending.outcome === 'committed') pending.outcome = outcome;
+    if (pending.pendingBlocks > 0 || pending.addedSpans < pending.walked.spanCount) return;
+    const weakest = pending.outcome === 'alone' ? this.#options.confirmLocalAck() : pending.outcome;
+    if (typeof weakest === 'string') pending.resolve(weakest);
+    else void weakest.then(pending.resolve);
   }
 }

@@ -1,17 +1,16 @@
 /**
- * Looks up a trace by its id: finds the blocks that hold it, opens the frames that hold it, and merges its spans into
- * one answer. A block that cannot be read causes an error, never a smaller answer.
+ * Looks up a trace by ID: finds its blocks in the index, decodes the frames that contain it, and merges its spans. An
+ * unreadable block causes an error, never a silently incomplete trace.
  *
- * The size of one answer is bounded (rule D4). Blocks are read in the order of the log. If the budget is used up before
- * the last block, the answer is a page that names the last block it covers, and the next page begins after that block.
- * A block is never split between pages.
+ * The size of a response is bounded (rule D4). Blocks are read in log order. If the budget runs out before the last
+ * block, the result is a page with a cursor that names the last block it covers. A block is never split between pages.
  *
- * A node in AP also has blocks that are not in the log yet, in its own log. They are looked up first, because blocks move
- * from there into the log, never back (rule H8). They come first in the answer, too.
+ * In mode ap, a node also has blocks that are only in its local log. These are looked up first, because blocks move
+ * from there to the Raft log and never back (rule H8). They also come first in the result.
  *
- * The beginning of the log is read once, at the start of the lookup (rule D3). Blocks at or below it have expired, and
- * the page says so. Blocks above it are pinned, so they stay readable until the lookup ends. Only a base that another
- * node sent can remove them: then the lookup starts again.
+ * The base of the log is read once, at the start of the lookup (rule D3). Blocks at or below it have expired, which the
+ * page reports. Blocks above it are pinned until the lookup ends. Only a base received from another node can remove
+ * them, in which case the lookup restarts.
  */
 import type { FileFault } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
@@ -31,70 +30,75 @@ import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprin
 import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
 
-/** The most that one answer covers; it always covers at least one block. */
+/** Limits on one page. A page always covers at least one block. */
 export interface LookupBudget {
-  readonly blocksMax: number;
-  /** Bytes of the trace's spans. The block that reaches this limit is still in the answer. */
-  readonly bytesMax: number;
+  readonly maxBlocks: number;
+  /** Counts the bytes of the trace's spans. The block that reaches this limit is still included. */
+  readonly maxBytes: number;
 }
 
 /** A log and its index. */
-export interface Shelf {
+export interface LogSource {
   readonly log: Pick<BlockLog, 'read' | 'pin'>;
   readonly index: { readonly lookup: (fingerprint: Fingerprint) => Promise<LogIndex[]> };
 }
 
-/** What a node acknowledged alone. Blocks up to `copied` are in the Raft log, too. */
-export interface OwnShelf extends Shelf {
+/** The blocks that this node acknowledged locally. Those up to `replicatedIndex` are also in the Raft log. */
+export interface LocalLogSource extends LogSource {
   readonly origin: string;
-  readonly copied: LogIndex;
+  readonly replicatedIndex: LogIndex;
 }
 
-/** The last block of a page: in the log, or in the own log that `origin` names. */
-export interface PageEnd {
+/** The last block of a page. `origin` names a local log, or is null for the Raft log. */
+export interface PageCursor {
   readonly origin: string | null;
   readonly index: LogIndex;
 }
 
-export interface LookupOptions extends Shelf {
-  /** Returns the own log as it is now; null if there is none, or the answer must come from the log alone (rule H7). */
-  readonly own: () => OwnShelf | null;
+export interface LookupOptions extends LogSource {
+  /**
+   * Returns the current local log. Returns null if there is none, or if the read must use only the Raft log (rule H7).
+   */
+  readonly getLocalSource: () => LocalLogSource | null;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly codec: Codec;
   readonly executor: Executor;
-  readonly large: Semaphore;
+  readonly largeLookups: Semaphore;
   readonly budget: LookupBudget;
 }
 
 export interface LookupRequest {
   readonly traceId: Uint8Array;
   /** The last block of the previous page; null for the first page. */
-  readonly after: PageEnd | null;
+  readonly after: PageCursor | null;
   readonly visibility: Visibility;
-  /** Blocks of the log after this one are left out; absent: none. */
+  /** If set, later blocks of the Raft log are ignored. */
   readonly upTo?: LogIndex | null;
-  /** The monotonic time at which a lookup gives up, if it waits for its turn or has to start again. */
-  readonly untilMs: number;
+  /** The monotonic time after which the lookup neither waits for a permit nor restarts. */
+  readonly deadlineMs: number;
 }
 
 export interface TracePage {
-  /** TracesData bytes; null if no span of the trace is stored. On a later page, they are empty if no span was left. */
+  /** A TracesData message. Null if the trace has no stored spans. On a later page, it is empty if no spans remain. */
   readonly trace: Uint8Array | null;
-  /** The last block of this page if more blocks follow; otherwise null. */
-  readonly next: PageEnd | null;
-  /** Where the log began for this page: blocks at or below it were left out. */
+  /** The last block of this page, or null if no more blocks follow. */
+  readonly next: PageCursor | null;
+  /** The base of the log when this page was read. Blocks at or below it are omitted. */
   readonly base: LogIndex;
-  /** True if blocks after `after` have expired that held this trace, or another one with its fingerprint. */
+  /** True if blocks after the cursor have expired that held this trace, or another trace with the same fingerprint. */
   readonly expired: boolean;
-  /** These blocks. Absent: there are none. */
-  readonly gone?: readonly LogIndex[];
-  /** Spans of the page came from the archive. */
+  /** The indexes of those blocks. Absent if there are none. */
+  readonly expiredBlocks?: readonly LogIndex[];
+  /** True if some spans of the page came from the archive. */
   readonly isArchived?: boolean;
-  /** The archive has a part of the trace, perhaps, but did not answer. */
+  /** True if the archive may have more of the trace, but could not be read. */
   readonly lacksArchive?: boolean;
-  /** Present if `lacksArchive` is caused by the faults of these files alone, and the rest of the archive was read. */
+  /** Present if `lacksArchive` is caused only by these unreadable files, and the rest of the archive was read. */
   readonly skippedFiles?: readonly FileFault[];
-  /** To be called once `trace` is no longer held. Until then, a large trace keeps other large lookups waiting. */
+  /**
+   * Must be called once `trace` is no longer needed. Until then, a large trace holds a permit that other large lookups
+   * wait for.
+   */
   readonly release: () => void;
 }
 
@@ -106,15 +110,15 @@ export const createLargeLookupSemaphore = (clock: Clock, permits: number = limit
     timeoutMessage: 'too many large traces are being read on this node: retry later, or ask another node',
   });
 
-/** Blocks that one lookup reads at the same time. */
-const readsAtOnce = 4;
-/** Blocks, and their bytes, that are read before they are opened. Each batch costs a turn of the event loop. */
-const batchBlocksMax = 16;
-const batchBytesMax = 2 * 1024 * 1024;
+/** The number of blocks that one lookup reads concurrently. */
+const readConcurrency = 4;
+/** Blocks are read in batches before they are decoded. Each batch costs one turn of the event loop. */
+const maxBatchBlocks = 16;
+const maxBatchBytes = 2 * 1024 * 1024;
 
 /**
- * Reads one page of the trace from the entries that this node has applied. Rejects with `DamagedError`, or with
- * `unavailable` if the trace is large and other large lookups were running until the deadline.
+ * Reads one page of the trace from the entries that this node has applied. Rejects with `CorruptionError`, or with
+ * `unavailable` if the trace is large and no permit became free before the deadline.
  */
 export async function lookUpTrace(request: LookupRequest, options: LookupOptions): Promise<TracePage> {
   const { log, clock } = options;
@@ -129,7 +133,7 @@ export async function lookUpTrace(request: LookupRequest, options: LookupOptions
         pin.release();
         pin = renewed;
         if (!isTrimmed(error, base, renewed.base)) throw error;
-        if (clock.monotonicMs() >= request.untilMs)
+        if (clock.monotonicMs() >= request.deadlineMs)
           throw new QuorateError('unavailable', 'a part of the trace expired while it was read: retry');
       }
     }
@@ -138,165 +142,181 @@ export async function lookUpTrace(request: LookupRequest, options: LookupOptions
   }
 }
 
-/** True if a block cannot be read because the log, which began at `before`, now begins at `base`, after that block. */
-function isTrimmed(error: unknown, before: LogIndex, base: LogIndex): boolean {
-  if (error instanceof CorruptEntryError) return error.index > before && error.index <= base;
-  return error instanceof NotInLogError && base > before;
+/** True if the read failed because the base of the log advanced from `previousBase` to `base`, past the block. */
+function isTrimmed(error: unknown, previousBase: LogIndex, base: LogIndex): boolean {
+  if (error instanceof CorruptEntryError) return error.index > previousBase && error.index <= base;
+  return error instanceof NotInLogError && base > previousBase;
 }
 
 async function lookUpAbove(base: LogIndex, request: LookupRequest, options: LookupOptions): Promise<TracePage> {
   const fingerprint = computeFingerprint(request.traceId);
   const { after } = request;
-  const own = after === null || after.origin !== null ? options.own() : null;
-  const pin = own?.log.pin();
+  const local = after === null || after.origin !== null ? options.getLocalSource() : null;
+  const pin = local?.log.pin();
   try {
-    const first = own === null ? [] : await blocksOn(own, fingerprint, { after, above: own.copied });
-    const found = await blocksOn({ ...options, origin: null }, fingerprint, { after, above: emptyLog.index });
-    const wanted = found.filter(({ index }) => index <= (request.upTo ?? index));
-    const blocks = wanted.filter(({ index }) => index > base);
-    const gone = wanted.flatMap(({ index }) => (index > base ? [] : [index]));
-    const lookup = new Lookup({ request, options, blocks: [...first, ...blocks] });
-    return { ...(await lookup.page()), base, expired: gone.length > 0, ...(gone.length > 0 ? { gone } : {}) };
+    const localBlocks =
+      local === null ? [] : await findCandidateBlocks(local, fingerprint, { after, above: local.replicatedIndex });
+    const raftBlocks = await findCandidateBlocks({ ...options, origin: null }, fingerprint, {
+      after,
+      above: emptyLog.index,
+    });
+    const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.upTo ?? index));
+    const blocks = coveredBlocks.filter(({ index }) => index > base);
+    const expiredBlocks = coveredBlocks.flatMap(({ index }) => (index > base ? [] : [index]));
+    const lookup = new Lookup({ request, options, blocks: [...localBlocks, ...blocks] });
+    return {
+      ...(await lookup.readPage()),
+      base,
+      expired: expiredBlocks.length > 0,
+      ...(expiredBlocks.length > 0 ? { expiredBlocks } : {}),
+    };
   } finally {
     pin?.release();
   }
 }
 
 /** A block that may hold the trace. */
-interface FoundBlock extends PageEnd {
+interface CandidateBlock extends PageCursor {
   readonly read: () => Promise<Entry>;
 }
 
-/** The blocks of one log above `above` that the pages before have not covered. */
-async function blocksOn(
-  { index, log, origin }: Shelf & Pick<PageEnd, 'origin'>,
+/** Returns the candidates in one log that are above `above` and not covered by earlier pages. */
+async function findCandidateBlocks(
+  { index, log, origin }: LogSource & Pick<PageCursor, 'origin'>,
   fingerprint: Fingerprint,
-  { after, above }: { readonly after: PageEnd | null; readonly above: LogIndex },
-): Promise<FoundBlock[]> {
-  const begin = Math.max(above, after?.origin === origin ? after.index : 0);
-  const found = await index.lookup(fingerprint);
-  return found.filter((at) => at > begin).map((at) => ({ origin, index: at, read: () => log.read(at) }));
+  { after, above }: { readonly after: PageCursor | null; readonly above: LogIndex },
+): Promise<CandidateBlock[]> {
+  const startAfter = Math.max(above, after?.origin === origin ? after.index : 0);
+  const indexes = await index.lookup(fingerprint);
+  return indexes
+    .filter((blockIndex) => blockIndex > startAfter)
+    .map((blockIndex) => ({ origin, index: blockIndex, read: () => log.read(blockIndex) }));
 }
 
 interface LookupPlan {
   readonly request: LookupRequest;
   readonly options: LookupOptions;
-  /** Those of the own log first, each log in its order. */
-  readonly blocks: readonly FoundBlock[];
+  /** Blocks of the local log come first. Those of each log are in log order. */
+  readonly blocks: readonly CandidateBlock[];
 }
 
 class Lookup {
   readonly #plan: LookupPlan;
-  /** The spans of the blocks visited. */
-  #found = new SpanCollection();
-  #visited = 0;
-  /** The last block with spans in the answer. */
-  #last: FoundBlock | null = null;
-  /** Blocks that count for the budget. */
-  #counted = 0;
-  /** Gives back the place of a large lookup; null while this lookup is small. */
-  #leave: (() => void) | null = null;
+  /** The spans of the blocks visited so far. */
+  #collected = new SpanCollection();
+  #visitedBlocks = 0;
+  /** The last block that the page covers. */
+  #lastBlock: CandidateBlock | null = null;
+  /** The number of blocks that count toward the budget. */
+  #budgetedBlocks = 0;
+  /** Null until this lookup becomes large and acquires a permit. */
+  #releasePermit: (() => void) | null = null;
 
   constructor(plan: LookupPlan) {
     this.#plan = plan;
   }
 
-  async page(): Promise<Omit<TracePage, 'base' | 'expired'>> {
+  async readPage(): Promise<Omit<TracePage, 'base' | 'expired'>> {
     try {
       let trace: Uint8Array | null = null;
-      while (trace === null) trace = await this.#run(this.#opening(await this.#readBatch()));
+      while (trace === null) trace = await this.#run(this.#processBatch(await this.#readBatch()));
       const { request } = this.#plan;
-      const last = this.#last;
+      const last = this.#lastBlock;
       const next = last === null || (await this.#hasNoMore()) ? null : { origin: last.origin, index: last.index };
-      const isUnknown = trace.length === 0 && next === null && request.after === null;
-      return { trace: isUnknown ? null : trace, next, release: () => this.#leave?.() };
+      const isNotFound = trace.length === 0 && next === null && request.after === null;
+      return { trace: isNotFound ? null : trace, next, release: () => this.#releasePermit?.() };
     } catch (error) {
-      this.#leave?.();
+      this.#releasePermit?.();
       if (error instanceof WireError) throw new CorruptionError('a stored span', error.message, { cause: error });
       throw error;
     }
   }
 
   get #isAtEnd(): boolean {
-    return this.#visited === this.#plan.blocks.length;
+    return this.#visitedBlocks === this.#plan.blocks.length;
   }
 
   get #isFull(): boolean {
-    const { blocksMax, bytesMax } = this.#plan.options.budget;
-    return this.#counted >= Math.max(1, blocksMax) || this.#found.bytes >= Math.max(1, bytesMax);
+    const { maxBlocks, maxBytes } = this.#plan.options.budget;
+    return this.#budgetedBlocks >= Math.max(1, maxBlocks) || this.#collected.bytes >= Math.max(1, maxBytes);
   }
 
-  /** Whether the pages after this one would have no span that the client may read. */
+  /** Whether the remaining blocks have no span that the client may read. */
   async #hasNoMore(): Promise<boolean> {
     const { request, options } = this.#plan;
     if (!request.visibility.isRestricted) return this.#isAtEnd;
     while (!this.#isAtEnd)
       for (const { payload } of await this.#readBatch()) {
-        if (await options.executor.run(this.#taking(payload))) return false;
-        this.#visited += 1;
+        if (await options.executor.run(this.#collectSpans(payload))) return false;
+        this.#visitedBlocks += 1;
       }
     return true;
   }
 
-  /** Reads the next blocks. Blocks that are in memory need no wait. */
+  /** Reads the next batch of blocks. Cached blocks need no I/O. */
   async #readBatch(): Promise<Entry[]> {
     const { blocks, options } = this.#plan;
-    const left = Math.max(1, options.budget.blocksMax - this.#counted);
-    const end = Math.min(blocks.length, this.#visited + Math.min(left, batchBlocksMax));
+    const remaining = Math.max(1, options.budget.maxBlocks - this.#budgetedBlocks);
+    const end = Math.min(blocks.length, this.#visitedBlocks + Math.min(remaining, maxBatchBlocks));
     const entries: Entry[] = [];
     let bytes = 0;
-    for (let at = this.#visited; at < end && bytes < batchBytesMax; at += readsAtOnce) {
-      const read = await Promise.all(blocks.slice(at, Math.min(at + readsAtOnce, end)).map((block) => block.read()));
-      entries.push(...read);
-      bytes += read.reduce((sum, { payload }) => sum + payload.length, 0);
+    for (let index = this.#visitedBlocks; index < end && bytes < maxBatchBytes; index += readConcurrency) {
+      const loaded = await Promise.all(
+        blocks.slice(index, Math.min(index + readConcurrency, end)).map((block) => block.read()),
+      );
+      entries.push(...loaded);
+      bytes += loaded.reduce((sum, { payload }) => sum + payload.length, 0);
     }
     return entries;
   }
 
   /**
-   * Opens the blocks of a batch until the budget is used up, and pauses after each frame. Returns the merged trace once
-   * no more blocks are needed; otherwise null.
+   * Decodes the blocks of a batch until the budget runs out, yielding after each frame. Returns the merged trace once
+   * no more blocks are needed, and null otherwise.
    */
-  *#opening(batch: readonly Entry[]): Generator<void, Uint8Array | null, void> {
+  *#processBatch(batch: readonly Entry[]): Generator<void, Uint8Array | null, void> {
     const { request, blocks } = this.#plan;
     for (const { payload } of batch) {
       if (this.#isFull) break;
-      const hasSpans = yield* this.#taking(payload);
+      const hasSpans = yield* this.#collectSpans(payload);
       if (hasSpans || !request.visibility.isRestricted) {
-        this.#last = blocks[this.#visited] ?? null;
-        this.#counted += 1;
+        this.#lastBlock = blocks[this.#visitedBlocks] ?? null;
+        this.#budgetedBlocks += 1;
       }
-      this.#visited += 1;
+      this.#visitedBlocks += 1;
     }
     if (!this.#isFull && !this.#isAtEnd) return null;
-    const trace = yield* mergeSpans(this.#found);
-    this.#found = new SpanCollection();
+    const trace = yield* mergeSpans(this.#collected);
+    this.#collected = new SpanCollection();
     return trace;
   }
 
-  /** Takes the spans of a block that the client may read, and returns whether there are any. Other spans use up no budget. */
-  *#taking(payload: Uint8Array): Generator<void, boolean, void> {
+  /**
+   * Collects the spans in a block that the client may read, and returns whether there were any. Hidden spans use no
+   * budget.
+   */
+  *#collectSpans(payload: Uint8Array): Generator<void, boolean, void> {
     const { request, options } = this.#plan;
-    const found = this.#found;
-    const before = found.length;
+    const collected = this.#collected;
+    const previousBase = collected.length;
     const block = new BlockReader(payload, options.codec);
-    yield* visitTraceSpans(block, request, ({ scope, bytes, fields }) => found.addCopy(scope, bytes, fields));
-    return found.length > before;
+    yield* visitTraceSpans(block, request, ({ scope, bytes, fields }) => collected.addCopy(scope, bytes, fields));
+    return collected.length > previousBase;
   }
 
-  /** Runs `job` in turns of the event loop. A lookup that becomes large waits for its place, then continues. */
+  /** Runs `job` on the executor. Once the lookup becomes large, it waits for a permit before continuing. */
   async #run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
-    const { executor, large } = this.#plan.options;
-    const step = await executor.run(this.#untilLarge(job));
+    const { executor, largeLookups } = this.#plan.options;
+    const step = await executor.run(this.#runUntilLarge(job));
     if (step.done === true) return step.value;
-    this.#leave = await large.acquire(this.#plan.request.untilMs);
+    this.#releasePermit = await largeLookups.acquire(this.#plan.request.deadlineMs);
     return executor.run(job);
   }
 
-  *#untilLarge<Result>(job: Iterator<void, Result, void>): Generator<void, IteratorResult<void, Result>, void> {
+  *#runUntilLarge<Result>(job: Iterator<void, Result, void>): Generator<void, IteratorResult<void, Result>, void> {
     for (;;) {
       const step = job.next();
-      const mustWait = this.#leave === null && this.#found.bytes > limits.largeLookupBytes;
+      const mustWait = this.#releasePermit === null && this.#collected.bytes > limits.largeLookupBytes;
       if (step.done === true || mustWait) return step;
       yield;
     }

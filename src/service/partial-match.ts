@@ -2,14 +2,14 @@
 import type { TraceCondition } from '../query/language/query.ts';
 
 /**
- * True if the condition is monotone: whenever a part of a trace matches, so does the whole trace. Otherwise a partial
- * trace could be a false match, and a deletion would remove a trace that the query excludes.
+ * True if a match on any subset of a trace's spans implies a match on the whole trace. Otherwise a partial trace could
+ * be a false match, and a deletion would remove a trace that the query excludes.
  */
-export function matchesOnPartialTrace(condition: TraceCondition): boolean {
+export function isMonotoneCondition(condition: TraceCondition): boolean {
   switch (condition.kind) {
     case 'and':
     case 'or':
-      return condition.of.every(matchesOnPartialTrace);
+      return condition.of.every(isMonotoneCondition);
     case 'some':
       return true;
     case 'none':

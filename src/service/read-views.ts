@@ -13,9 +13,9 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { CorruptEntryError } from '../store/storage-errors.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
-import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
+import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 
-/** What the reads of all clients share, so that they do not disturb the node's other work. */
+/** Resources that the reads of all clients share, and that keep reads from starving the node's other work. */
 export class ReadResources {
   /** Disk reads of lookups and aggregations, which must not queue behind those of searches. */
   readonly lookupReads: DiskReadSemaphore;
@@ -23,7 +23,7 @@ export class ReadResources {
   readonly searches: Semaphore;
   /** Each archive search runs DuckDB. */
   readonly archiveSearches: Semaphore;
-  readonly pace: QueryThrottle;
+  readonly throttle: QueryThrottle;
   /** Each deletion discards these caches. */
   readonly caches: () => {
     readonly names: CalleeResolver;
@@ -47,7 +47,7 @@ export class ReadResources {
       permits: 1,
       timeoutMessage: 'another search of the archive is running on this node: retry later, or ask another node',
     });
-    this.pace = new QueryThrottle({
+    this.throttle = new QueryThrottle({
       ...platform,
       otherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
     });
@@ -60,7 +60,7 @@ export class ReadResources {
 }
 
 export interface ViewRequest {
-  /** Searches wait for a permit and are throttled. Aggregations mostly read rollups, and start at once. */
+  /** Searches wait for a permit and are throttled. Aggregations mostly read rollups, and start immediately. */
   readonly kind: 'search' | 'archive-search' | 'aggregation';
   /** The read returns a partial result after this time. The default is the read deadline. */
   readonly workMs?: number;
@@ -88,14 +88,14 @@ export class ReadViews {
     this.visibility = visibility;
   }
 
-  /** Runs `read` on a view with the requested consistency. Rejects like `readFresh` and `open`. */
+  /** Runs `read` on a view with the requested consistency. Rejects like `readWithConsistency` and `open`. */
   withView<Result extends object>(
     consistency: Consistency | null,
     request: ViewRequest,
     read: (view: ReadView) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    return readFresh(this.node, consistency, async (fresh) => {
-      const { view, release } = await this.open(fresh, request);
+    return readWithConsistency(this.node, consistency, async (context) => {
+      const { view, release } = await this.open(context, request);
       try {
         return await read(view);
       } finally {
@@ -108,31 +108,31 @@ export class ReadViews {
    * For reads that outlive a callback; the caller must release the view. Rejects with `unavailable` if no permit is free
    * before the deadline, and with `not-ready` while an index is rebuilt or if the node has not applied `upTo`.
    */
-  async open(fresh: FreshNode, { kind, workMs = Infinity, upTo }: ViewRequest): Promise<OpenView> {
+  async open(context: ReadContext, { kind, workMs = Infinity, upTo }: ViewRequest): Promise<OpenView> {
     const { parts } = this.node;
     const { platform, shown } = parts;
     const { resources, visibility } = this;
     const isAggregation = kind === 'aggregation';
     const releases: (() => void)[] = [];
     const release = (): void => {
-      for (const each of releases.splice(0).toReversed()) each();
+      for (const releaseOne of releases.splice(0).toReversed()) releaseOne();
     };
     try {
       if (!isAggregation)
         releases.push(
-          await (kind === 'search' ? resources.searches : resources.archiveSearches).acquire(fresh.untilMs),
+          await (kind === 'search' ? resources.searches : resources.archiveSearches).acquire(context.deadlineMs),
         );
-      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).limiter(fresh.untilMs);
-      // Listed before pinning: otherwise a purge in between would make a stale window look clean.
-      const unpurged = isAggregation ? await listUnpurged(fresh.group) : null;
-      const { local, raftLog } = pinLogs(parts, fresh, { limiter, unpurged, releases });
-      if (upTo !== undefined && upTo > raftLog.upTo) throw isBehind();
+      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).limiter(context.deadlineMs);
+      // List these before pinning. Otherwise a purge in between would make a stale window appear to be purged.
+      const unpurged = isAggregation ? await listUnpurged(context.group) : null;
+      const { local, raftLog } = pinLogs(parts, context, { limiter, unpurged, releases });
+      if (upTo !== undefined && upTo > raftLog.upTo) throw createNodeBehindError();
       const covered = { ...raftLog, upTo: upTo ?? raftLog.upTo };
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
-        executor: isAggregation ? platform.executor : resources.pace,
-        untilMs: Math.min(platform.clock.monotonicMs() + workMs, fresh.untilMs),
+        executor: isAggregation ? platform.executor : resources.throttle,
+        untilMs: Math.min(platform.clock.monotonicMs() + workMs, context.deadlineMs),
         visibility,
         logs: [...local, covered],
         limiter,
@@ -147,7 +147,7 @@ export class ReadViews {
   }
 }
 
-export const isBehind = (): QuorateError =>
+export const createNodeBehindError = (): QuorateError =>
   new QuorateError('not-ready', 'this node is behind the one that answered before: ask another node, or retry');
 
 /** The blocks that still hold deleted traces on disk. */
@@ -172,16 +172,16 @@ interface PinOptions {
  */
 function pinLogs(
   parts: NodeContext,
-  fresh: FreshNode,
+  context: ReadContext,
   options: PinOptions,
 ): { readonly local: readonly PinnedLog[]; readonly raftLog: PinnedLog } {
-  const local = fresh.consistency === 'linearizable' ? [] : pinLocalLog(parts, fresh, options);
-  return { local, raftLog: pinRaftLog(parts, fresh, options) };
+  const local = context.consistency === 'linearizable' ? [] : pinLocalLog(parts, context, options);
+  return { local, raftLog: pinRaftLog(parts, context, options) };
 }
 
 function pinRaftLog(
   { log, shown }: NodeContext,
-  { group, untilMs: deadlineMs }: FreshNode,
+  { group, deadlineMs }: ReadContext,
   { limiter, unpurged, releases }: PinOptions,
 ): PinnedLog {
   const pin = log.pin();
@@ -195,7 +195,7 @@ function pinRaftLog(
       try {
         return await shown.read(index, deadlineMs, limiter);
       } catch (error) {
-        // Only a base that another node sent can remove a pinned entry.
+        // Only a base received from another node can remove a pinned entry.
         const hasExpired = index <= (log.base?.position.index ?? emptyLog.index);
         if (hasExpired && (error instanceof NotInLogError || error instanceof CorruptEntryError)) return null;
         throw error;
@@ -208,31 +208,34 @@ function pinRaftLog(
 
 function pinLocalLog(
   { shown }: NodeContext,
-  { group }: FreshNode,
+  { group }: ReadContext,
   { limiter, unpurged, releases }: PinOptions,
 ): PinnedLog[] {
   const { shelf } = group.localWrites;
   if (shelf === null) return [];
-  const { own, copied, origin } = shelf;
-  const pin = own.pin();
+  const { own: localLog, copied, origin } = shelf;
+  const pin = localLog.pin();
   releases.push(() => pin.release());
-  const alsoCopied = own.exports.alsoIn(group.index.exports, copied);
-  const windows = own.searchableAbove(copied).map((window) => ({
+  const duplicatedExports = localLog.exports.alsoIn(group.index.exports, copied);
+  const windows = localLog.searchableAbove(copied).map((window) => ({
     ...window,
-    repeated: [...window.repeated, ...alsoCopied.filter(({ block }) => block >= window.first && block <= window.last)],
+    repeated: [
+      ...window.repeated,
+      ...duplicatedExports.filter(({ block }) => block >= window.first && block <= window.last),
+    ],
   }));
   return [
     {
       name: origin,
       windows,
       above: copied,
-      upTo: own.end.index,
-      // A damaged block of this log has no replica, so it is lost. The node reported that at startup.
+      upTo: localLog.end.index,
+      // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.
       read: async (index) => {
-        const entry = await limiter(() => own.read(index));
+        const entry = await limiter(() => localLog.read(index));
         return entry && shown.shown(entry);
       },
-      lookup: (fingerprint) => own.lookup(fingerprint, limiter),
+      lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
       unpurged: async () => unpurged?.local ?? group.uncleanOwn.known(),
     },
   ];

@@ -1,8 +1,8 @@
 /**
- * Searches of one node: which logs they look into, how fresh they are, and the tokens that join pages (rules S3, S4).
+ * Runs searches on one node, with their consistency, their archive access and their page tokens (rules S3, S4).
  *
- * A page covers the log up to the entry that was applied when the first page began. All nodes have the same entries up to
- * there, so any node can answer the next page, and nothing is kept for a client.
+ * All pages of a search cover the log up to the entry that was applied when the first page started. Every node has the
+ * same entries up to that index, so any node can serve the next page, and the server keeps no state for the client.
  */
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
 import { type FileFault, deduplicateFaults } from '../common/archive-faults.ts';
@@ -29,105 +29,107 @@ import { sampleSliceCount, sampleTraces, type TraceSample } from '../query/searc
 import type { TimeRangeNs } from '../query/time-range.ts';
 import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { finderIn, reachOf } from './archive-finder.ts';
-import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
-import { matchesOnPartialTrace } from './partial-match.ts';
+import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
+import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
+import { isMonotoneCondition } from './partial-match.ts';
 import type { ReadViews } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 
 export interface SearchRequest {
   readonly query: Query;
-  /** Spans that started in this time count. A later page takes the time of the first one. */
+  /** The range of span start times. Later pages reuse the range of the first page. */
   readonly time: TimeRangeNs;
-  /** Traces on a page, at most. */
+  /** Maximum number of traces on a page. */
   readonly limit: number;
-  /** `next` of the page before; null for the first page. */
+  /** The `next` token of the previous page. Null for the first page. */
   readonly after: string | null;
-  /** After this time the page ends early. */
+  /** The time budget, after which the page is truncated. */
   readonly workMs: number;
-  /** Gets the spans of each trace before it is found: see `SearchOptions`. */
+  /** Receives the spans of each matching trace before it is returned. See `SearchOptions`. */
   readonly visit?: NonNullable<SearchOptions['visit']>;
-  /** There if the archive is to be searched, too: ends the search when the client has gone. */
+  /** If present, the archive is searched too, and this signal aborts the search when the client disconnects. */
   readonly archive?: AbortSignal;
 }
 
 export interface SearchPageEnd {
-  /** Asks for the next page; null if this is the last one. */
+  /** The token for the next page. Null on the last page. */
   readonly next: string | null;
-  /** Every trace that ranks above this time was found (ranking.ts); null: every trace. */
+  /** Every matching trace that ranks above this time has been returned (ranking.ts). Null if the search is complete. */
   readonly searchedToNs: bigint | null;
-  /** The page ended early: there can be more traces, although it has fewer than `limit`. */
-  readonly isCut: boolean;
-  /** A part of the time asked for has expired, and was not searched. */
+  /** The page ended early, so more traces may match although it has fewer than `limit`. */
+  readonly isTruncated: boolean;
+  /** Part of the requested time range has expired and was not searched. */
   readonly hasExpired: boolean;
   /** Archive files that this page needed but could not read, so it may lack traces. Absent if there are none. */
   readonly skippedFiles?: readonly FileFault[];
 }
 
-/** The traces of a page as they are found. To end it before its end, call `return`. */
-export type FoundTraces = AsyncGenerator<RankedSummary, SearchPageEnd, void>;
+/** Yields the traces of a page as they are found. Call `return` to abandon it. */
+export type TraceStream = AsyncGenerator<RankedSummary, SearchPageEnd, void>;
 
-export interface SampledOverTime {
+export interface SampledHistogram {
   readonly steps: TimeSteps;
   readonly counted: HistogramCounts;
   readonly sample: TraceSample;
 }
 
-/** What the token of a page says. */
+/** The content of a page token. */
 export interface Continuation {
-  /** The last entry of the log that the search covers. */
+  /** The last log entry that the search covers. */
   readonly upTo: LogIndex;
   readonly time: TimeRangeNs;
   readonly position: SearchPosition | null;
 }
 
 /** All readable spans of a trace, from the archive and the log. */
-export interface TraceEverywhere {
+export interface CombinedTrace {
   readonly slices: readonly Uint8Array[];
-  /** Some spans are from the archive. */
+  /** True if some spans came from the archive. */
   readonly isArchived: boolean;
-  /** Files that may have more spans. */
+  /** Unreadable files that may have more spans. */
   readonly skippedFiles: readonly FileFault[];
 }
 
-/** What a page has learned from the archive besides traces. */
-interface ArchiveFindings {
-  /** The IDs of traces that have spans there. */
-  readonly archived: Set<string>;
+/** What the search of a page records about the archive, besides its results. */
+interface ArchivePageState {
+  /** The IDs of traces that have archived spans. */
+  readonly archivedIds: Set<string>;
   readonly skipped: Map<string, FileFault>;
 }
 
-/** What searches of the archive need besides the log. */
-export interface ArchivedTraces {
-  /** null: there is no archive. */
+export interface ArchiveSearchDeps {
+  /** Null if no archive is configured. */
   readonly archive: ReadableArchive | null;
-  readonly readEverywhere: (
+  readonly readCombinedTrace: (
     traceId: Uint8Array,
-    /** Later entries of the log do not count. */
+    /** Later log entries are ignored. */
     upTo: LogIndex,
-  ) => Promise<TraceEverywhere>;
+  ) => Promise<CombinedTrace>;
 }
 
 export class Searches {
   readonly #views: ReadViews;
-  readonly #archived: ArchivedTraces;
+  readonly #archiveDeps: ArchiveSearchDeps;
 
-  constructor(views: ReadViews, archived: ArchivedTraces) {
+  constructor(views: ReadViews, archiveDeps: ArchiveSearchDeps) {
     this.#views = views;
-    this.#archived = archived;
+    this.#archiveDeps = archiveDeps;
   }
 
-  /** Searches a whole page. Rejects with `bad-request` if `after` does not belong to the query, and like `readFresh`. */
+  /**
+   * Returns one complete page. Rejects with `bad-request` if `after` does not belong to the query, and like
+   * `readWithConsistency`.
+   */
   page(
     request: SearchRequest,
-    asked: Consistency | null,
+    consistency: Consistency | null,
   ): Promise<{ readonly traces: readonly RankedSummary[]; readonly end: SearchPageEnd } & Freshness> {
-    const after = continuationOf(request);
-    return this.#read(request, asked, async (fresh) => {
-      const found = this.#search(request, after, fresh);
+    const after = decodePageToken(request);
+    return this.#read(request, consistency, async (context) => {
+      const results = this.#search(request, after, context);
       const traces: RankedSummary[] = [];
       for (;;) {
-        const step = await found.next();
+        const step = await results.next();
         if (step.done === true) return { traces, end: step.value };
         traces.push(step.value);
       }
@@ -135,135 +137,154 @@ export class Searches {
   }
 
   /**
-   * The same, trace by trace. Resolves once the first trace is found, or the page is empty; until then it rejects like
-   * `page`. A later failure ends `found` with an error.
+   * Like `page`, but streams the traces. Resolves once the first trace is found or the page turns out to be empty, and
+   * until then rejects like `page`. A later failure is thrown by the generator.
    */
-  stream(request: SearchRequest, asked: Consistency | null): Promise<{ readonly found: FoundTraces } & Freshness> {
-    const after = continuationOf(request);
-    const look = async (fresh: FreshNode): Promise<{ readonly found: FoundTraces }> => {
-      const found = this.#search(request, after, fresh);
-      return { found: resumed(await found.next(), found) };
+  stream(
+    request: SearchRequest,
+    consistency: Consistency | null,
+  ): Promise<{ readonly results: TraceStream } & Freshness> {
+    const after = decodePageToken(request);
+    const read = async (context: ReadContext): Promise<{ readonly results: TraceStream }> => {
+      const results = this.#search(request, after, context);
+      return { results: prependResult(await results.next(), results) };
     };
-    return this.#read(request, asked, look, ({ found }) => void found.return({ ...wholeEnd, hasExpired: false }));
+    return this.#read(
+      request,
+      consistency,
+      read,
+      ({ results }) => void results.return({ ...finalPageEnd, hasExpired: false }),
+    );
   }
 
-  /** Follows the traces that match. Throws `bad-request` if a pattern of the query is wrong. */
+  /** Starts a live tail of matching traces. Throws `bad-request` if the query has an invalid pattern. */
   tail(query: Query): TraceTail {
     return new TraceTail(query, this.#views);
   }
 
-  /** What traces that match `inside` have in common, and those that match `outside` have not, from a sample of both. */
-  differences(compared: TraceComparisonRequest, asked: Consistency | null): Promise<TraceComparison & Freshness> {
-    return this.within(limits.sampleMs, asked, (options) => compareTraces(compared, options));
+  /**
+   * Finds what distinguishes the traces that match `inside` from those that match `outside`, using a sample of each.
+   */
+  differences(compared: TraceComparisonRequest, consistency: Consistency | null): Promise<TraceComparison & Freshness> {
+    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(compared, options));
   }
 
   /**
-   * The spans that a query counts, over time and duration, in traces that meet all of it: `Statistics.histogram` looks at
-   * single spans. If there are many traces, only a sample of them is counted. The steps can be longer than those asked for,
-   * so that the sample has something in each.
+   * Counts spans by time and duration in traces that match the whole query, whereas `Statistics.histogram` evaluates
+   * spans individually. Samples if there are many traces. The steps may be longer than requested, so that the sample
+   * covers each one.
    */
-  histogram(query: TraceCondition, steps: TimeSteps, asked: Consistency | null): Promise<SampledOverTime & Freshness> {
-    return this.within(limits.sampleMs, asked, (options) => countOverTime(query, steps, options));
+  histogram(
+    query: TraceCondition,
+    steps: TimeSteps,
+    consistency: Consistency | null,
+  ): Promise<SampledHistogram & Freshness> {
+    return this.withSearchView(limits.sampleMs, consistency, (options) => sampleHistogram(query, steps, options));
   }
 
-  /** What AI agents used, the newest calls first, as far as the time allows. */
-  usage(wanted: UsageRequest, asked: Consistency | null): Promise<AgentUsage & Freshness> {
-    return this.within(limits.searchStreamMs, asked, (options) => computeAgentUsage(wanted, options));
+  /** Aggregates the usage of AI agents, newest calls first, until the time budget runs out. */
+  usage(request: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
+    return this.withSearchView(limits.searchStreamMs, consistency, (options) => computeAgentUsage(request, options));
   }
 
-  /** Runs `look` on a view whose searches end after `workMs`. */
-  within<Result extends object>(
+  /** Runs `read` on a view whose searches stop after `workMs`. */
+  withSearchView<Result extends object>(
     workMs: number,
-    asked: Consistency | null,
-    look: (options: SearchOptions) => Promise<Result>,
+    consistency: Consistency | null,
+    read: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    return this.#views.withView(asked, { kind: 'search', workMs }, look);
+    return this.#views.withView(consistency, { kind: 'search', workMs }, read);
   }
 
-  /** What a search of the archive may have to read. */
+  /** Returns the number and size of the archive files that a search of this time range may read. */
   async reach(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
-    const { archive } = this.#archived;
-    return { hasArchive: archive !== null, ...reachOf(await this.#expiredFiles(), time) };
+    const { archive } = this.#archiveDeps;
+    return { hasArchive: archive !== null, ...estimateArchiveScan(await this.#listExpiredFiles(), time) };
   }
 
-  /** Files with entries that the log no longer has, the oldest first. */
-  async #expiredFiles(): Promise<readonly ArchivedFile[]> {
+  /** Returns the archive files with entries that have expired from the log, oldest first. */
+  async #listExpiredFiles(): Promise<readonly ArchivedFile[]> {
     const { base } = this.#views.node.parts.log;
-    const files = (await this.#archived.archive?.files()) ?? [];
+    const files = (await this.#archiveDeps.archive?.files()) ?? [];
     return files.filter(({ first }) => first <= (base?.position.index ?? emptyLog.index));
   }
 
-  /** When the oldest entry that the search covers was written; 0: it covers all that there ever was. */
-  #oldestMs([oldest]: readonly ArchivedFile[]): number {
+  /** Returns the time of the oldest entry that the search covers, or 0 if it covers the entire history. */
+  #getOldestCoveredMs([oldest]: readonly ArchivedFile[]): number {
     if (oldest === undefined) return this.#views.node.parts.log.base?.timeMs ?? 0;
     return oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
   }
 
-  /** As `readFresh`, but a search of the archive has more time. */
+  /** Like `readWithConsistency`, but gives an archive search a longer deadline. */
   async #read<Result extends object>(
     { archive }: SearchRequest,
-    asked: Consistency | null,
-    look: (fresh: FreshNode) => Promise<Result>,
-    dropped?: (result: Result) => void,
+    consistency: Consistency | null,
+    read: (context: ReadContext) => Promise<Result>,
+    onLateResult?: (result: Result) => void,
   ): Promise<Result & Freshness> {
-    if (archive === undefined) return readFresh(this.#views.node, asked, look, dropped);
-    if (this.#archived.archive === null) throw withoutArchive();
-    const { fresh, ...freshness } = await readFresh(this.#views.node, asked, async (now) => ({ fresh: now }));
+    if (archive === undefined) return readWithConsistency(this.#views.node, consistency, read, onLateResult);
+    if (this.#archiveDeps.archive === null) throw createNoArchiveError();
+    const { fresh: context, ...freshness } = await readWithConsistency(
+      this.#views.node,
+      consistency,
+      async (readContext) => ({ fresh: readContext }),
+    );
     const deadlineMs = this.#views.node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
-    return { ...(await look({ ...fresh, untilMs: deadlineMs })), ...freshness };
+    return { ...(await read({ ...context, deadlineMs })), ...freshness };
   }
 
-  /** The archive as a search sees it. */
-  #remoteFor(
+  /** Adapts the archive to the search engine's interface for remote sources. */
+  #createArchiveSource(
     { archive: signal, query }: SearchRequest,
     files: readonly ArchivedFile[],
-    { archived, skipped }: ArchiveFindings,
+    { archivedIds, skipped }: ArchivePageState,
     upTo: LogIndex,
   ): Pick<SearchOptions, 'remote'> {
-    const { archive, readEverywhere } = this.#archived;
+    const { archive, readCombinedTrace } = this.#archiveDeps;
     if (signal === undefined || archive === null) return {};
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
-      const { slices, isArchived, skippedFiles } = await readEverywhere(traceId, upTo);
-      if (isArchived) archived.add(Buffer.from(traceId).toString('hex'));
-      for (const fault of skippedFiles) skipped.set(fault.name, fault);
-      return skippedFiles.length === 0 || matchesOnPartialTrace(query.traces) ? slices : [];
+      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, upTo);
+      if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
+      for (const fileError of skippedFiles) skipped.set(fileError.name, fileError);
+      return skippedFiles.length === 0 || isMonotoneCondition(query.traces) ? slices : [];
     };
-    return { remote: { finders: [finderIn({ files, reader: archive.reader, skipped }, signal)], read } };
+    return { remote: { finders: [createArchiveFinder({ files, reader: archive.reader, skipped }, signal)], read } };
   }
 
   /** Holds its view until the generator ends. */
-  async *#search(request: SearchRequest, after: Continuation | null, fresh: FreshNode): FoundTraces {
+  async *#search(request: SearchRequest, after: Continuation | null, context: ReadContext): TraceStream {
     const kind = request.archive === undefined ? 'search' : 'archive-search';
-    const { view, covered, release } = await this.#views.open(fresh, {
+    const { view, covered, release } = await this.#views.open(context, {
       kind,
       workMs: request.workMs,
       upTo: after?.upTo,
     });
     try {
-      const { untilMs: deadlineMs } = fresh;
+      const { deadlineMs } = context;
       const { upTo } = covered;
       const time = after?.time ?? request.time;
-      const beginMs = view.clock.monotonicMs();
-      const files = request.archive === undefined ? [] : await this.#expiredFiles();
-      const findings: ArchiveFindings = { archived: new Set(), skipped: new Map() };
+      const startMs = view.clock.monotonicMs();
+      const files = request.archive === undefined ? [] : await this.#listExpiredFiles();
+      const archiveState: ArchivePageState = { archivedIds: new Set(), skipped: new Map() };
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
         {
           ...view,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
-          ...this.#remoteFor(request, files, findings, upTo),
+          ...this.#createArchiveSource(request, files, archiveState, upTo),
           emptyPageDeadlineMs:
-            request.archive === undefined ? Math.min(beginMs + limits.searchStreamMs, deadlineMs) : deadlineMs,
+            request.archive === undefined ? Math.min(startMs + limits.searchStreamMs, deadlineMs) : deadlineMs,
         },
       );
-      const { next, ...end } = yield* marking(results, findings.archived);
-      const skipped = [...findings.skipped.values()];
-      if (this.#archived.archive !== null) await requireStillArchived(this.#archived.archive, files, skipped);
+      const { next, ...end } = yield* markArchived(results, archiveState.archivedIds);
+      const skipped = [...archiveState.skipped.values()];
+      if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
       const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
-      const hasTrimmed = covered.above > emptyLog.index && this.#oldestMs(files) * nsPerMsNumber > Number(time.fromNs);
+      const hasTrimmed =
+        covered.above > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
       return {
         ...end,
-        next: next === null ? null : tokenOf(request.query, { upTo, time, position: next }),
+        next: next === null ? null : encodePageToken(request.query, { upTo, time, position: next }),
         hasExpired: next === null && hasTrimmed,
         ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };
@@ -273,23 +294,23 @@ export class Searches {
   }
 }
 
-/** Marks the traces whose ids are in `archived` by the time they are found. */
-export async function* marking(results: SearchResults, archived: ReadonlySet<string>): SearchResults {
+/** Sets `isArchived` on each trace whose ID is in `archivedIds` when it is yielded. */
+export async function* markArchived(results: SearchResults, archivedIds: ReadonlySet<string>): SearchResults {
   for (;;) {
     const step = await results.next();
     if (step.done === true) return step.value;
-    yield archived.has(step.value.traceId) ? { ...step.value, isArchived: true } : step.value;
+    yield archivedIds.has(step.value.traceId) ? { ...step.value, isArchived: true } : step.value;
   }
 }
 
 /** See `Searches.histogram`. */
-export async function countOverTime(
+export async function sampleHistogram(
   query: TraceCondition,
   { fromMs, stepMs, count, time }: TimeSteps,
   options: SearchOptions,
-): Promise<SampledOverTime> {
-  const joined = Math.ceil(count / sampleSliceCount);
-  const steps = { fromMs, stepMs: stepMs * joined, count: Math.ceil(count / joined), time };
+): Promise<SampledHistogram> {
+  const stepsPerSlice = Math.ceil(count / sampleSliceCount);
+  const steps = { fromMs, stepMs: stepMs * stepsPerSlice, count: Math.ceil(count / stepsPerSlice), time };
   const sum = new HistogramAggregator(steps);
   const counter = new TraceSpanFeeder(query, time, sum);
   const sample = await sampleTraces(
@@ -299,19 +320,19 @@ export async function countOverTime(
   return { steps, counted: sum.result(1), sample };
 }
 
-const withoutArchive = (): QuorateError =>
+const createNoArchiveError = (): QuorateError =>
   new QuorateError(
     'bad-request',
     'this node has no archive: search without archive=true, or start all nodes with --archive',
   );
 
-const wholeEnd = { next: null, searchedToNs: null, isCut: false } as const;
+const finalPageEnd = { next: null, searchedToNs: null, isTruncated: false } as const;
 
 /**
- * The generator as it was before its first step. A new generator around it would not do: `return` passes over the body of
- * one that has not begun, and so `rest` would never give its turn back.
+ * Pushes the first result back onto the generator. A wrapping generator would not work: `return` skips the body of a
+ * generator that has not started, so `rest` would never release its view.
  */
-export function resumed(first: IteratorResult<RankedSummary, SearchPageEnd>, rest: FoundTraces): FoundTraces {
+export function prependResult(first: IteratorResult<RankedSummary, SearchPageEnd>, rest: TraceStream): TraceStream {
   const next = rest.next.bind(rest);
   let isFirst = true;
   rest.next = () => {
@@ -323,16 +344,16 @@ export function resumed(first: IteratorResult<RankedSummary, SearchPageEnd>, res
 }
 
 const tokenVersion = 1;
-const hashOf = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
+const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
 
-export function tokenOf(
+export function encodePageToken(
   query: Query,
   { upTo, time, position }: Continuation & { readonly position: SearchPosition },
 ): string {
   const { rankNs, traceId, scanToNs, operandIndexes } = position;
   const fields = [
     tokenVersion,
-    hashOf(query),
+    hashQuery(query),
     upTo,
     time.fromNs,
     time.toNs,
@@ -344,8 +365,8 @@ export function tokenOf(
   return Buffer.from(fields.join(' ')).toString('base64url');
 }
 
-/** Reads the token of a page. Throws `bad-request` if it is none, or belongs to another query. */
-export function continuationOf({ query, after }: Pick<SearchRequest, 'query' | 'after'>): Continuation | null {
+/** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
+export function decodePageToken({ query, after }: Pick<SearchRequest, 'query' | 'after'>): Continuation | null {
   if (after === null) return null;
   const text = Buffer.from(after, 'base64url').toString('latin1');
   const [, hash, upTo, from, to, rank, traceId = '', driverTo, choices = ''] =
@@ -353,14 +374,14 @@ export function continuationOf({ query, after }: Pick<SearchRequest, 'query' | '
       text,
     ) ?? [];
   if (hash === undefined || from === undefined || to === undefined || rank === undefined || driverTo === undefined)
-    throw noPage();
-  if (Number(hash) !== hashOf(query))
+    throw createInvalidTokenError();
+  if (Number(hash) !== hashQuery(query))
     throw new QuorateError(
       'bad-request',
       'after belongs to another query: ask without it, or with the query of the page before',
     );
-  const chosen = choices === '' ? [] : choices.split('.').map(Number);
-  if (!areOperandIndexesValid(ensureRanked(query.traces), chosen)) throw noPage();
+  const choiceIndexes = choices === '' ? [] : choices.split('.').map(Number);
+  if (!areOperandIndexesValid(ensureRanked(query.traces), choiceIndexes)) throw createInvalidTokenError();
   return {
     upTo: asIndex(Number(upTo)),
     time: { fromNs: BigInt(from), toNs: BigInt(to) },
@@ -368,10 +389,10 @@ export function continuationOf({ query, after }: Pick<SearchRequest, 'query' | '
       rankNs: BigInt(rank),
       traceId,
       scanToNs: BigInt(driverTo),
-      operandIndexes: chosen,
+      operandIndexes: choiceIndexes,
     },
   };
 }
 
-export const noPage = (): QuorateError =>
+export const createInvalidTokenError = (): QuorateError =>
   new QuorateError('bad-request', 'after is not the start of a page: take it from `next` of the page before');

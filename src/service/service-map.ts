@@ -1,4 +1,4 @@
-/** Reads the service map (service-map-builder.ts). A node and a gateway do it in the same way, and count differently. */
+/** Builds the service map from call statistics. Nodes and gateways share this code, and supply different statistics. */
 import { limits } from '../common/limits.ts';
 import { hourMs, nsPerMs } from '../common/units.ts';
 import { byAddress, type CallRatesResult, type Grouping } from '../query/aggregate/call-rates.ts';
@@ -17,80 +17,92 @@ import { formatQuery } from '../query/language/format-query.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import type { Visibility } from '../query/visibility.ts';
-import type { Consistency, StatisticsRead } from './consistency.ts';
+import type { Consistency, AggregationResult } from './consistency.ts';
 import type { Searches } from './searches.ts';
 
 interface MapSources {
   readonly statistics: {
-    callRates(asked: Consistency | null, steps: TimeSteps, by: Grouping): Promise<StatisticsRead<CallRatesResult>>;
-    joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<SampledCallGraph>>;
+    callRates(
+      consistency: Consistency | null,
+      steps: TimeSteps,
+      by: Grouping,
+    ): Promise<AggregationResult<CallRatesResult>>;
+    findUnaddressedCalls(
+      consistency: Consistency | null,
+      time: TimeRangeNs,
+    ): Promise<AggregationResult<SampledCallGraph>>;
   };
-  readonly searches: Pick<Searches, 'within'>;
+  readonly searches: Pick<Searches, 'withSearchView'>;
   readonly names: Pick<CalleeResolver, 'getCached' | 'resolve'>;
   readonly visibility: Visibility;
 }
 
-const hoursMax = 100;
-const searchesAtOnce = 4;
+const maxSteps = 100;
+const searchConcurrency = 4;
 
 export async function readServiceMap(
   sources: MapSources,
-  asked: Consistency | null,
+  consistency: Consistency | null,
   time: TimeRangeNs,
   around: Neighborhood,
-): Promise<StatisticsRead<ServiceMapResult>> {
-  const hours = hoursOf(time);
+): Promise<AggregationResult<ServiceMapResult>> {
+  const hours = toHourlySteps(time);
   const { statistics } = sources;
-  const [{ answer: rates, ...freshness }, { answer }] = await Promise.all([
-    statistics.callRates(asked, hours, byAddress),
-    statistics.joinedCalls(asked, time),
+  const [{ result: rates, ...freshness }, { result }] = await Promise.all([
+    statistics.callRates(consistency, hours, byAddress),
+    statistics.findUnaddressedCalls(consistency, time),
   ]);
-  const { sample, firstMs, ...joined } = answer;
-  const { named, isCut } = await nameLines(findDependencies(rates.series), hours, sources, asked);
-  const { hasMore, ...map } = buildServiceMap(rates.series, named, joined, around);
-  const more = hasMore || isCut || rates.more === true ? { more: true as const } : {};
-  return { answer: { ...map, sample, firstMs, summarisedFrom: rates.summarisedFrom, ...more }, ...freshness };
+  const { sample, firstMs, ...unaddressed } = result;
+  const { named, isTruncated } = await resolveCallees(findDependencies(rates.series), hours, sources, consistency);
+  const { hasMore, ...map } = buildServiceMap(rates.series, named, unaddressed, around);
+  const more = hasMore || isTruncated || rates.more === true ? { more: true as const } : {};
+  return { result: { ...map, sample, firstMs, summarisedFrom: rates.summarisedFrom, ...more }, ...freshness };
 }
 
-/** A search has to wait for its turn, so there is none if all names are known. */
-async function nameLines(
+/**
+ * Finds the services behind the address of each edge. A search must wait for a permit, so it is skipped if all are
+ * cached.
+ */
+async function resolveCallees(
   lines: readonly MapDependency[],
   steps: TimeSteps,
   { searches, names, visibility }: MapSources,
-  asked: Consistency | null,
-): Promise<{ readonly named: readonly ResolvedDependency[]; readonly isCut: boolean }> {
-  const all = lines.map((line) => {
+  consistency: Consistency | null,
+): Promise<{ readonly named: readonly ResolvedDependency[]; readonly isTruncated: boolean }> {
+  const entries = lines.map((line) => {
     const spans = buildDependencyCondition(line);
-    const hours = hoursWith(line, steps);
+    const hours = listActiveRanges(line, steps);
     const name = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
     return { line, name, calls: { spans, hours }, answerers: names.getCached(name, hours, visibility) };
   });
-  const named = (): ResolvedDependency[] => all.map(({ line, answerers = [] }) => ({ ...line, answerers }));
-  const unknown = all.filter(({ answerers }) => answerers === undefined);
-  if (unknown.length === 0) return { named: named(), isCut: false };
-  const { isCut } = await searches.within(limits.searchStreamMs, asked, async (options) => {
-    for (let at = 0; at < unknown.length; at += searchesAtOnce)
+  const getResolved = (): ResolvedDependency[] => entries.map(({ line, answerers = [] }) => ({ ...line, answerers }));
+  const unresolved = entries.filter(({ answerers }) => answerers === undefined);
+  if (unresolved.length === 0) return { named: getResolved(), isTruncated: false };
+  const { isCut: isTruncated } = await searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
+    for (let index = 0; index < unresolved.length; index += searchConcurrency)
       await Promise.all(
-        unknown.slice(at, at + searchesAtOnce).map(async (one) => {
-          one.answerers = await names.resolve(one.name, one.calls, options);
+        unresolved.slice(index, index + searchConcurrency).map(async (entry) => {
+          entry.answerers = await names.resolve(entry.name, entry.calls, options);
         }),
       );
     return { isCut: options.clock.monotonicMs() >= options.untilMs };
   });
-  return { named: named(), isCut };
+  return { named: getResolved(), isTruncated };
 }
 
-/** Whole hours, or several of them if the time is long. Only the spans in `time` count. */
-function hoursOf(time: TimeRangeNs): TimeSteps {
+/** Returns steps of one hour, or of several hours for a long range. Only the spans within `time` are counted. */
+function toHourlySteps(time: TimeRangeNs): TimeSteps {
   const [firstMs, lastMs] = [Number(time.fromNs / nsPerMs), Number(time.toNs / nsPerMs)];
   const fromMs = hourMs * Math.floor(firstMs / hourMs);
-  const stepMs = hourMs * Math.ceil((lastMs + 1 - fromMs) / hourMs / hoursMax);
+  const stepMs = hourMs * Math.ceil((lastMs + 1 - fromMs) / hourMs / maxSteps);
   return { fromMs, stepMs, count: Math.ceil((lastMs + 1 - fromMs) / stepMs), time };
 }
 
-function hoursWith({ series: { calls } }: MapDependency, { fromMs, stepMs }: TimeSteps): TimeRangeNs[] {
-  const startOf = (step: number): bigint => BigInt(fromMs + stepMs * step) * nsPerMs;
+function listActiveRanges({ series: { calls } }: MapDependency, { fromMs, stepMs }: TimeSteps): TimeRangeNs[] {
+  const getStepStartNs = (step: number): bigint => BigInt(fromMs + stepMs * step) * nsPerMs;
   return calls
-    .flatMap((count, step) => (count === 0 ? [] : { fromNs: startOf(step), toNs: startOf(step + 1) - 1n }))
+    .flatMap((count, step) =>
+      count === 0 ? [] : { fromNs: getStepStartNs(step), toNs: getStepStartNs(step + 1) - 1n },
+    )
     .toReversed();
 }

@@ -20,23 +20,27 @@ import type { ReadView } from '../query/read-view.ts';
 import { computeCompleteFromMs } from '../query/scan/rollups.ts';
 import { createSingleStep, type TimeSteps } from '../query/scan/time-steps.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../query/time-range.ts';
-import type { Consistency, Freshness, StatisticsRead } from './consistency.ts';
+import type { Consistency, Freshness, AggregationResult } from './consistency.ts';
 import type { ReadViews } from './read-views.ts';
 import type { Searches } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
 
 export class Statistics {
   readonly #views: ReadViews;
-  readonly #searches: Pick<Searches, 'within'>;
+  readonly #searches: Pick<Searches, 'withSearchView'>;
 
-  constructor(views: ReadViews, searches: Pick<Searches, 'within'>) {
+  constructor(views: ReadViews, searches: Pick<Searches, 'withSearchView'>) {
     this.#views = views;
     this.#searches = searches;
   }
 
-  /** Calls, errors and durations over time. */
-  callRates(asked: Consistency | null, steps: TimeSteps, grouping: Grouping): Promise<StatisticsRead<CallRatesResult>> {
-    return this.#read(asked, async (view) => {
+  /** Returns call counts, error counts and durations over time. */
+  callRates(
+    consistency: Consistency | null,
+    steps: TimeSteps,
+    grouping: Grouping,
+  ): Promise<AggregationResult<CallRatesResult>> {
+    return this.#read(consistency, async (view) => {
       const { series, hasMore, counted, uncounted } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
       return {
@@ -51,15 +55,15 @@ export class Statistics {
   }
 
   operations(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     time: TimeRangeMs,
     service: string,
   ): Promise<
-    StatisticsRead<
+    AggregationResult<
       RollupCoverage & { readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[] }
     >
   > {
-    return this.#read(asked, async (view) => {
+    return this.#read(consistency, async (view) => {
       // Only names are needed, so the range can be rounded to whole minutes.
       const { series, hasMore, uncounted } = await countCalls(
         view,
@@ -71,68 +75,78 @@ export class Statistics {
     });
   }
 
-  usual(asked: Consistency | null, time: TimeRangeMs, query: TraceCondition): Promise<StatisticsRead<BaselinesResult>> {
-    return this.#read(asked, (view) => computeBaselines(view, time, query));
+  baselines(
+    consistency: Consistency | null,
+    time: TimeRangeMs,
+    query: TraceCondition,
+  ): Promise<AggregationResult<BaselinesResult>> {
+    return this.#read(consistency, (view) => computeBaselines(view, time, query));
   }
 
   attributes(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     time: TimeRangeMs,
     service: string | null,
-  ): Promise<StatisticsRead<AttributeNameList>> {
-    return this.#read(asked, (view) => listAttributeNames(view, toTimeRangeNs(time), service));
+  ): Promise<AggregationResult<AttributeNameList>> {
+    return this.#read(consistency, (view) => listAttributeNames(view, toTimeRangeNs(time), service));
   }
 
   attributeValues(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     time: TimeRangeMs,
     request: AttributeValueRequest,
-  ): Promise<StatisticsRead<AttributeValueList>> {
-    return this.#read(asked, (view) => listAttributeValues(view, toTimeRangeNs(time), request));
+  ): Promise<AggregationResult<AttributeValueList>> {
+    return this.#read(consistency, (view) => listAttributeValues(view, toTimeRangeNs(time), request));
   }
 
   conditions(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     time: TimeRangeMs,
     text: string,
     limit: number,
-  ): Promise<StatisticsRead<ConditionList>> {
-    return this.#read(asked, (view) => suggestConditions(view, toTimeRangeNs(time), text, limit));
+  ): Promise<AggregationResult<ConditionList>> {
+    return this.#read(consistency, (view) => suggestConditions(view, toTimeRangeNs(time), text, limit));
   }
 
   serviceMap(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     time: TimeRangeNs,
     around: Neighborhood,
-  ): Promise<StatisticsRead<ServiceMapResult>> {
+  ): Promise<AggregationResult<ServiceMapResult>> {
     const { resources, visibility } = this.#views;
     const sources = { statistics: this, searches: this.#searches, names: resources.caches().names, visibility };
-    return readServiceMap(sources, asked, time, around);
+    return readServiceMap(sources, consistency, time, around);
   }
 
-  /** Finds the calls whose callers name no address. With many spans it samples, identically for identical logs. */
-  joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<SampledCallGraph>> {
+  /**
+   * Finds the calls whose client spans have no peer address. Samples if there are many spans, identically for identical
+   * logs.
+   */
+  findUnaddressedCalls(
+    consistency: Consistency | null,
+    time: TimeRangeNs,
+  ): Promise<AggregationResult<SampledCallGraph>> {
     const { node, resources } = this.#views;
-    return this.#read(asked, (view) => {
+    return this.#read(consistency, (view) => {
       // Half of the time is reserved for weighting the sample.
       const isLate = (): boolean => view.clock.monotonicMs() >= view.untilMs - node.parts.limits.readDeadlineMs / 2;
       return resources.caches().calls.sample(view, time, isLate);
     });
   }
 
-  /** `onProgress` periodically gets the partial result of a long scan. */
+  /** `onProgress` periodically receives the partial result of a long scan. */
   histogram(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     steps: TimeSteps,
     query: TraceCondition,
     onProgress?: (partial: HistogramResult) => void,
-  ): Promise<StatisticsRead<HistogramResult>> {
+  ): Promise<AggregationResult<HistogramResult>> {
     const toResponse = ({ sample, uncounted, ...counts }: SpanHistogram): HistogramResult => {
       const completeMs = computeCompleteFromMs(uncounted);
       const searchedTo = completeMs === null ? null : `${completeMs}000000`;
       return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
-    return this.#read(asked, async (view) =>
+    return this.#read(consistency, async (view) =>
       toResponse(
         await computeSpanHistogram(this.#throttle(view), query, steps, (partial) => onProgress?.(toResponse(partial))),
       ),
@@ -140,11 +154,11 @@ export class Statistics {
   }
 
   groups(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     grouped: GroupRequest,
     query: TraceCondition,
-  ): Promise<StatisticsRead<SpanGroupsResult>> {
-    return this.#read(asked, async (view) => {
+  ): Promise<AggregationResult<SpanGroupsResult>> {
+    return this.#read(consistency, async (view) => {
       const { counted, uncounted, groups, others, without, hasMore } = await groupSpans(
         this.#throttle(view),
         query,
@@ -163,11 +177,11 @@ export class Statistics {
 
   /** Adds all rollups in `steps`, which must be whole minutes. `isDecided` is false if the aggregator rejected one. */
   rollups(
-    asked: Consistency | null,
+    consistency: Consistency | null,
     steps: TimeSteps,
     aggregator: Aggregator<unknown>,
   ): Promise<{ readonly isDecided: boolean; readonly summarisedFrom: number | null } & Freshness> {
-    return this.#views.withView(asked, { kind: 'aggregation' }, async (view) => {
+    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => {
       const request = { condition: everySpan, time: steps.time, steps };
       const uncounted = await addRollups(view, await view.rollupWindows(steps.time), request, aggregator);
       return { isDecided: uncounted !== null, summarisedFrom: computeCompleteFromMs(uncounted ?? []) };
@@ -177,12 +191,12 @@ export class Statistics {
   #read<Result extends object>(
     consistency: Consistency | null,
     read: (view: ReadView) => Promise<Result>,
-  ): Promise<StatisticsRead<Result>> {
+  ): Promise<AggregationResult<Result>> {
     return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => ({ answer: await read(view) }));
   }
 
   /** Aggregations that can fall back to a scan are throttled like searches. */
   #throttle(view: ReadView): ReadView {
-    return { ...view, executor: this.#views.resources.pace };
+    return { ...view, executor: this.#views.resources.throttle };
   }
 }

@@ -1,4 +1,4 @@
-/** Trace ids, 16 bytes each, in one piece of memory: a million of them need 16 MB. */
+/** A growable list of 16-byte trace IDs in a single buffer, so that a million IDs take 16 MB. */
 import { traceIdBytes } from '../otlp/constants.ts';
 
 export class TraceIdList {
@@ -9,12 +9,12 @@ export class TraceIdList {
     return this.#size;
   }
 
-  /** All of them, one after the other. */
+  /** The concatenated IDs. */
   get bytes(): Uint8Array {
     return this.#bytes.subarray(0, this.#size * traceIdBytes);
   }
 
-  /** Takes ids of 32 hex digits. */
+  /** Each ID must be 32 hex digits. */
   add(traceIds: readonly string[]): void {
     const size = this.#size + traceIds.length;
     if (size * traceIdBytes > this.#bytes.length) {
@@ -22,7 +22,7 @@ export class TraceIdList {
       larger.set(this.bytes);
       this.#bytes = larger;
     }
-    for (const [at, id] of traceIds.entries()) this.#bytes.write(id, (this.#size + at) * traceIdBytes, 'hex');
+    for (const [index, id] of traceIds.entries()) this.#bytes.write(id, (this.#size + index) * traceIdBytes, 'hex');
     this.#size = size;
   }
 }

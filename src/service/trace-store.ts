@@ -1,6 +1,6 @@
 /**
- * One node of the trace store, without its HTTP and gRPC servers. This class turns exports into blocks of the log, and
- * blocks into traces. The simulator runs exactly this code.
+ * One node of the trace store, without its HTTP and gRPC servers. It turns exports into log blocks, and blocks into
+ * traces. The simulator runs this same code.
  */
 import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.ts';
 import { Archive } from '../archive/archive.ts';
@@ -18,81 +18,90 @@ import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
 import type { Limiter } from '../platform/semaphore.ts';
-import { isInArchive, withArchive } from './archived-trace.ts';
+import { isArchiveCursor, addArchivedSpans } from './archive-lookup.ts';
 import { Changes } from './changes/service.ts';
 import { ToldChanges } from './changes/told-changes.ts';
-import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
+import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { Deletions } from './deletion/deletions.ts';
-import { EventMeans, Events } from './events.ts';
+import { EventReader, Events } from './events.ts';
 import { Ingest, type WriteResult } from './ingest.ts';
-import { createLargeLookupSemaphore, lookUpTrace, type OwnShelf, type PageEnd, type TracePage } from './lookup.ts';
-import { isBehind, ReadResources, ReadViews } from './read-views.ts';
-import { Searches, type TraceEverywhere } from './searches.ts';
+import {
+  createLargeLookupSemaphore,
+  lookUpTrace,
+  type LocalLogSource,
+  type PageCursor,
+  type TracePage,
+} from './lookup.ts';
+import { createNodeBehindError, ReadResources, ReadViews } from './read-views.ts';
+import { Searches, type CombinedTrace } from './searches.ts';
 import { Statistics } from './statistics.ts';
 
 export interface TraceStoreOptions extends RaftNodeOptions {
-  /** Takes sensitive data out of spans before they are stored; absent or null: they are stored as they came. */
+  /** Removes sensitive data from spans before they are stored. If absent or null, spans are stored unchanged. */
   readonly redactor?: Redactor | null;
-  /** Where the log is archived; absent or null: this node does not see to it. */
+  /** Where to archive the log. If absent or null, this node does not archive. */
   readonly archive?: ArchiveOptions | null;
-  /** Reads its files; absent or null: reads see only the log. */
+  /** Reads archive files. If absent or null, reads cover only the log. */
   readonly archiveReader?: ArchiveReader | null;
 }
 
 export interface ReadOptions {
   /** The `next` of the previous page. */
-  readonly after?: PageEnd | null;
+  readonly after?: PageCursor | null;
   /** The default is all spans. */
   readonly visibility?: Visibility;
-  /** Leaves out blocks of the log after this one; absent: none. */
+  /** If set, later blocks of the Raft log are ignored. */
   readonly upTo?: LogIndex | null;
 }
 
-/** A page of a trace, and how it was read. */
-export type TraceRead = TracePage & Freshness;
+/** A page of a trace, with its freshness. */
+export type TraceReadResult = TracePage & Freshness;
 
-/** What answers about traces are made of. A gateway has the same for several clusters. */
+/** The read operations behind the trace APIs. A gateway implements them across several clusters. */
 export interface TraceReads extends Pick<TraceStore, 'read'> {
-  readonly searches: Pick<Searches, 'page' | 'stream' | 'reach' | 'differences' | 'histogram' | 'usage' | 'within'>;
+  readonly searches: Pick<
+    Searches,
+    'page' | 'stream' | 'reach' | 'differences' | 'histogram' | 'usage' | 'withSearchView'
+  >;
   readonly statistics: Omit<Statistics, 'rollups'>;
 }
 
-/** All ways to read spans. */
+/** All read operations of a node. */
 export type NodeReads = Pick<TraceStore, 'read' | 'searches' | 'statistics' | 'events'>;
 
-/** What the OTLP servers and the query routes use of the store. They can only read for a client, with its rights. */
+/** The part of the store that the OTLP servers and query routes use. Reads must be scoped to a client's permissions. */
 export type TraceService = Pick<
   TraceStore,
-  'id' | 'ready' | 'refusal' | 'unconfirmed' | 'write' | 'readsFor' | 'changes'
+  'id' | 'ready' | 'admissionError' | 'unconfirmedWriteError' | 'write' | 'getScopedReads' | 'changes'
 >;
 
-/** What the routes need that only read traces. */
+/** The dependencies of the read-only routes. */
 export interface QueryService extends Pick<TraceService, 'id' | 'ready'> {
-  readonly readsFor: (services: Services) => TraceReads;
+  readonly getScopedReads: (services: Services) => TraceReads;
   readonly changes: Pick<Changes, 'read'>;
 }
 
 export class TraceStore {
   readonly id: NodeId;
-  /** For status pages and operators. */
+  /** Cluster status and administration. */
   readonly cluster: ClusterAdmin;
   readonly searches: Searches;
   readonly statistics: Statistics;
   readonly events: Events;
-  /** What changed in the last hours. */
+  /** Detects recent changes in errors, latency and call volume. */
   readonly changes: Changes;
-  readonly told: ToldChanges;
+  readonly changePublisher: ToldChanges;
   readonly archive: Archive;
   readonly deletions: Deletions;
-  /** For reads; null: this node has no archive. */
-  readonly #readable: ReadableArchive | null;
+  /** Null if this node has no archive. */
+  readonly #readableArchive: ReadableArchive | null;
   readonly #node: RaftNode;
   readonly #ingest: Ingest;
-  readonly #large: Semaphore;
+  readonly #largeLookups: Semaphore;
   readonly #resources: ReadResources;
-  readonly #eventMeans: EventMeans;
-  /** Begun so far. */
-  #lookups = 0;
+  readonly #eventReader: EventReader;
+  /** The number of lookups started. */
+  #lookupCount = 0;
 
   private constructor(node: RaftNode, { redactor = null, archive = null, archiveReader = null }: TraceStoreOptions) {
     const { platform, self, boot, limits } = node.parts;
@@ -103,7 +112,7 @@ export class TraceStore {
       bootId: boot,
       limits,
       redactor,
-      deleted: () => (node.group?.erased.isEmpty === false ? node.group.erased : null),
+      getTombstones: () => (node.group?.erased.isEmpty === false ? node.group.erased : null),
       lacksTombstones: () => node.group?.erasures.rebuilding ?? false,
       propose: (id, payload) => {
         const { group } = node;
@@ -111,17 +120,17 @@ export class TraceStore {
         return group.localWrites.acksAlone ? group.localWrites.write(payload) : group.replica.propose(id, payload);
       },
       formatLevel: () => node.group?.replica.status.formatLevel ?? formatRange.oldest,
-      confirmAlone: () => node.group?.localWrites.confirm() ?? 'unknown',
-      unavailable: () => this.unconfirmed,
-      acknowledged: node.acks.add,
+      confirmLocalAck: () => node.group?.localWrites.confirm() ?? 'unknown',
+      createUnavailableError: () => this.unconfirmedWriteError,
+      onAcknowledged: node.acks.add,
     });
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new Deletions(node);
-    this.#readable = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
-    this.#resources = new ReadResources(node, () => this.#lookups);
-    this.#large = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
-    const { pace } = this.#resources;
-    this.#eventMeans = new EventMeans(node, pace);
+    this.#readableArchive = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
+    this.#resources = new ReadResources(node, () => this.#lookupCount);
+    this.#largeLookups = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
+    const { throttle } = this.#resources;
+    this.#eventReader = new EventReader(node, throttle);
     const { searches, statistics, events } = this.#createReads(Visibility.all);
     this.searches = searches;
     this.statistics = statistics;
@@ -129,16 +138,16 @@ export class TraceStore {
     this.changes = new Changes({
       parts: node.parts,
       events,
-      pace,
+      pace: throttle,
       countersFor: (visibility) => this.#createReads(visibility),
     });
-    this.told = new ToldChanges(node, this.events, this.changes);
+    this.changePublisher = new ToldChanges(node, this.events, this.changes);
     this.cluster = new ClusterAdmin(node, this.#ingest);
   }
 
   /**
-   * Waits until the disk has enough space, opens and verifies the data directory, and connects to the other nodes. If
-   * that is impossible, rejects with one sentence that says why.
+   * Waits for enough disk space, opens and verifies the data directory, and connects to the other nodes. On failure,
+   * rejects with a message for the operator.
    */
   static async open(options: TraceStoreOptions): Promise<TraceStore> {
     const node = await RaftNode.open(options);
@@ -148,21 +157,22 @@ export class TraceStore {
     return store;
   }
 
-  /** Able to serve clients as the mode promises, as far as this node can tell. */
+  /** Whether this node, by its own information, can serve clients with the guarantees of the current mode. */
   get ready(): boolean {
     return this.#node.waiting === null;
   }
 
   /**
-   * Why a new export should be refused before it is read: `no-space`, `overloaded`, or `unavailable` without a leader;
-   * null if the node can take it. It takes time until the spans are in the log, so others decide after this:
+   * The error with which to reject a new export before reading it: `no-space`, `overloaded`, or `unavailable` if there
+   * is no leader. Null if the node can accept it. Conditions can change before the spans reach the log, so they are
+   * checked again:
    *
-   * 1. `write`, once the request was read: whether this node has a log, and space
-   * 2. `Replica.propose`, for each block: whether there is a leader
-   * 3. `LeaderHealth.takesBlocks`, on the leader: whether a majority has space, and the time of the entry would be right
-   * 4. `SpaceWatch.refuses`, on each follower: whether it has space left for the entry
+   * 1. by `write`, once the request has been read: this node has a log and disk space
+   * 2. by `Replica.propose`, for each block: there is a leader
+   * 3. by `LeaderHealth.takesBlocks`, on the leader: a majority has space, and the entry would get a correct time
+   * 4. by `SpaceWatch.refuses`, on each follower: there is space for the entry
    */
-  get refusal(): QuorateError | null {
+  get admissionError(): QuorateError | null {
     const { group, parts } = this.#node;
     if (parts.space.refusal !== null) return parts.space.refusal;
     if (group === null) return null;
@@ -174,12 +184,12 @@ export class TraceStore {
     });
   }
 
-  /** The error for a client that no longer waits for its write. The write may still be stored. */
-  get unconfirmed(): QuorateError {
+  /** The error for a write that was not confirmed in time. The write may still be stored. */
+  get unconfirmedWriteError(): QuorateError {
     return this.#node.group?.replica.unavailable() ?? this.#node.withoutLog;
   }
 
-  /** Stores an ExportTraceServiceRequest; see `Ingest.write`. */
+  /** Stores an ExportTraceServiceRequest. See `Ingest.write`. */
   async write(request: Uint8Array, { origin }: { readonly origin?: ExportOrigin } = {}): Promise<WriteResult> {
     this.#node.requireGroup();
     const { space } = this.#node.parts;
@@ -190,24 +200,24 @@ export class TraceStore {
   #createReads(visibility: Visibility): NodeReads {
     const views = new ReadViews(this.#node, this.#resources, visibility);
     const searches = new Searches(views, {
-      archive: this.#readable,
-      readEverywhere: (traceId, upTo) => this.#readEverywhere(traceId, visibility, upTo),
+      archive: this.#readableArchive,
+      readCombinedTrace: (traceId, upTo) => this.#readCombinedTrace(traceId, visibility, upTo),
     });
     return {
-      read: (traceId, asked, options) => this.read(traceId, asked, { ...options, visibility }),
+      read: (traceId, consistency, options) => this.read(traceId, consistency, { ...options, visibility }),
       searches,
       statistics: new Statistics(views, searches),
-      events: new Events(this.#node, this.#eventMeans, visibility),
+      events: new Events(this.#node, this.#eventReader, visibility),
     };
   }
 
-  async #readEverywhere(traceId: Uint8Array, visibility: Visibility, upTo: LogIndex): Promise<TraceEverywhere> {
+  async #readCombinedTrace(traceId: Uint8Array, visibility: Visibility, upTo: LogIndex): Promise<CombinedTrace> {
     const slices: Uint8Array[] = [];
     const skippedFiles: FileFault[] = [];
     let isArchived = false;
-    let after: PageEnd | null = null;
+    let after: PageCursor | null = null;
     do {
-      const page: TraceRead | null = await this.read(traceId, 'stale', { after, visibility, upTo }).catch(
+      const page: TraceReadResult | null = await this.read(traceId, 'stale', { after, visibility, upTo }).catch(
         (error: unknown) => {
           if (listSkippedFiles(error).length === 0) throw error;
           skippedFiles.push(...listSkippedFiles(error));
@@ -226,46 +236,51 @@ export class TraceStore {
     return { slices, isArchived, skippedFiles };
   }
 
-  /** The reads of a client that may only see spans of these services: every answer is as if there were no others. */
-  readsFor(services: Services): NodeReads {
+  /**
+   * Returns the reads for a client that may see only these services. Every result is as if no other services existed.
+   */
+  getScopedReads(services: Services): NodeReads {
     return services === null ? this : this.#createReads(Visibility.forServices(services));
   }
 
   /**
-   * Reads a trace, or as much of it as one answer may hold: then `next` names where the next page begins (rule D4).
-   * Rejects like `readFresh`. A large lookup that does not get its turn before the deadline also rejects with
-   * `unavailable`.
+   * Reads one page of a trace. If the trace exceeds the page budget, `next` is the cursor for the next page (rule D4).
+   * Rejects like `readWithConsistency`, and with `unavailable` if a large lookup gets no permit before the deadline.
    */
   async read(
     traceId: Uint8Array,
     asked: Consistency | null,
     { after = null, visibility = Visibility.all, upTo = null }: ReadOptions = {},
-  ): Promise<TraceRead> {
+  ): Promise<TraceReadResult> {
     const { platform, limits, log, shown } = this.#node.parts;
-    this.#lookups += 1;
-    const look = async ({ group, consistency, untilMs: deadlineMs }: FreshNode): Promise<TracePage> => {
-      if (upTo !== null && upTo > group.index.applied) throw isBehind();
+    this.#lookupCount += 1;
+    const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TracePage> => {
+      if (upTo !== null && upTo > group.index.applied) throw createNodeBehindError();
       const entries = shown.for(traceId);
-      if (entries === null) return deletedTrace;
+      if (entries === null) return deletedTracePage;
       const limiter = this.#resources.lookupReads.limiter(deadlineMs);
       return lookUpTrace(
-        { traceId, after: isInArchive(after) ? null : after, visibility, upTo, untilMs: deadlineMs },
+        { traceId, after: isArchiveCursor(after) ? null : after, visibility, upTo, deadlineMs },
         {
           ...platform,
           log: { read: (block) => entries.read(block, deadlineMs, limiter), pin: () => log.pin() },
           index: { lookup: (fingerprint) => group.index.lookup(fingerprint, limiter) },
-          own: () => (consistency === 'linearizable' ? null : ownShelf(group, limiter)),
-          large: this.#large,
-          budget: { blocksMax: limits.lookupBlocksMax, bytesMax: limits.lookupBytesMax },
+          getLocalSource: () => (consistency === 'linearizable' ? null : getLocalSource(group, limiter)),
+          largeLookups: this.#largeLookups,
+          budget: { maxBlocks: limits.lookupBlocksMax, maxBytes: limits.lookupBytesMax },
         },
       );
     };
-    const page = await readFresh(this.#node, asked, look, ({ release }) => release());
-    const archive = this.#readable;
-    if (archive === null || (after !== null && !isInArchive(after)) || shown.for(traceId) === null) return page;
-    // Read after the lookup, because the index can forget entries meanwhile.
+    const page = await readWithConsistency(this.#node, asked, lookUp, ({ release }) => release());
+    const archive = this.#readableArchive;
+    if (archive === null || (after !== null && !isArchiveCursor(after)) || shown.for(traceId) === null) return page;
+    // Read this after the lookup, because the index can drop entries in the meantime.
     const indexedFrom = this.#node.requireGroup().index.first;
-    return withArchive(page, { traceId, visibility, after, indexedFrom }, { ...platform, archive, large: this.#large });
+    return addArchivedSpans(
+      page,
+      { traceId, visibility, after, indexedFrom },
+      { ...platform, archive, largeLookups: this.#largeLookups },
+    );
   }
 
   /** See `RaftNode.leave`. */
@@ -275,12 +290,17 @@ export class TraceStore {
 
   /** See `RaftNode.close`. */
   async close(): Promise<void> {
-    await Promise.all([this.changes.close(), this.archive.close(), this.#readable?.reader.close(), this.#node.close()]);
+    await Promise.all([
+      this.changes.close(),
+      this.archive.close(),
+      this.#readableArchive?.reader.close(),
+      this.#node.close(),
+    ]);
   }
 }
 
-/** Nobody can tell it from a trace that never was. */
-const deletedTrace: TracePage = {
+/** A deleted trace is indistinguishable from one that never existed. */
+const deletedTracePage: TracePage = {
   trace: null,
   next: null,
   base: emptyLog.index,
@@ -288,14 +308,14 @@ const deletedTrace: TracePage = {
   release: () => undefined,
 };
 
-function ownShelf({ localWrites }: LogGroup, limiter: Limiter): OwnShelf | null {
+function getLocalSource({ localWrites }: LogGroup, limiter: Limiter): LocalLogSource | null {
   const { shelf } = localWrites;
   if (shelf === null) return null;
-  const { own, copied, origin } = shelf;
+  const { own: localLog, copied: replicatedIndex, origin } = shelf;
   return {
     origin,
-    copied,
-    log: { read: (number) => limiter(() => own.readBlock(number)), pin: () => own.pin() },
-    index: { lookup: (fingerprint) => own.lookup(fingerprint, limiter) },
+    replicatedIndex,
+    log: { read: (index) => limiter(() => localLog.readBlock(index)), pin: () => localLog.pin() },
+    index: { lookup: (fingerprint) => localLog.lookup(fingerprint, limiter) },
   };
 }

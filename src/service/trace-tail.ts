@@ -1,6 +1,6 @@
 /**
- * The traces that match a query, as their spans come in. It looks at the new blocks of the log, finds the traces in them, and
- * checks some of these as a whole. People cannot read more, and a busy node has other work.
+ * Live tail: reports the traces that match a query as their spans arrive. It scans new blocks for candidates and
+ * evaluates only a sample of them as complete traces, because a user cannot read more and a busy node has other work.
  */
 import { limits } from '../common/limits.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
@@ -20,64 +20,67 @@ import type { Scope } from '../store/blocks/scope-table.ts';
 import type { ReadViews } from './read-views.ts';
 
 export interface TailPage {
-  /** Those that match, as they are now. A trace comes again when more of its spans do. */
+  /** The current state of the matching traces. A trace is reported again when more of its spans arrive. */
   readonly traces: readonly TraceSummary[];
-  /** How many others match; an estimate if the query has conditions on whole traces. */
+  /** The number of other matching traces. An estimate if the query has trace-level conditions. */
   readonly skipped: number;
-  /** The node did not get to some of the blocks. More traces in them may match. */
-  readonly isCut: boolean;
-  /** The last block that the page is about. */
+  /** True if some blocks were skipped for lack of time, so more traces may match. */
+  readonly isTruncated: boolean;
+  /** The last log entry that the page covers. */
   readonly upTo: LogIndex;
 }
 
-/** Of a trace that goes on for hours, only the newest blocks count. */
-const blocksOfTraceMax = 64;
+/** For a trace that runs for hours, only the newest blocks are read. */
+const maxBlocksPerTrace = 64;
 
 export class TraceTail {
   readonly #views: ReadViews;
-  /** Meets a span of each trace that can match now, and did not before. */
+  /** Matches at least one new span of every trace that may have started to match. */
   readonly #matcher: SpanMatcher;
   readonly #checker: TraceMatcher;
 
-  /** Throws `bad-request` if a pattern of the query is wrong. */
+  /** Throws `bad-request` if the query has an invalid pattern. */
   constructor({ traces }: Query, views: ReadViews) {
     this.#views = views;
     this.#matcher = compileSpanCondition(hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan);
     this.#checker = new TraceMatcher(ensureRanked(traces), allTime);
   }
 
-  /** What came after a place. Rejects as a search does, and with `NotInLogError` if it has expired. */
+  /**
+   * Returns the matches in the entries after `after`. Rejects like a search, and with `NotInLogError` if they have
+   * expired.
+   */
   async next(after: LogIndex): Promise<TailPage> {
     const { parts } = this.#views.node;
     const { clock } = parts.platform;
     const group = this.#views.node.requireGroup();
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-    // In mode ap, blocks that only this node has are news once they are in the log that all nodes share.
-    const fresh = { group, consistency: 'linearizable', applied: group.index.applied, untilMs: deadlineMs } as const;
-    const { view, covered, limiter, release } = await this.#views.open(fresh, { kind: 'search' });
+    // Exclude the local log. In mode ap, local blocks are reported once they reach the Raft log.
+    const context = { group, consistency: 'linearizable', applied: group.index.applied, deadlineMs } as const;
+    const { view, covered, limiter, release } = await this.#views.open(context, { kind: 'search' });
     try {
-      const workUntilMs = clock.monotonicMs() + limits.tailWorkMs;
+      const workDeadlineMs = clock.monotonicMs() + limits.tailWorkMs;
       const ids = new Set<string>();
-      let place = after;
-      while (place < covered.upTo && clock.monotonicMs() < workUntilMs) {
-        const first = asIndex(place + 1);
+      let lastIndex = after;
+      while (lastIndex < covered.upTo && clock.monotonicMs() < workDeadlineMs) {
+        const first = asIndex(lastIndex + 1);
         const entries = await limiter(() =>
           parts.shown.readRange(first, covered.upTo, limits.appendBytesMax, deadlineMs),
         );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')
-            await view.executor.run(this.#finding(new BlockReader(payload, parts.platform.codec), ids));
-          place = index;
-          if (clock.monotonicMs() >= workUntilMs) break;
+            await view.executor.run(this.#collectCandidates(new BlockReader(payload, parts.platform.codec), ids));
+          lastIndex = index;
+          if (clock.monotonicMs() >= workDeadlineMs) break;
         }
       }
-      const chosen = spread([...ids], limits.tailTracesMax);
-      const traces = await this.#check(chosen, view);
-      const others = ids.size - chosen.length;
+      const sampledIds = sampleEvenly([...ids], limits.tailTracesMax);
+      const traces = await this.#evaluateTraces(sampledIds, view);
+      const unsampledCount = ids.size - sampledIds.length;
       return {
         traces,
-        skipped: Math.round(others * (traces.length / Math.max(1, chosen.length))),
-        isCut: place < covered.upTo,
+        skipped: Math.round(unsampledCount * (traces.length / Math.max(1, sampledIds.length))),
+        isTruncated: lastIndex < covered.upTo,
         upTo: covered.upTo,
       };
     } finally {
@@ -85,39 +88,42 @@ export class TraceTail {
     }
   }
 
-  /** Adds the traces of which the block has a span that the query is about. */
-  #finding(block: BlockReader, ids: Set<string>): Generator<void, void, void> {
+  /** Adds to `ids` each trace that has a matching span in the block. */
+  #collectCandidates(block: BlockReader, ids: Set<string>): Generator<void, void, void> {
     const matchers = new Map<Scope, ScopeMatcher>();
     return visitBlockSpans(block, this.#views.visibility, ({ bytes, fields, scope }) => {
       const matcher = matchers.get(scope) ?? this.#matcher.forScope(scope);
       matchers.set(scope, matcher);
       if (!matcher.matches(bytes, fields)) return;
-      const { traceIdOffset: at } = fields;
-      ids.add(Buffer.from(bytes.buffer, bytes.byteOffset + at, traceIdBytes).toString('latin1'));
+      const { traceIdOffset: offset } = fields;
+      ids.add(Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('latin1'));
     });
   }
 
-  async #check(ids: readonly string[], view: ReadView): Promise<TraceSummary[]> {
+  async #evaluateTraces(ids: readonly string[], view: ReadView): Promise<TraceSummary[]> {
     const blocks = new OpenBlockCache(view.codec);
     const traces: TraceSummary[] = [];
     for (const id of ids) {
       const traceId = Buffer.from(id, 'latin1');
-      const found = await readTraceSpans(view, traceId, blocks, blocksOfTraceMax);
-      const summary = await view.executor.run(this.#checking(traceId, found));
+      const spans = await readTraceSpans(view, traceId, blocks, maxBlocksPerTrace);
+      const summary = await view.executor.run(this.#evaluateTrace(traceId, spans));
       if (summary !== null) traces.push(summary);
     }
     return traces;
   }
 
-  *#checking(traceId: Buffer, spans: Generator<void, SpanSlice[], void>): Generator<void, TraceSummary | null, void> {
+  *#evaluateTrace(
+    traceId: Buffer,
+    spans: Generator<void, SpanSlice[], void>,
+  ): Generator<void, TraceSummary | null, void> {
     const checker = this.#checker;
     yield* checker.evaluate(yield* spans);
     return checker.rank === null ? null : checker.summarize(traceId.toString('hex'));
   }
 }
 
-/** At most `count` of them, evenly spread. */
-function spread<Item>(items: readonly Item[], count: number): Item[] {
+/** Returns at most `count` evenly spaced items. */
+function sampleEvenly<Item>(items: readonly Item[], count: number): Item[] {
   if (items.length <= count) return [...items];
-  return Array.from({ length: count }, (_, at) => items[Math.floor((at * items.length) / count)] as Item);
+  return Array.from({ length: count }, (_, index) => items[Math.floor((index * items.length) / count)] as Item);
 }

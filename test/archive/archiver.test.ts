@@ -365,7 +365,7 @@ test('a deleted trace vanishes from all files, also from one that a dead leader 
   const erase = async (...traces: readonly number[]): Promise<void> => {
     const traceIds = Buffer.concat(traces.map((trace) => traceIdOf(trace)));
     const order = { traceIds, spans: traces.length, ticket: null, by: null };
-    await cluster.scheduler.complete(node.opened.deletions.erase(order));
+    await cluster.scheduler.complete(node.opened.deletions.deleteTraces(order));
   };
   const cleaned = (): ReturnType<Archive['getPurgeProgress']> =>
     node.opened.archive.getPurgeProgress(node.opened.deletions.all.at(-1)?.index ?? asIndex(0));

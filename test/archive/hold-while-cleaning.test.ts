@@ -38,7 +38,7 @@ test('a hold that comes while a file is written again leaves no deleted trace be
     });
   };
   await cluster.scheduler.complete(
-    node.opened.deletions.erase({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
+    node.opened.deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
   );
   await cluster.runFor(60_000);
   expect(filesWith(1)).toEqual([]);

@@ -51,7 +51,7 @@ test('the entry that replaces one late file does not call the other one clean', 
   await cluster.scheduler.complete(uploaded.promise);
 
   // The upload ends while the `erase` entry is not applied yet, so the log cannot name the files at once.
-  const erased = leader.opened.deletions.erase({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null });
+  const erased = leader.opened.deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null });
   await cluster.scheduler.complete(erased, () => {
     if (leader.log.includes('info: traces are deleted')) answer.resolve();
     return false;

@@ -22,7 +22,9 @@ test('the archive is not called clean while such a file has the trace', async ()
   const isStored = (): boolean => [...place.files.values()].flat().some(({ payload }) => hasTrace(payload, traceId));
   await cluster.until(isStored);
   const { deletions } = node.opened;
-  await cluster.scheduler.complete(deletions.erase({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }));
+  await cluster.scheduler.complete(
+    deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
+  );
   const state = () => deletions.all.map(({ index }) => node.opened.archive.getPurgeProgress(index))[0];
   await cluster.runFor(20_000);
   expect([isStored(), state()]).toMatchObject([true, { sinceMs: null }]);

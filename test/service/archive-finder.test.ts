@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { search, type SearchPosition } from '../../src/query/search/search.ts';
-import { finderIn } from '../../src/service/archive-finder.ts';
+import { createArchiveFinder } from '../../src/service/archive-finder.ts';
 import { ArchivedRanges, type FileRange } from '../archive/archived-files.ts';
 import { naiveSearch, naiveService } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
@@ -45,7 +45,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
           trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))),
         );
         const expected = naiveSearch(readable.flat(), { traces });
-        const finder = finderIn(
+        const finder = createArchiveFinder(
           { files: archive.all, reader: archive, skipped: new Map() },
           new AbortController().signal,
           1 + random.below(8),

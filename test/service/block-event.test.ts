@@ -5,7 +5,13 @@ import { limits } from '../../src/common/limits.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { allEvents, type BlockEvent, eventOf, readingEvent, readingFacts } from '../../src/service/block-event.ts';
+import {
+  unfiltered,
+  type BlockEvent,
+  createFilteredEvent,
+  readBlockEvent,
+  readTraceCounts,
+} from '../../src/service/block-event.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 
 function finish<Result>(job: Generator<void, Result, void>): Result {
@@ -39,7 +45,7 @@ test('the event of a large block, made from its summary, says what its spans say
   expect(block.hasSummary).toBe(true);
   const entry = { index: asIndex(7), timeMs: 1_797_000_000_000 } as Entry;
   const name = { id: '00000000-7', source: '/clusters/1' };
-  const job = readingEvent(entry, block, name);
+  const job = readBlockEvent(entry, block, name);
   let pauses = 0;
   let step = job.next();
   for (; step.done !== true; step = job.next()) pauses += 1;
@@ -49,5 +55,5 @@ test('the event of a large block, made from its summary, says what its spans say
   const event = dataOf(step.value);
   expect(event.errors).toBeGreaterThan(0);
   expect(event).toMatchObject({ spans: 1_536 });
-  expect(event).toEqual(dataOf(eventOf(finish(readingFacts(entry, block)), allEvents, name)));
+  expect(event).toEqual(dataOf(createFilteredEvent(finish(readTraceCounts(entry, block)), unfiltered, name)));
 });

@@ -51,7 +51,7 @@ describe('a follower', () => {
     const [low, other] = followers;
     fill(low, lowBytes);
     await cluster.runFor(1_000);
-    expect(low.opened.refusal).toMatchObject({
+    expect(low.opened.admissionError).toMatchObject({
       code: 'no-space',
       message:
         'the disk of this node has 50 MiB free (4.9 %), and the node refuses exports below 64 MiB: free disk space, lower --free-space-min, or send the spans to another node',
@@ -65,7 +65,7 @@ describe('a follower', () => {
 
     low.disk.heal();
     await cluster.runFor(1_000);
-    expect(low.opened.refusal).toBeNull();
+    expect(low.opened.admissionError).toBeNull();
     expect(await writing(stage, low, 3)).toBe('ok');
     expect(low.log.filter((line) => /refuses exports|takes exports again/.test(line))).toHaveLength(2);
   });
@@ -188,7 +188,7 @@ describe('filled to the last byte', () => {
 
     full.disk.heal();
     await cluster.scheduler.complete(starting);
-    await cluster.until(() => full.opened.ready && full.opened.refusal === null);
+    await cluster.until(() => full.opened.ready && full.opened.admissionError === null);
     expect(await writing(stage, full, 4)).toBe('ok');
     for (const trace of [1, 2, 3]) expect(await cluster.textsOf(full, trace)).toEqual([`span of ${trace}`]);
   });

@@ -34,7 +34,7 @@ function setUp() {
     executor,
     limits,
     redactor: null,
-    deleted: () => null,
+    getTombstones: () => null,
     lacksTombstones: () => cluster.lacksTombstones,
     bootId: '0'.repeat(32),
     propose: async (_, payload) => {
@@ -42,9 +42,9 @@ function setUp() {
       return new Promise((resolve) => proposals.push(resolve));
     },
     formatLevel: () => cluster.formatLevel,
-    confirmAlone: () => 'alone',
-    unavailable: () => new QuorateError('unavailable', 'no majority'),
-    acknowledged: () => undefined,
+    confirmLocalAck: () => 'alone',
+    createUnavailableError: () => new QuorateError('unavailable', 'no majority'),
+    onAcknowledged: () => undefined,
   });
   return { clock, ingest, proposals, payloads, cluster, slices: () => slices };
 }

@@ -36,14 +36,14 @@ test('without a majority clients hear it before the deadline, and later ones at 
   expect(waiting).toEqual(noMajority);
   expect(cluster.scheduler.nowMs - sentMs).toBeGreaterThanOrEqual(limits.leaderlessMs);
   expect(cluster.scheduler.nowMs - sentMs).toBeLessThan(limits.writeDeadlineMs - 1_000);
-  expect(alone.opened.refusal).toMatchObject({ code: 'unavailable' });
+  expect(alone.opened.admissionError).toMatchObject({ code: 'unavailable' });
   const late = askBoth(alone);
   await cluster.runFor(10);
   expect(late).toEqual(noMajority);
 
   await cluster.start(other);
   await cluster.until(() => alone.opened.ready);
-  expect(alone.opened.refusal).toBeNull();
+  expect(alone.opened.admissionError).toBeNull();
   const back = askBoth(alone);
   await cluster.until(() => back.length === 2);
   expect(back.toSorted()).toEqual(['read: ok', 'write: ok']);

@@ -21,10 +21,10 @@ import {
   type LookupBudget,
   type LookupOptions,
   lookUpTrace,
-  type PageEnd,
+  type PageCursor,
   type TracePage,
 } from '../../src/service/lookup.ts';
-import type { TraceRead } from '../../src/service/trace-store.ts';
+import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import { keyOf } from '../sim/platform/ordered-bytes.ts';
 import { exportOf, spansIn, type SpanText, traceIdOf } from '../store/exports.ts';
 import { entryAfter } from '../store/support.ts';
@@ -111,30 +111,30 @@ function storeOf({ blocks, budget, executor = openRealExecutor(), large, damaged
         return entry;
       },
     },
-    own: () => null,
+    getLocalSource: () => null,
     clock: realClock,
     codec: realCodec,
     executor,
-    large: large ?? createLargeLookupSemaphore(realClock, 2),
+    largeLookups: large ?? createLargeLookupSemaphore(realClock, 2),
     budget,
   };
   return { options, read };
 }
 
-const endAt = (after: number | PageEnd | null): PageEnd | null =>
+const endAt = (after: number | PageCursor | null): PageCursor | null =>
   typeof after === 'number' ? { origin: null, index: asIndex(after) } : after;
 
 /** `after`: a block of the log, or the end of a page before. */
-const pageOf = (options: LookupOptions, after: number | PageEnd | null = null): Promise<TracePage> =>
+const pageOf = (options: LookupOptions, after: number | PageCursor | null = null): Promise<TracePage> =>
   lookUpTrace(
-    { traceId: wanted, after: endAt(after), visibility: Visibility.all, untilMs: realClock.monotonicMs() + 5_000 },
+    { traceId: wanted, after: endAt(after), visibility: Visibility.all, deadlineMs: realClock.monotonicMs() + 5_000 },
     options,
   );
 
 /** Follows the pages to the last one. */
 async function allPages(options: LookupOptions): Promise<TracePage[]> {
   const pages: TracePage[] = [];
-  let after: PageEnd | null = null;
+  let after: PageCursor | null = null;
   do {
     const page = await pageOf(options, after);
     page.release();
@@ -154,11 +154,11 @@ describe('pages', () => {
 
   test('joined, they are the whole trace, whatever the budget (invariant R4)', async () => {
     await fc.assert(
-      fc.asyncProperty(anyBlocks, fc.integer({ min: 0, max: 9 }), fc.nat(4_000), async (drawn, blocksMax, bytesMax) => {
+      fc.asyncProperty(anyBlocks, fc.integer({ min: 0, max: 9 }), fc.nat(4_000), async (drawn, maxBlocks, maxBytes) => {
         const blocks = drawn.map((block) =>
           block.map(({ number, trace, long }) => ({ ...spanOf(number, long ? 'y'.repeat(300) : ''), trace })),
         );
-        const { options } = storeOf({ blocks, budget: { blocksMax, bytesMax } });
+        const { options } = storeOf({ blocks, budget: { maxBlocks, maxBytes } });
         const pages = await allPages(options);
         const joined = mergeTraceSync(
           pages.map(({ trace }) => trace ?? new Uint8Array(0)),
@@ -177,7 +177,7 @@ describe('pages', () => {
   test('by blocks: each ends with the last block it holds, and no block behind it is read', async () => {
     const { options, read } = storeOf({
       blocks: [1, 2, 3, 4, 5].map((number) => [spanOf(number)]),
-      budget: { blocksMax: 2, bytesMax: manyBytes },
+      budget: { maxBlocks: 2, maxBytes: manyBytes },
     });
     const first = await pageOf(options);
     expect([textsIn(first), first.next, read]).toEqual([['1', '2'], endAt(20), [10, 20]]);
@@ -195,7 +195,7 @@ describe('pages', () => {
         [4, 5, 6],
         [7, 8, 9],
       ].map((numbers) => numbers.map((number) => spanOf(number, long))),
-      budget: { blocksMax: 100, bytesMax: 2_000 },
+      budget: { maxBlocks: 100, maxBytes: 2_000 },
     });
     const pages = await allPages(options);
     expect(pages.map((page) => textsIn(page).map((text) => text[0]))).toEqual([
@@ -205,13 +205,13 @@ describe('pages', () => {
   });
 
   test('exactly as many blocks as the budget are no page', async () => {
-    const { options } = storeOf({ blocks: [[spanOf(1)], [spanOf(2)]], budget: { blocksMax: 2, bytesMax: manyBytes } });
+    const { options } = storeOf({ blocks: [[spanOf(1)], [spanOf(2)]], budget: { maxBlocks: 2, maxBytes: manyBytes } });
     expect(await pageOf(options)).toMatchObject({ next: null });
   });
 
   test('a span sent twice stands on both of its pages, and once in one', async () => {
     const blocks = [[spanOf(1)], [spanOf(1)], [spanOf(1)]];
-    const { options } = storeOf({ blocks, budget: { blocksMax: 2, bytesMax: manyBytes } });
+    const { options } = storeOf({ blocks, budget: { maxBlocks: 2, maxBytes: manyBytes } });
     expect((await allPages(options)).map(textsIn)).toEqual([['1'], ['1']]);
   });
 });
@@ -220,20 +220,20 @@ describe('nothing found', () => {
   const other = { ...spanOf(1), trace: 2 };
 
   test('no block: unknown', async () => {
-    const { options } = storeOf({ blocks: [], budget: { blocksMax: 2, bytesMax: manyBytes } });
+    const { options } = storeOf({ blocks: [], budget: { maxBlocks: 2, maxBytes: manyBytes } });
     expect(await pageOf(options)).toMatchObject({ trace: null, next: null });
   });
 
   test('blocks of another trace with the same fingerprint: the lookup goes on while the budget of blocks lasts', async () => {
-    const builtFor = (blocks: SpanText[][], blocksMax: number): LookupOptions =>
-      storeOf({ blocks, budget: { blocksMax, bytesMax: 1 } }).options;
+    const builtFor = (blocks: SpanText[][], maxBlocks: number): LookupOptions =>
+      storeOf({ blocks, budget: { maxBlocks, maxBytes: 1 } }).options;
     expect(await pageOf(builtFor([[other], [other], [other]], 9))).toMatchObject({ trace: null, next: null });
     const used = await pageOf(builtFor([[other], [other], [other], [spanOf(4)]], 2));
     expect([used.trace, used.next]).toEqual([new Uint8Array(0), endAt(20)]);
   });
 
   test('behind a page that had something it is an empty page, not an unknown trace', async () => {
-    const { options } = storeOf({ blocks: [[spanOf(1)], [other]], budget: { blocksMax: 1, bytesMax: manyBytes } });
+    const { options } = storeOf({ blocks: [[spanOf(1)], [other]], budget: { maxBlocks: 1, maxBytes: manyBytes } });
     expect((await allPages(options)).map(({ trace }) => trace?.length === 0)).toEqual([false, true]);
     expect(await pageOf(options, 999)).toMatchObject({ trace: new Uint8Array(0), next: null });
   });
@@ -241,12 +241,12 @@ describe('nothing found', () => {
 
 describe('a log whose beginning has expired', () => {
   const blocks = [1, 2, 3, 4].map((number) => [spanOf(number)]);
-  const budget = { blocksMax: 2, bytesMax: manyBytes };
+  const budget = { maxBlocks: 2, maxBytes: manyBytes };
 
   test('gives what is left, says so on the page before which it expired, and reads nothing of what is gone', async () => {
     const beginning = new Beginning();
     beginning.base = asIndex(20);
-    const { options, read } = storeOf({ blocks, budget: { ...budget, blocksMax: 1 }, beginning });
+    const { options, read } = storeOf({ blocks, budget: { ...budget, maxBlocks: 1 }, beginning });
     const pages = await allPages(options);
     expect(pages.map((page) => [...textsIn(page), page.next?.index ?? null, page.expired])).toEqual([
       ['3', 30, true],
@@ -347,7 +347,7 @@ describe('a log whose beginning has expired', () => {
     let nowMs = 0;
     const clock = { monotonicMs: () => (nowMs += 10) };
     const asked = lookUpTrace(
-      { traceId: wanted, after: null, visibility: Visibility.all, untilMs: 25 },
+      { traceId: wanted, after: null, visibility: Visibility.all, deadlineMs: 25 },
       { ...options, clock },
     );
     await expect(asked).rejects.toMatchObject({ code: 'unavailable' });
@@ -359,7 +359,7 @@ test('blocks are read side by side, four at a time', async () => {
   const together = async (count: number, text: string): Promise<number[]> => {
     const { options } = storeOf({
       blocks: Array.from({ length: count }, (_, number) => [spanOf(number, text)]),
-      budget: { blocksMax: 100, bytesMax: manyBytes },
+      budget: { maxBlocks: 100, maxBytes: manyBytes },
     });
     const batches: number[] = [];
     let underWay = 0;
@@ -381,7 +381,7 @@ test('blocks are read side by side, four at a time', async () => {
 test('a block that cannot be read fails the page it is on, and no other', async () => {
   const { options } = storeOf({
     blocks: [1, 2, 3, 4].map((number) => [spanOf(number)]),
-    budget: { blocksMax: 2, bytesMax: manyBytes },
+    budget: { maxBlocks: 2, maxBytes: manyBytes },
     damaged: new Set([40]),
   });
   expect(textsIn(await pageOf(options))).toEqual(['1', '2']);
@@ -404,7 +404,7 @@ test('a hot trace is opened a frame at a time and merged in short steps', async 
   const blocks = Array.from({ length: 50 }, (_, block) =>
     Array.from({ length: 40 }, (_span, number) => spanOf(block * 40 + number, 'y'.repeat(100))),
   );
-  const { options } = storeOf({ blocks, executor: counting, budget: { blocksMax: 100, bytesMax: manyBytes } });
+  const { options } = storeOf({ blocks, executor: counting, budget: { maxBlocks: 100, maxBytes: manyBytes } });
   expect(textsIn(await pageOf(options))).toHaveLength(2_000);
   // Frames of 600 bytes hold three of these spans.
   expect(steps).toBeGreaterThan(50 * 12);
@@ -412,7 +412,7 @@ test('a hot trace is opened a frame at a time and merged in short steps', async 
 
 describe('large lookups', () => {
   const large = (atOnce: number): Semaphore => createLargeLookupSemaphore(realClock, atOnce);
-  const budget = { blocksMax: 100, bytesMax: manyBytes };
+  const budget = { maxBlocks: 100, maxBytes: manyBytes };
   const manySpans = [0, 1, 2].map((block) =>
     Array.from({ length: 700 }, (_, number) => spanOf(block * 700 + number, 'y'.repeat(900))),
   );
@@ -438,7 +438,12 @@ describe('large lookups', () => {
     await expect(pageOf(options)).rejects.toBeInstanceOf(CorruptionError);
     const { options: whole } = storeOf({ blocks: manySpans, budget, large: gate });
     const held = await pageOf(whole);
-    const request = { traceId: wanted, after: null, visibility: Visibility.all, untilMs: realClock.monotonicMs() + 50 };
+    const request = {
+      traceId: wanted,
+      after: null,
+      visibility: Visibility.all,
+      deadlineMs: realClock.monotonicMs() + 50,
+    };
     await expect(lookUpTrace(request, whole)).rejects.toMatchObject({ code: 'unavailable' });
     held.release();
     expect((await pageOf(whole)).next).toBeNull();
@@ -468,8 +473,8 @@ describe('a store', () => {
     async (consistency) => {
       const { node, store } = await storeWith(5);
       const texts: string[][] = [];
-      for (let after: PageEnd | null = null, more = true; more;) {
-        const page: TraceRead = await node.machine.wait(store.read(wanted, consistency, { after }));
+      for (let after: PageCursor | null = null, more = true; more;) {
+        const page: TraceReadResult = await node.machine.wait(store.read(wanted, consistency, { after }));
         expect(page.applied).toBeGreaterThanOrEqual(5);
         texts.push(textsIn(page));
         after = page.next;
@@ -531,8 +536,8 @@ describe('a store', () => {
 
 describe('a node in mode ap', () => {
   test('shows its own log first, then the common one, so that a block which moves meanwhile is in one of them (H8)', async () => {
-    const common = storeOf({ blocks: [[spanOf(1)], [spanOf(2)]], budget: { blocksMax: 9, bytesMax: manyBytes } });
-    const own = storeOf({ blocks: [[spanOf(3)], [spanOf(4)]], budget: { blocksMax: 9, bytesMax: manyBytes } });
+    const common = storeOf({ blocks: [[spanOf(1)], [spanOf(2)]], budget: { maxBlocks: 9, maxBytes: manyBytes } });
+    const own = storeOf({ blocks: [[spanOf(3)], [spanOf(4)]], budget: { maxBlocks: 9, maxBytes: manyBytes } });
     const asked: string[] = [];
     const watched = (name: string, { index }: LookupOptions): LookupOptions['index'] => ({
       lookup: (fingerprint) => {
@@ -544,20 +549,28 @@ describe('a node in mode ap', () => {
       ...common.options,
       index: watched('common', common.options),
       // Block 10 of the own log is in the common log already.
-      own: () => ({ ...own.options, index: watched('own', own.options), origin: 'a', copied: asIndex(10) }),
+      getLocalSource: () => ({
+        ...own.options,
+        index: watched('own', own.options),
+        origin: 'a',
+        replicatedIndex: asIndex(10),
+      }),
     };
     expect(textsIn(await pageOf(options))).toEqual(['1', '2', '4']);
     expect(asked).toEqual(['own', 'common']);
   });
 
   test('gives pages that go on in the common log, whatever moved there since', async () => {
-    const budget = { blocksMax: 1, bytesMax: manyBytes };
+    const budget = { maxBlocks: 1, maxBytes: manyBytes };
     const common = storeOf({ blocks: [[spanOf(1)]], budget });
     const own = storeOf({ blocks: [[spanOf(3)], [spanOf(4)]], budget });
-    const shelf = { ...own.options, origin: 'a', copied: asIndex(0) };
-    const first = await pageOf({ ...common.options, own: () => shelf });
+    const shelf = { ...own.options, origin: 'a', replicatedIndex: asIndex(0) };
+    const first = await pageOf({ ...common.options, getLocalSource: () => shelf });
     expect([textsIn(first), first.next]).toEqual([['3'], { origin: 'a', index: 10 }]);
-    const second = await pageOf({ ...common.options, own: () => ({ ...shelf, copied: asIndex(20) }) }, first.next);
+    const second = await pageOf(
+      { ...common.options, getLocalSource: () => ({ ...shelf, replicatedIndex: asIndex(20) }) },
+      first.next,
+    );
     expect([textsIn(second), second.next]).toEqual([['1'], null]);
   });
 });

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { NodeContext } from '../../src/replication/log-group.ts';
 import { FilteredLog } from '../../src/replication/shown-log.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
-import type { FreshNode } from '../../src/service/consistency.ts';
+import type { ReadContext } from '../../src/service/consistency.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { type Counted, CountedNode, nowMs, toldBy } from '../store/index/counted-node.ts';
 import { Visibility } from '../../src/query/visibility.ts';
@@ -56,7 +56,12 @@ async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Coun
   const parts = { log, shown, platform, limits } as unknown as NodeContext;
   const clean = { known: async () => [] };
   const group = { index: indexer, localWrites: { shelf }, unclean: clean, uncleanOwn: clean };
-  const fresh = { group, consistency: 'stale', applied: indexer.applied, untilMs: Infinity } as unknown as FreshNode;
+  const fresh = {
+    group,
+    consistency: 'stale',
+    applied: indexer.applied,
+    deadlineMs: Infinity,
+  } as unknown as ReadContext;
   const node = { parts } as RaftNode;
   const views = new ReadViews(node, new ReadResources(node, () => 0), Visibility.all);
   const { view, release } = await views.open(fresh, { kind: 'aggregation' });

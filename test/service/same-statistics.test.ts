@@ -70,7 +70,7 @@ class Stage {
       () => statistics.callRates(null, steps, byOperation('service 1')),
       () => statistics.histogram(null, steps, everything),
       () => statistics.serviceMap(null, steps.time, { at: null, hops: 1 }),
-      () => statistics.usual(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, everything),
+      () => statistics.baselines(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, everything),
       () => statistics.attributes(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, null),
     ];
     const answers: object[] = [];

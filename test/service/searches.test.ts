@@ -38,13 +38,15 @@ test('a search that nobody reads gives its turn back', async () => {
   const { cluster, leader } = stage;
   const { searches } = leader.opened;
   for (let left = limits.searchesAtOnce + 1; left > 0; left -= 1) {
-    const { found } = await cluster.scheduler.complete(searches.stream(request(), null));
-    await cluster.scheduler.complete(found.return({ next: null, searchedToNs: null, isCut: true, hasExpired: false }));
+    const { results } = await cluster.scheduler.complete(searches.stream(request(), null));
+    await cluster.scheduler.complete(
+      results.return({ next: null, searchedToNs: null, isTruncated: true, hasExpired: false }),
+    );
   }
-  const { found } = await cluster.scheduler.complete(searches.stream(request({ limit: 9 }), null));
+  const { results } = await cluster.scheduler.complete(searches.stream(request({ limit: 9 }), null));
   const traces: number[] = [];
   for (;;) {
-    const step = await cluster.scheduler.complete(found.next());
+    const step = await cluster.scheduler.complete(results.next());
     if (step.done === true) break;
     traces.push(Number(step.value.traceId));
   }

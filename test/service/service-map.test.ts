@@ -67,7 +67,7 @@ function exportOf({ from, address, by, system, isFailed, startNs }: (typeof sent
 }
 
 async function mapAt({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<ServiceMapResult> {
-  return (await scheduler.complete(opened.statistics.serviceMap(null, time, { at: null, hops: 1 }))).answer;
+  return (await scheduler.complete(opened.statistics.serviceMap(null, time, { at: null, hops: 1 }))).result;
 }
 
 const placeOf = ({ from, address, by }: Call): string =>
@@ -99,7 +99,7 @@ test('has all calls, is the same on each node and after each reload, and its que
   for (const { query = '', calls: count } of map.edges) {
     const steps = createStepsWithin(time, 60_000);
     const found = n2.opened.statistics.histogram(null, steps, parseQuery(query).traces);
-    const { counts } = (await cluster.scheduler.complete(found)).answer;
+    const { counts } = (await cluster.scheduler.complete(found)).result;
     expect([query, counts.reduce((sum, one) => sum + one, 0)]).toEqual([query, count]);
   }
 });

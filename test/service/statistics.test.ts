@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Mode } from '../../src/raft/types.ts';
 import { byService } from '../../src/query/aggregate/call-rates.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
-import type { StatisticsRead } from '../../src/service/consistency.ts';
+import type { AggregationResult } from '../../src/service/consistency.ts';
 import { type ClusterNode, smallExport, StoreCluster } from './store-cluster.ts';
 
 async function founded(mode: Mode): Promise<StoreCluster> {
@@ -23,8 +23,8 @@ const ever = createStepsBetween(0, 1e14, 1e14);
 
 const asked = async <Answer extends object>(
   { scheduler }: StoreCluster,
-  read: Promise<StatisticsRead<Answer>>,
-): Promise<Answer> => (await scheduler.complete(read)).answer;
+  read: Promise<AggregationResult<Answer>>,
+): Promise<Answer> => (await scheduler.complete(read)).result;
 
 /** How many spans the node counts, by services and by the blocks. */
 async function counted(cluster: StoreCluster, { opened }: ClusterNode): Promise<number[]> {

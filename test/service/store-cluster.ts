@@ -2,7 +2,7 @@
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { entryKey } from '../../src/store/log/log-keys.ts';
-import { type TraceRead, TraceStore } from '../../src/service/trace-store.ts';
+import { type TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';
 import { levelOfMessage } from '../../src/replication/transport/message-level.ts';
 import type { Transport } from '../../src/replication/transport/transport.ts';
 import { WatchedTransport } from '../sim/links.ts';
@@ -231,7 +231,11 @@ export class StoreCluster {
     return entryOf;
   }
 
-  read(node: ClusterNode, trace: number, consistency: 'linearizable' | 'stale' = 'linearizable'): Promise<TraceRead> {
+  read(
+    node: ClusterNode,
+    trace: number,
+    consistency: 'linearizable' | 'stale' = 'linearizable',
+  ): Promise<TraceReadResult> {
     return this.scheduler.complete(node.opened.read(traceIdOf(trace), consistency));
   }
 

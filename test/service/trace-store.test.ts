@@ -288,9 +288,9 @@ describe('a node with more exports waiting than it can store', () => {
     const writes = Array.from({ length: limits.blocksInFlightMax + 2 }, async () =>
       store.write(large).catch((error: unknown) => error),
     );
-    expect(store.refusal).toBeNull();
+    expect(store.admissionError).toBeNull();
     await node.runFor(limits.queueWaitMsMax + 500);
-    expect(store.refusal).toMatchObject({ code: 'unavailable' });
+    expect(store.admissionError).toMatchObject({ code: 'unavailable' });
     await node.runFor(limits.writeDeadlineMs);
     for (const outcome of await Promise.all(writes)) expect(outcome).toMatchObject({ code: 'unavailable' });
   });

@@ -76,11 +76,11 @@ export class CountClients {
       target,
       target.store.statistics.callRates(asked, createStepsWithin(time, minuteMs), byService),
     );
-    const isWhole = read !== null && read.answer.summarisedFrom === null;
+    const isWhole = read !== null && read.result.summarisedFrom === null;
     note({ client: name, node: target.id, what: 'count', startMs, outcome: isWhole ? 'ok' : 'refused' });
     if (!isWhole) return null;
     this.counts.answers += 1;
-    const { fromMs, series } = read.answer;
+    const { fromMs, series } = read.result;
     const isStale = read.consistency === 'stale';
     const bounds = spans.boundsOf(isStale ? before.applied : before.all, time, isStale && !isLast);
     const firstMinute = fromMs / minuteMs;

@@ -149,7 +149,7 @@ export class DeletionClients {
     const { broken } = this.#options;
     if (traces.length === 0) return;
     const traceIds = Buffer.from(traces.map((trace) => trace.id).join(''), 'hex');
-    store.deletions.erase({ traceIds, spans: traces.length, ticket: null, by: id }).then(
+    store.deletions.deleteTraces({ traceIds, spans: traces.length, ticket: null, by: id }).then(
       (deletion) => {
         const index = store.deletions.all.find((one) => one.deletion === deletion)?.index;
         if (!process.alive) return;

@@ -76,7 +76,7 @@ export class NoticeClients {
     const found = Array.from({ length: 1 + Math.floor(scheduler.nowMs / changeEveryMs) }, (_, at) => changeOf(at));
     try {
       if ((await store.changes.read(null)).isReading) return;
-      for await (const event of store.told.tell(found)) if (process.alive) this.#tells(id, event.id);
+      for await (const event of store.changePublisher.tell(found)) if (process.alive) this.#tells(id, event.id);
     } catch (error) {
       // It tries again in a minute.
       const isUsual = error instanceof QuorateError || error instanceof NotInLogError;
@@ -100,10 +100,10 @@ export class NoticeClients {
     const { events } = target.store;
     const found: number[] = [];
     const expected: number[] = [];
-    let place = events.oldest;
-    while (place < events.now) {
+    let place = events.baseIndex;
+    while (place < events.appliedIndex) {
       // A notice can name what only a deleted trace had, so those before the last applied deletion are hidden.
-      const shownAfter = Math.max(place, this.#deletions.findLast((index) => index <= events.now) ?? 0);
+      const shownAfter = Math.max(place, this.#deletions.findLast((index) => index <= events.appliedIndex) ?? 0);
       const read: Promise<EventPage> = events.read(asIndex(place), { services: null, onlyErrors: false });
       const page = await this.#options.ask(target, read);
       if (page === null) return null;

@@ -165,7 +165,7 @@ export class SearchClients {
       if (pages === 1) sentBefore = new Map([...sent].map(([trace, { length }]) => [trace, length]));
       all.push(...page.traces);
       if (page.consistency === 'stale') consistency = 'stale';
-      for (const node of page.unsettled) unsettled.add(node);
+      for (const node of page.undrainedMembers) unsettled.add(node);
       after = page.end.next;
       if (after === null) {
         this.counts.searches += 1;

@@ -114,7 +114,7 @@ export class SimNode {
     const { store } = this;
     if (store?.ready !== true) return false;
     const newest = store.deletions.all.at(-1);
-    const nodes = newest && store.deletions.nodesOf(newest.deletion);
+    const nodes = newest && store.deletions.getNodeStatuses(newest.deletion);
     return nodes?.find(({ id }) => id === this.id)?.state === 'clean';
   }
 

@@ -504,7 +504,7 @@ class Simulation {
     if (!everyone) this.#marks.add('majority alone');
     const members = (): readonly SimNode[] => this.#members.filter(there);
     const equal = (): boolean =>
-      members().every(({ store }) => store?.ready === true && store.refusal === null) &&
+      members().every(({ store }) => store?.ready === true && store.admissionError === null) &&
       new Set(members().map(({ store }) => store?.cluster.replicaStatus?.applied)).size === 1;
     await this.#until(convergeWithinMs, what, equal);
     const nodes = members();
@@ -544,7 +544,7 @@ class Simulation {
     if (ids.length === 0) return;
     const isClean = ({ store }: SimNode): boolean => {
       const newest = store?.deletions.all.at(-1);
-      const own = newest && store?.deletions.nodesOf(newest.deletion);
+      const own = newest && store?.deletions.getNodeStatuses(newest.deletion);
       return own?.every(({ state }) => state === 'clean') ?? false;
     };
     await this.#until(convergeWithinMs, 'all files are clean of deleted traces', () => nodes.every(isClean), 'Y2');

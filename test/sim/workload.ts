@@ -8,9 +8,9 @@ import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
-import type { PageEnd } from '../../src/service/lookup.ts';
+import type { PageCursor } from '../../src/service/lookup.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
-import type { TraceRead } from '../../src/service/trace-store.ts';
+import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import type { HistoryRecorder } from '../support/history.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -322,11 +322,11 @@ export class SimWorkload {
     const pages: Uint8Array[] = [];
     const unsettled = new Set<string>();
     let consistency: Consistency = 'linearizable';
-    let after: PageEnd | null = null;
+    let after: PageCursor | null = null;
     let base = asIndex(0);
     let expired = false;
     do {
-      const page: TraceRead | null = await this.#withPatience(
+      const page: TraceReadResult | null = await this.#withPatience(
         target.store.read(traceId, asked, { after }).catch(refused),
         null,
         target,
@@ -338,7 +338,7 @@ export class SimWorkload {
       base = asIndex(Math.max(base, page.base));
       expired ||= page.expired;
       if (page.consistency === 'stale') consistency = 'stale';
-      for (const node of page.unsettled) unsettled.add(node);
+      for (const node of page.undrainedMembers) unsettled.add(node);
     } while (after !== null);
     return { trace: mergeTraceSync(pages, traceId), pages: pages.length, base, expired, consistency, unsettled };
   }

@@ -35,7 +35,7 @@ export async function startNode(config: NodeConfig): Promise<RunningNode> {
     failed: new Promise((resolve) => {
       if (behavior === 'fail-later') setTimeout(() => resolve(new Error('The disk refused a write: mend it.')), 100);
     }),
-    reread: async () => undefined,
+    reloadFiles: async () => undefined,
     stop: async () => {
       if (behavior === 'never-stop') await new Promise(() => undefined);
       if (behavior === 'fail-stop') throw new Error('The log could not be closed.');

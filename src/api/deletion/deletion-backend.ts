@@ -1,21 +1,21 @@
 /** The operations behind the deletion routes. A node performs them locally, and a gateway sends them to its cells. */
-import type { DeletionOrder } from '../../service/deletion/deletions.ts';
+import type { DeletionCommand } from '../../service/deletion/deletions.ts';
 import type { DeletionPreview, Deletion, DeletionResult } from '../../common/api-types.ts';
-import type { ToDelete, TracesToDelete } from '../../service/deletion/traces-to-delete.ts';
+import type { DeletionCriteria, DeletionCandidates } from '../../service/deletion/traces-to-delete.ts';
 import type { Principal } from '../auth/authorizer.ts';
 
 /** `uncopied`, `gaps` and `unfinished` are cumulative: those of the last part apply to the whole search. */
-export type DeletionMatches = TracesToDelete & Pick<DeletionPreview, 'uncopied' | 'gaps' | 'unfinished'>;
+export type DeletionMatches = DeletionCandidates & Pick<DeletionPreview, 'uncopied' | 'gaps' | 'unfinished'>;
 
 export interface DeletionBackend {
   /** Finds the matching traces in batches. Aborting `signal` cancels the search. */
   readonly find: (
-    selection: ToDelete,
+    selection: DeletionCriteria,
     client: Principal,
     signal: AbortSignal,
   ) => AsyncGenerator<DeletionMatches, void, void>;
   /** Resolves once the traces are hidden from reads. The result lists where copies may remain. */
-  readonly deleteTraces: (request: DeletionOrder, client: Principal) => Promise<DeletionResult>;
+  readonly deleteTraces: (request: DeletionCommand, client: Principal) => Promise<DeletionResult>;
   /** Returns all deletions, newest first. */
   readonly list: (client: Principal) => Promise<readonly Deletion[]>;
 }

@@ -1,5 +1,5 @@
 /** Parses deletion requests, and resolves them to trace IDs. */
-import type { DeletionOrder } from '../../service/deletion/deletions.ts';
+import type { DeletionCommand } from '../../service/deletion/deletions.ts';
 import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type {
@@ -10,7 +10,7 @@ import type {
   DeletionGapReason,
 } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import type { ToDelete } from '../../service/deletion/traces-to-delete.ts';
+import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
 import { TraceIdList } from '../../service/trace-id-list.ts';
 import { parseTicket } from '../admin/ticket.ts';
 import { parseTraceId } from '../query/parameters.ts';
@@ -25,7 +25,11 @@ const deletionBodyMessage =
   'the body must be {"traceId": "ID"}, or {"where": "CONDITION", "confirm": NUMBER} with the number of traces that match; it may also have "ticket", "from" and "to"';
 
 /** Throws `bad-request`. */
-export function parseDeletionCondition(body: unknown, nowMs: number, errorMessage = conditionBodyMessage): ToDelete {
+export function parseDeletionCondition(
+  body: unknown,
+  nowMs: number,
+  errorMessage = conditionBodyMessage,
+): DeletionCriteria {
   const { where, from, to, ...others } = requireObject(body, errorMessage);
   if (typeof where !== 'string' || Object.keys(others).length > 0) throw badRequest(errorMessage);
   if (where.trim() === '') throw badRequest('the condition is empty, and would match every trace: say which ones');
@@ -38,11 +42,11 @@ export function parseDeletionCondition(body: unknown, nowMs: number, errorMessag
 }
 
 /** The traces to delete, and the gaps of the search that found them. */
-export interface ResolvedDeletion extends Omit<DeletionOrder, 'by'> {
+export interface ResolvedDeletion extends Omit<DeletionCommand, 'by'> {
   readonly gaps: readonly DeletionGap[];
 }
 
-type FindMatches = (selection: ToDelete) => AsyncGenerator<DeletionMatches, void, void>;
+type FindMatches = (selection: DeletionCriteria) => AsyncGenerator<DeletionMatches, void, void>;
 
 /** A tombstone applies to a trace wherever its spans are, so these gaps of a search do not affect a deletion by ID. */
 const coveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopied-spans', 'stale-read', 'expired']);
@@ -50,7 +54,7 @@ const coveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopied-sp
 export interface DeletionRequest {
   /** Null for a deletion by condition. */
   readonly id: string | null;
-  readonly selection: ToDelete;
+  readonly selection: DeletionCriteria;
   /** The number of traces that the client expects to match. */
   readonly confirm: number | undefined;
   readonly ticket: string | null;

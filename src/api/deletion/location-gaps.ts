@@ -14,16 +14,16 @@ export const backupsGap = createGap(
   'Backups are not searched, and keep deleted traces until you run `quorate backup` again for each. They can also contain older traces that have expired here: delete those by ID.',
 );
 
-export function findBarrierGaps({ isStale, uncopied }: SearchBarrier): DeletionGap[] {
+export function findBarrierGaps({ isStale, undrainedMembers }: SearchBarrier): DeletionGap[] {
   const gaps: DeletionGap[] = [];
   if (isStale) {
     const message =
       'This node cannot reach a leader, so it may lack recent spans. Repeat the deletion once a majority of the nodes is connected.';
     gaps.push(createGap('stale-read', [], message));
   }
-  if (uncopied.length > 0) {
-    const message = `Spans that were acknowledged in mode ap may exist only on ${uncopied.join(', ')}. Repeat the deletion once every node is connected and has copied its spans.`;
-    gaps.push(createGap('uncopied-spans', uncopied, message));
+  if (undrainedMembers.length > 0) {
+    const message = `Spans that were acknowledged in mode ap may exist only on ${undrainedMembers.join(', ')}. Repeat the deletion once every node is connected and has copied its spans.`;
+    gaps.push(createGap('uncopied-spans', undrainedMembers, message));
   }
   return gaps;
 }

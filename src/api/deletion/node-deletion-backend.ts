@@ -8,7 +8,7 @@ import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../../service/searches.ts';
-import { tracesToDelete } from '../../service/deletion/traces-to-delete.ts';
+import { findTracesToDelete } from '../../service/deletion/traces-to-delete.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { DeletionBackend } from './deletion-backend.ts';
 import {
@@ -28,7 +28,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     deletions.all
       .map(({ index, ...deletion }) => ({
         ...deletion,
-        nodes: deletions.nodesOf(deletion.deletion),
+        nodes: deletions.getNodeStatuses(deletion.deletion),
         archive: archive.getPurgeProgress(index),
       }))
       .toReversed();
@@ -40,7 +40,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
   };
   return {
     async *find({ query, time }, _client, signal) {
-      const { searches } = store.readsFor(null);
+      const { searches } = store.getScopedReads(null);
       const barrier = await deletions.prepareSearch();
       // Until the file list is fully loaded, the status may count only some of the files.
       await archive.loadFiles();
@@ -57,8 +57,8 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         ...findBarrierGaps(barrier),
         ...findArchiveGaps(archive.status),
       ];
-      const uncopied = barrier.uncopied.filter((id) => id !== store.id);
-      for await (const { skippedFiles, hasExpired, ...part } of tracesToDelete(
+      const uncopied = barrier.undrainedMembers.filter((id) => id !== store.id);
+      for await (const { skippedFiles, hasExpired, ...part } of findTracesToDelete(
         searches,
         { query: plan.query, time },
         signal,
@@ -70,14 +70,14 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         };
     },
     deleteTraces: async (request) => {
-      const number = await deletions.erase(request);
+      const number = await deletions.deleteTraces(request);
       const index = deletions.all.find(({ deletion }) => deletion === number)?.index;
       const recorded = listDeletions().find(({ deletion }) => deletion === number);
       if (recorded === undefined || index === undefined) throw bug(`deletion ${number} is not in the log`);
       // The operator may have just restored a file, and be repeating the deletion as its result advised.
       await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [
-        ...findNodeGaps(recorded.nodes, deletions.nodesBehind(index)),
+        ...findNodeGaps(recorded.nodes, deletions.listLaggingNodes(index)),
         ...findArchiveGaps(archive.status),
         ...findFileGaps(listUnsearchedFaults()),
         backupsGap,

@@ -55,20 +55,20 @@ export async function monitorRoutes(
       const ratePerMs = Math.min(getIntegerParameter(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
       const joined = Math.max(1, Math.round(ratePerMs / stepMs));
       const steps = createStepsBetween(fromMs - (joined - 1) * stepMs, toMs, stepMs);
-      const { answer, ...freshness } = await store
-        .readsFor(principal.services)
+      const { result, ...freshness } = await store
+        .getScopedReads(principal.services)
         .statistics.callRates(null, steps, groupingFor(storedService(service), kindsIn(query), isByOperation));
       void reply.headers({
         ...buildFreshnessHeaders(store.id, freshness),
-        ...buildResentSpansHeader(getMaxDuplicates(answer)),
+        ...buildResentSpansHeader(getMaxDuplicates(result)),
       });
-      markPartial(reply, ...findPartialReasons(answer));
+      markPartial(reply, ...findPartialReasons(result));
       const ofService = { name: 'service_name', value: service };
       return {
         name: isByOperation ? name.replace('service', 'service_operation') : name,
         type: 'GAUGE',
         help: `${path} of a service${isByOperation ? ' by operation' : ''}`,
-        metrics: answer.series.map((series) => ({
+        metrics: result.series.map((series) => ({
           labels: isByOperation ? [{ name: 'operation', value: series.name }, ofService] : [ofService],
           metricPoints: joinedSteps(series, joined, stepMs).map((calls, at) => ({
             // As Jaeger writes it.

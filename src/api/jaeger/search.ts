@@ -43,7 +43,7 @@ export interface JaegerFound extends UnpagedSearchResult {
 }
 
 export async function findTraces(
-  searches: Pick<TraceReads['searches'], 'within'>,
+  searches: Pick<TraceReads['searches'], 'withSearchView'>,
   { time, limit, ...wanted }: JaegerSearch,
 ): Promise<JaegerFound> {
   const orphans = new Map<string, number>();

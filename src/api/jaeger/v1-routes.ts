@@ -54,7 +54,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
   await monitorRoutes(server, { store, clock });
 
   const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
-    new Listings(store.readsFor(services), clock, reply);
+    new Listings(store.getScopedReads(services), clock, reply);
 
   server.get<CompatibilityRequest>('/api/services', read, async ({ principal }, reply) => {
     const services = await listingsFor(principal, reply).services();
@@ -93,7 +93,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/api/traces/:traceId', read, async ({ params, query, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
     const form = parseForm(query);
-    const trace = await FullTraceReader.open(store.readsFor(principal.services), traceId, null);
+    const trace = await FullTraceReader.open(store.getScopedReads(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', 'trace not found');
     void reply.headers(buildFreshnessHeaders(store.id, trace.freshness));
     return sendJsonStream(reply, writingTraces([{ traceId, trace }], form, json), () => trace.release());
@@ -101,7 +101,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
   server.get<CompatibilityRequest>('/api/traces', read, async ({ query, principal }, reply) => {
     const form = parseForm(query);
-    const reads = store.readsFor(principal.services);
+    const reads = store.getScopedReads(principal.services);
     const asked = getRepeatedParameter(query, 'traceID').map(parseTraceId);
     const found = asked.length > 0 ? null : await findTraces(reads.searches, parseSearch(query, clock.nowMs()));
     if (found !== null) setSearchHeaders(reply, store.id, found);

@@ -37,7 +37,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   server.setErrorHandler(createErrorHandler(logger, (message, http) => ({ error: { httpCode: http, message } })));
 
   server.get<CompatibilityRequest>('/services', read, async ({ principal }, reply) => {
-    const services = await new Listings(store.readsFor(principal.services), clock, reply).services();
+    const services = await new Listings(store.getScopedReads(principal.services), clock, reply).services();
     return { services: services.map(shownService) };
   });
 
@@ -46,7 +46,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const kind = getStringParameter(asked, 'spanKind');
     const service = getStringParameter(asked, 'service');
     if (service === null) return { operations: [] };
-    const listings = new Listings(store.readsFor(principal.services), clock, reply);
+    const listings = new Listings(store.getScopedReads(principal.services), clock, reply);
     const operations = await listings.operations(storedService(service));
     const wanted = operations.filter((one) => kind === null || one.kind === kind);
     // The UI refuses the whole answer if a kind is missing.
@@ -54,7 +54,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   });
 
   server.get<CompatibilityRequest>('/trace-summaries', read, async ({ query, principal }, reply) => {
-    const found = await findTraces(store.readsFor(principal.services).searches, parseSearch(plain(query)));
+    const found = await findTraces(store.getScopedReads(principal.services).searches, parseSearch(plain(query)));
     setSearchHeaders(reply, store.id, found);
     return { summaries: found.traces.map(summaryObject) };
   });
@@ -62,7 +62,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/traces', read, async ({ query, principal }, reply) => {
     const asked = plain(query);
     const isRaw = getBooleanParameter(asked, 'rawTraces');
-    const reads = store.readsFor(principal.services);
+    const reads = store.getScopedReads(principal.services);
     const found = await findTraces(reads.searches, parseSearch(asked));
     setSearchHeaders(reply, store.id, found);
     return send(reply, openFoundTraces(reads, found), isRaw);
@@ -72,7 +72,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const isRaw = getBooleanParameter(plain(query), 'rawTraces');
     // Here Jaeger takes 8 bytes without their padding, too.
     const traceId = parseTraceId(params.traceId.replace(/^(?![\da-f]+$)[\w+/-]{11}$/i, '$&='));
-    return send(reply, openTraces(store.readsFor(principal.services), [traceId], null), isRaw);
+    return send(reply, openTraces(store.getScopedReads(principal.services), [traceId], null), isRaw);
   });
 
   /** Answers 404 if there is no trace. */

@@ -65,8 +65,8 @@ interface KnownNames {
 type Time = Parameters<typeof unknownName>[2];
 
 async function servicesIn({ statistics }: TraceReads, { lastMs, nowMs }: Time): Promise<KnownNames> {
-  const { answer } = await statistics.callRates(null, createSingleStep(nowMs - lastMs, nowMs), byService);
-  return { names: answer.series.map(({ name }) => name), isAll: answer.summarisedFrom === null && !answer.more };
+  const { result } = await statistics.callRates(null, createSingleStep(nowMs - lastMs, nowMs), byService);
+  return { names: result.series.map(({ name }) => name), isAll: result.summarisedFrom === null && !result.more };
 }
 
 async function namesOfCalls({ searches }: TraceReads, by: AgentKeyword, { lastMs, nowMs }: Time): Promise<KnownNames> {

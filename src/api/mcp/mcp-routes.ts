@@ -9,7 +9,7 @@ import { toolsFor } from './tools.ts';
 export async function mcpRoutes(server: FastifyInstance, options: McpOptions): Promise<void> {
   const { store, logger } = options;
   const handler = createMcpHandler(
-    ({ authInfo }) => toolsFor(store.readsFor((authInfo?.extra?.['services'] ?? null) as Services), options),
+    ({ authInfo }) => toolsFor(store.getScopedReads((authInfo?.extra?.['services'] ?? null) as Services), options),
     {
       maxSubscriptions: 0,
       onerror: ({ message }) =>

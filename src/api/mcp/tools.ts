@@ -116,7 +116,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
       const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
       const grouping = service === undefined ? byService : byOperation(service);
-      const { series, summarisedFrom, more } = (await reads.statistics.callRates(null, steps, grouping)).answer;
+      const { series, summarisedFrom, more } = (await reads.statistics.callRates(null, steps, grouping)).result;
       const reach = reachOf(summarisedFrom) + describeLimit(more);
       if (series.length === 0) {
         const asked = service === undefined ? null : ({ word: 'service', text: service } as const);
@@ -140,7 +140,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
       const { fromMs, toMs } = lastOf(age);
       const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
       const { edges, summarisedFrom, more } = (await reads.statistics.serviceMap(null, time, { at: service, hops: 1 }))
-        .answer;
+        .result;
       const reach = reachOf(summarisedFrom) + describeLimit(more);
       const wanted = edges.filter(({ from, to }) => service === null || from === service || to === service);
       if (wanted.length === 0) {
@@ -163,7 +163,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     async ({ key, service = null, last: age }) => {
       const time = lastOf(age);
       if (key === undefined) {
-        const { attributes, ...coverage } = (await reads.statistics.attributes(null, time, service)).answer;
+        const { attributes, ...coverage } = (await reads.statistics.attributes(null, time, service)).result;
         return shortened(
           findPartialReasons(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
           attributes.map(({ name }) => `- ${textOf(name)}`),
@@ -171,7 +171,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
         );
       }
       const wanted = { key, service, prefix: '', limit: valuesMax };
-      const { values, sample, more } = (await reads.statistics.attributeValues(null, time, wanted)).answer;
+      const { values, sample, more } = (await reads.statistics.attributeValues(null, time, wanted)).result;
       if (values.length === 0)
         return `No span of the last ${age} has ${textOf(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
       return [
@@ -260,8 +260,8 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     async ({ query: q, by, first }) => {
       const nowMs = clock.nowMs();
       const parameters = bindParameters(routes.maxGroupSpans.query, { q, by }, nowMs);
-      const { answer } = await findGroups(reads, parameters, nowMs, null);
-      const { groups, others, without, counted, summarisedFrom } = answer;
+      const { result } = await findGroups(reads, parameters, nowMs, null);
+      const { groups, others, without, counted, summarisedFrom } = result;
       const rest = [
         ...(others === null ? [] : [groupOf('other values', others)]),
         ...(without === null ? [] : [groupOf('without it', without)]),

@@ -62,7 +62,7 @@ export class EventPublisher {
 
   /** Number of log entries that are not published yet. 0 unless this node is the leader. */
   get lag(): number {
-    return this.#publishedIndex === null ? 0 : Math.max(0, this.#options.events.now - this.#publishedIndex);
+    return this.#publishedIndex === null ? 0 : Math.max(0, this.#options.events.appliedIndex - this.#publishedIndex);
   }
 
   async #runAsLeader(): Promise<void> {
@@ -72,7 +72,7 @@ export class EventPublisher {
       this.#cachedPage = null;
       return;
     }
-    this.#publishedIndex ??= events.now;
+    this.#publishedIndex ??= events.appliedIndex;
     for (const startMs = clock.monotonicMs(); ; await this.#broker.sleep(pollIntervalMs))
       try {
         return await this.#publish();
@@ -131,7 +131,7 @@ export class EventPublisher {
    */
   async #assertStored(manager: JetStreamManager, { id }: BlockEvent): Promise<void> {
     const end = await this.#reader.findEnd(manager);
-    if (end === null || end.position >= (this.#options.events.placeIn(id) ?? 0)) return;
+    if (end === null || end.position >= (this.#options.events.parseId(id) ?? 0)) return;
     throw new Error(
       'events were deleted from the stream, which refuses them until its duplicate window has passed (2 minutes by default). No action is needed',
     );
@@ -147,10 +147,10 @@ export class EventPublisher {
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'expired') throw error;
       logger.error(
-        { after: events.idOf(after), upTo: events.idOf(events.oldest) },
+        { after: events.formatId(after), upTo: events.formatId(events.baseIndex) },
         'spans expired before their events were published to NATS, so the stream lacks these events',
       );
-      return { events: [], upTo: events.oldest };
+      return { events: [], upTo: events.baseIndex };
     }
   }
 

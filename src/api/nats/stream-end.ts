@@ -24,7 +24,7 @@ interface StreamEnd {
 }
 
 interface SubjectReaderOptions {
-  readonly events: Pick<Events, 'ancestors' | 'placeBefore' | 'placeIn'>;
+  readonly events: Pick<Events, 'ancestors' | 'findIndexBefore' | 'parseId'>;
   readonly subject: string;
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly scheduler: Pick<TurnScheduler, 'isOurTurn'>;
@@ -77,7 +77,7 @@ export class SubjectReader {
     }
     const id = getMessageId(newest);
     const others = newest.header.get(othersHeader);
-    const position = events.placeIn(id);
+    const position = events.parseId(id);
     if (position !== null) return { ...base, others: others || noOthers, position };
     const ancestors = await events.ancestors();
     const cluster = /"source":"\/clusters\/([^"]+)"/.exec(newest.string())?.[1] ?? id;
@@ -86,7 +86,7 @@ export class SubjectReader {
     const resolvePosition = (eventId: string): LogIndex | null => {
       const [epoch = '', index] = eventId.split('-');
       const shared = ancestors.get(epoch);
-      return events.placeIn(eventId) ?? (shared === undefined ? null : asIndex(Math.min(shared, Number(index))));
+      return events.parseId(eventId) ?? (shared === undefined ? null : asIndex(Math.min(shared, Number(index))));
     };
     const ids = [id, ...others.split(',')].filter((eventId) => parseEpoch(eventId) !== undefined);
     const positions = ids.map(resolvePosition).filter((eventId) => eventId !== null);
@@ -104,7 +104,7 @@ export class SubjectReader {
         (ownMessage && resolvePosition(getMessageId(ownMessage))) ?? (await this.#findStartPosition(manager, info)),
       );
     }
-    const otherIds = ids.filter((eventId) => events.placeIn(eventId) === null).slice(0, maxOtherClusters);
+    const otherIds = ids.filter((eventId) => events.parseId(eventId) === null).slice(0, maxOtherClusters);
     return { ...base, others: otherIds.join(), position: asIndex(Math.max(...positions)) };
   }
 
@@ -147,7 +147,7 @@ export class SubjectReader {
     const isFull =
       (maxMessages > 0 && state.messages >= maxMessages) || (maxBytes > 0 && state.bytes >= maxBytes * 0.9);
     const oldest = isFull ? await manager.streams.getMessage(config.name, { seq: state.first_seq }) : null;
-    return events.placeBefore(
+    return events.findIndexBefore(
       Math.max(maxAgeNs === 0 ? 0 : clock.nowMs() - maxAgeNs / 1e6, oldest?.time.getTime() ?? 0),
     );
   }

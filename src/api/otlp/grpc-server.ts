@@ -84,7 +84,7 @@ export interface GrpcServer {
 }
 
 export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerMeans {
-  readonly store: Pick<TraceService, 'ready' | 'unconfirmed'> & {
+  readonly store: Pick<TraceService, 'ready' | 'unconfirmedWriteError'> & {
     /** `signal` is aborted when the call has ended. */
     readonly readsFor: (
       services: Services,
@@ -424,7 +424,7 @@ class Call {
   #respondBeforeDeadline(): void {
     const { store } = this.#options;
     if (this.#stream.readableEnded) {
-      this.#fail(store.unconfirmed);
+      this.#fail(store.unconfirmedWriteError);
       return;
     }
     if (this.#path === paths.export) this.#recordExport('deadline-exceeded', deadlineExceeded);

@@ -29,7 +29,7 @@ import { RequestBufferPool } from './request-buffer-pool.ts';
 
 export interface IntakeOptions {
   /** On a gateway, `write` resolves with the acknowledgment from a node, which has already counted the spans. */
-  readonly store: Pick<TraceService, 'refusal'> & {
+  readonly store: Pick<TraceService, 'admissionError'> & {
     readonly write: (request: Uint8Array, principal: ExportingClient) => Promise<WriteResult | Acknowledgement>;
   };
   readonly json: Pick<JsonCodec, 'decode'>;
@@ -104,7 +104,7 @@ export class Intake {
     // Check the size first: an oversized request must get a permanent error even under overload, because a retry cannot
     // succeed.
     if ((body.declaredBytes ?? 0) > limits.requestBytesMax) throw requestTooLargeError(limits.requestBytesMax);
-    const { refusal } = store;
+    const { admissionError: refusal } = store;
     if (refusal !== null) throw refusal;
     const declaredBytes = body.declaredBytes ?? defaultReservationBytes;
     const reservation = this.#admission.admit(declaredBytes, principal.quota);

@@ -21,10 +21,10 @@ export async function baselineRoutes(
     const { traces, lastMs } = query.q;
     const { at } = query;
     const time = at === null ? toEnclosingMs(resolveRange(query, nowMs, lastMs)) : getHourAround(at);
-    const { statistics } = store.readsFor(principal.services);
-    const { answer, ...freshness } = await statistics.usual(query.consistency, time, traces);
+    const { statistics } = store.getScopedReads(principal.services);
+    const { result, ...freshness } = await statistics.baselines(query.consistency, time, traces);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    return { ...answer, operations: answer.operations.map(withQuantiles) };
+    return { ...result, operations: result.operations.map(withQuantiles) };
   });
 }
 

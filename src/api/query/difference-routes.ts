@@ -36,7 +36,7 @@ export async function differenceRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.compareTraces, async ({ query, nowMs, principal }, reply) => {
-    const reads = store.readsFor(principal.services);
+    const reads = store.getScopedReads(principal.services);
     const { freshness, ...body } = await findDifferences(reads, query, nowMs, query.consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     return body;
@@ -128,13 +128,13 @@ const conjoin = (conditions: readonly SpanCondition[]): SpanCondition | null =>
 
 /** Returns a condition for the slowest calls of each operation that the query covers. */
 async function buildSlowCondition(
-  statistics: Pick<TraceReads['statistics'], 'usual'>,
+  statistics: Pick<TraceReads['statistics'], 'baselines'>,
   traces: TraceCondition,
   { fromNs, toNs }: RequestedRange,
   consistency: Consistency | null,
 ): Promise<SpanCondition> {
   const time = { fromMs: Number(fromNs / nsPerMs), toMs: Number(toNs / nsPerMs) };
-  return buildSlowCallCondition((await statistics.usual(consistency, time, traces)).answer.operations);
+  return buildSlowCallCondition((await statistics.baselines(consistency, time, traces)).result.operations);
 }
 
 /**

@@ -48,14 +48,14 @@ export async function eventRoutes(
   };
 
   serve(routes.followEvents, async ({ query, principal, request }, reply) => {
-    const { events } = store.readsFor(principal.services);
+    const { events } = store.getScopedReads(principal.services);
     const { errors: onlyErrors, service, timeout: timeoutMs } = query;
     const filter = { services: service === null ? null : new Set(service), onlyErrors };
     const subscriber = createSubscriber(events, reply);
     if (wantsEventStream(request) || isUpgrade(request.raw)) {
       const read = async (after: LogIndex): Promise<LogPage> => {
         const { events: messages, upTo } = await events.read(after, filter);
-        return { messages, upTo, isBehind: events.now - upTo > catchUpThresholdEntries };
+        return { messages, upTo, isBehind: events.appliedIndex - upTo > catchUpThresholdEntries };
       };
       return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.eventEveryMs });
     }
@@ -63,20 +63,24 @@ export async function eventRoutes(
     if (isStopping()) void reply.headers(connectionCloseHeader);
     void reply
       .type(eventBatchContentType)
-      .header('link', `<${buildNextPath(events.idOf(upTo), request.query)}>; rel="next"`);
+      .header('link', `<${buildNextPath(events.formatId(upTo), request.query)}>; rel="next"`);
     return reply.send(`[${batch.map(({ json }) => json).join(',\n')}]`);
   });
 
   serve(routes.tailTraces, async ({ query, request }, reply) => {
-    const { events, searches } = store.readsFor(request.principal.services);
+    const { events, searches } = store.getScopedReads(request.principal.services);
     const tail = searches.tail(query.q);
     const subscriber = createSubscriber(events, reply);
     const read = async (after: LogIndex): Promise<LogPage> => {
-      if (events.now === after) return { messages: [], upTo: after };
-      const { traces, skipped, isCut, upTo } = await tail.next(after);
-      const hasUpdate = traces.length > 0 || skipped > 0 || isCut;
-      const json = JSON.stringify({ traces: traces.map(toFoundTrace), skipped, ...(isCut ? { truncated: true } : {}) });
-      return { messages: hasUpdate ? [{ id: events.idOf(upTo), json }] : [], upTo };
+      if (events.appliedIndex === after) return { messages: [], upTo: after };
+      const { traces, skipped, isTruncated, upTo } = await tail.next(after);
+      const hasUpdate = traces.length > 0 || skipped > 0 || isTruncated;
+      const json = JSON.stringify({
+        traces: traces.map(toFoundTrace),
+        skipped,
+        ...(isTruncated ? { truncated: true } : {}),
+      });
+      return { messages: hasUpdate ? [{ id: events.formatId(upTo), json }] : [], upTo };
     };
     return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.tailEveryMs });
   });

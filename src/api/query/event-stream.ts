@@ -80,9 +80,9 @@ export const getEventCursor = ({ headers, query }: FastifyRequest): string | str
 /** Returns the log index after which the request starts. */
 export function resolveStartIndex(events: Events, request: FastifyRequest): LogIndex {
   const after = getEventCursor(request);
-  if (after === undefined || after === '') return events.now;
-  if (after === '0') return events.oldest;
-  if (typeof after === 'string') return events.placeOf(after);
+  if (after === undefined || after === '') return events.appliedIndex;
+  if (after === '0') return events.baseIndex;
+  if (typeof after === 'string') return events.resolveId(after);
   throw badRequest('after must be given once: give the id of the last event that you have');
 }
 
@@ -98,7 +98,7 @@ export function streamUpdates(
 ): FastifyReply | Promise<void> {
   const { events, after, isClosed } = subscriber;
   if (!isUpgrade(reply.request.raw))
-    return sendEventStream(reply, formatServerSentEvents(events.idOf(after), followLog(subscriber, read, pacing)));
+    return sendEventStream(reply, formatServerSentEvents(events.formatId(after), followLog(subscriber, read, pacing)));
   return sendOverWebSocket(reply, (isDisconnected) =>
     followLog({ ...subscriber, isClosed: () => isClosed() || isDisconnected() }, read, pacing),
   );
@@ -182,7 +182,7 @@ async function* followLog(
     const { messages, upTo, isBehind = false } = await read(position);
     const needsHeartbeat = clock.monotonicMs() - lastSentMs >= limits.eventSilenceMs;
     if (messages.length > 0 || needsHeartbeat) {
-      yield { messages, id: events.idOf(upTo) };
+      yield { messages, id: events.formatId(upTo) };
       lastSentMs = clock.monotonicMs();
     }
     if (upTo === position)
@@ -199,5 +199,5 @@ export async function waitForEntries(
   clock: ApiOptions['clock'],
   deadlineMs: number,
 ): Promise<void> {
-  await waitUntil(clock, () => isClosed() || events.now > position, { deadlineMs, pollIntervalMs });
+  await waitUntil(clock, () => isClosed() || events.appliedIndex > position, { deadlineMs, pollIntervalMs });
 }

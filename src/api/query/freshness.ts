@@ -19,13 +19,13 @@ export const buildResentSpansHeader = (spans: number): Record<string, string> =>
 
 export function buildFreshnessHeaders(
   node: NodeId,
-  { mode, consistency, applied, unsettled }: Freshness,
+  { mode, consistency, applied, undrainedMembers }: Freshness,
 ): Record<string, string> {
   return {
     'quorate-node': node,
     'quorate-mode': mode,
     'quorate-consistency': consistency,
     'quorate-applied-index': String(applied),
-    ...(unsettled.length === 0 ? {} : { 'quorate-unsettled': unsettled.join(', ') }),
+    ...(undrainedMembers.length === 0 ? {} : { 'quorate-unsettled': undrainedMembers.join(', ') }),
   };
 }

@@ -1,7 +1,7 @@
 /** Reads all pages of a trace lookup in sequence, for protocols that have no pagination. */
 import { ArchiveFileError, describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadResult, TraceReads } from '../../service/trace-store.ts';
 
 /** Explains `lacksArchive` to a user. */
 export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>
@@ -12,14 +12,14 @@ export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =
 export class FullTraceReader {
   readonly #reads: Pick<TraceReads, 'read'>;
   readonly #traceId: Uint8Array;
-  #page: TraceRead;
+  #page: TraceReadResult;
   /** Whether any page read so far reported that part of the trace has expired. */
   hasExpired: boolean;
   /** Whether the archive may contain more spans, but could not be read. */
   readonly lacksArchive: boolean;
   readonly skippedFiles: readonly FileFault[];
 
-  private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, first: TraceRead) {
+  private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, first: TraceReadResult) {
     this.#reads = reads;
     this.#traceId = traceId;
     this.#page = first;

@@ -85,7 +85,7 @@ export class Listings {
     const addresses = (await this.#readSeries(byAddress)).flatMap(({ name, to = '' }) =>
       name === service && !isIpAddress(to) ? to : [],
     );
-    await this.#searches.within(limits.searchStreamMs, null, async (options) => {
+    await this.#searches.withSearchView(limits.searchStreamMs, null, async (options) => {
       for (const address of new Set(addresses).difference(names)) {
         const spans: SpanCondition = {
           kind: 'and',
@@ -111,16 +111,16 @@ export class Listings {
     const toNs = (ms: number): bigint => BigInt(Math.max(0, Math.floor(ms))) * nsPerMs;
     const time = { fromNs: toNs(fromMs), toNs: toNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
-    const { answer } = await this.#statistics.serviceMap(null, time, { at: null, hops: 1 });
-    const { sample, summarisedFrom, more } = answer;
+    const { result } = await this.#statistics.serviceMap(null, time, { at: null, hops: 1 });
+    const { sample, summarisedFrom, more } = result;
     this.#markPartial(
       ...findPartialReasons({ summarisedFrom, ...(more && { more }), sample: { blocks: sample.spans, of: sample.of } }),
     );
-    const nodes = new Map(answer.nodes.map((node) => [node.name, node]));
+    const nodes = new Map(result.nodes.map((node) => [node.name, node]));
     // These APIs show a broker as one service, regardless of its queue names.
     const getDisplayName = (name: string): string => nodes.get(name)?.system ?? name;
     const byPair = new Map<string, Dependency>();
-    for (const { from, to, calls, errors } of answer.edges) {
+    for (const { from, to, calls, errors } of result.edges) {
       if ([from, to].some((name) => !dependencyNodeKinds.has(nodes.get(name)?.kind ?? ''))) continue;
       const [parent, child] = [getDisplayName(from), getDisplayName(to)];
       const key = JSON.stringify([parent, child]);

@@ -18,8 +18,8 @@ export async function findOrderedTraces(
 ): Promise<OrderedTraces & Freshness> {
   const criteria = { traces, time, limit };
   const rangeMs = { fromMs: Number(time.fromNs / nsPerMs), toMs: Number(time.toNs / nsPerMs) + 1 };
-  const durations = order === 'oldest' ? null : (await statistics.usual(consistency, rangeMs, traces)).answer.all;
-  return searches.within(limits.searchStreamMs, consistency, (options) => {
+  const durations = order === 'oldest' ? null : (await statistics.baselines(consistency, rangeMs, traces)).result.all;
+  return searches.withSearchView(limits.searchStreamMs, consistency, (options) => {
     // These searches scan sub-ranges, but the visitor must match spans against the full range.
     const fullRangeOptions: typeof options =
       visit === undefined ? options : { ...options, visit: (id, spans, rankNs) => visit(id, spans, rankNs, time) };

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
-import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
+import type { TraceStream, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjson, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
@@ -34,11 +34,11 @@ export async function searchRoutes(
     const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
     const formatTrace: TraceFormatter = (summary) => ({ ...toRankedTrace(summary), ...details.take(summary.traceId) });
     const search = { ...baseRequest, ...details.searchOptions, ...(query.archive && includeArchive(order, reply)) };
-    const reads = store.readsFor(request.principal.services);
+    const reads = store.getScopedReads(request.principal.services);
     const { searches } = reads;
     if (order !== 'newest') {
-      const { traces, isCut, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
-      const end = toPageEnd({ next: null, searchedToNs: null, isCut, hasExpired: false }, search);
+      const { traces, isCut: isTruncated, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
+      const end = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired: false }, search);
       void reply.headers(buildFreshnessHeaders(store.id, freshness));
       const bodies = traces.map(formatTrace);
       if (!isStreaming) return { traces: bodies, ...end };
@@ -48,7 +48,7 @@ export async function searchRoutes(
       const workMs = Math.max(search.workMs, limits.searchStreamMs);
       const page = await searches.stream({ ...search, workMs }, consistency);
       void reply.headers(buildFreshnessHeaders(store.id, page)).type(ndjson);
-      return sendLines(reply, page.found, search, formatTrace);
+      return sendLines(reply, page.results, search, formatTrace);
     }
     const { traces, end, ...freshness } = await searches.page(search, consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
@@ -57,7 +57,7 @@ export async function searchRoutes(
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal }) => {
     const { time } = resolveSearchScope(query, nowMs);
-    return store.readsFor(principal.services).searches.reach(time);
+    return store.getScopedReads(principal.services).searches.reach(time);
   });
 }
 
@@ -76,19 +76,21 @@ type TraceFormatter = (summary: RankedSummary) => RankedTrace;
 
 function sendLines(
   reply: FastifyReply,
-  results: FoundTraces,
+  results: TraceStream,
   search: SearchRequest,
   formatTrace: TraceFormatter,
 ): FastifyReply {
   const cancel = (): void =>
-    void results.return({ next: null, searchedToNs: null, isCut: true, hasExpired: false }).catch(() => undefined);
+    void results
+      .return({ next: null, searchedToNs: null, isTruncated: true, hasExpired: false })
+      .catch(() => undefined);
   if (search.archive === undefined) onDisconnect(reply, cancel);
   else search.archive.addEventListener('abort', cancel);
   return sendStream(reply, formatLines(results, search, formatTrace));
 }
 
 async function* formatLines(
-  results: FoundTraces,
+  results: TraceStream,
   search: SearchRequest,
   formatTrace: TraceFormatter,
 ): AsyncGenerator<string, void, void> {
@@ -126,13 +128,13 @@ export function toFoundTrace({
 }
 
 function toPageEnd(
-  { next, searchedToNs, isCut, hasExpired, skippedFiles = [] }: SearchPageEnd,
+  { next, searchedToNs, isTruncated, hasExpired, skippedFiles = [] }: SearchPageEnd,
   { query: { patternBytes } }: SearchRequest,
 ): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
   return {
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     next,
-    truncated: isCut,
+    truncated: isTruncated,
     ...(hasExpired ? { expired: true } : {}),
     ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
     ...(patternBytes === undefined ? {} : { patternBytes }),

@@ -29,7 +29,7 @@ import type { SpanCondition, TraceCondition } from '../../query/language/query.t
 import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
-import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
+import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { computeSampleAccuracy } from './sample-accuracy.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
@@ -42,24 +42,24 @@ export async function findGroups(
   query: QueryParameters<typeof routes.maxGroupSpans>,
   nowMs: number,
   consistency: Consistency | null,
-): Promise<StatisticsRead<GroupsResponse>> {
+): Promise<AggregationResult<GroupsResponse>> {
   const key = parseGroupKey(query.by);
   const parsed = query.q;
   const durationCondition = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
   const traces = durationCondition === null ? parsed.traces : narrowQuery(parsed.traces, durationCondition);
   const steps = resolveSteps(query, resolveRange(query, nowMs, parsed.lastMs));
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };
-  const { answer, ...freshness } = hasOnlySpanConditions(traces)
+  const { result, ...freshness } = hasOnlySpanConditions(traces)
     ? await reads.statistics.groups(consistency, groupRequest, traces)
     : await groupSampledTraces(reads, groupRequest, traces, consistency);
-  const { groups, others, without, ...rest } = answer;
+  const { groups, others, without, ...rest } = result;
   const toGroup = (series: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
     query: condition === null ? null : formatGroupQuery(traces, condition),
     ...withQuantiles(series),
   });
   const values = groups.map(({ value }) => value);
   return {
-    answer: {
+    result: {
       fromMs: steps.fromMs,
       stepMs: steps.stepMs,
       groups: groups.map(({ value, ...series }) => ({ value, ...toGroup(series, buildGroupCondition(key, value)) })),
@@ -80,28 +80,32 @@ async function groupSampledTraces(
   groupRequest: GroupRequest,
   traces: TraceCondition,
   consistency: Consistency | null,
-): Promise<StatisticsRead<SpanGroupsResult>> {
+): Promise<AggregationResult<SpanGroupsResult>> {
   const { steps } = groupRequest;
-  const { found, isAll, ...freshness } = await searches.within(limits.sampleMs, consistency, async (options) => {
-    const sums = new GroupAggregator(groupRequest);
-    const spans = new TraceSpanFeeder(traces, steps.time, sums);
+  const { found, isAll, ...freshness } = await searches.withSearchView(
+    limits.sampleMs,
+    consistency,
+    async (options) => {
+      const sums = new GroupAggregator(groupRequest);
+      const spans = new TraceSpanFeeder(traces, steps.time, sums);
 
-    const sample = await sampleTraces(
-      { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
-      options,
-    );
-    return { found: sums.result(1), isAll: sample.isAll };
-  });
+      const sample = await sampleTraces(
+        { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
+        options,
+      );
+      return { found: sums.result(1), isAll: sample.isAll };
+    },
+  );
   const { hasMore, ...groups } = found;
   const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
-  if (isAll) return { answer: { ...groups, counted: 'all', ...rest }, ...freshness };
+  if (isAll) return { result: { ...groups, counted: 'all', ...rest }, ...freshness };
   // Ignoring the trace-level conditions gives an upper bound.
-  const { answer } = await statistics.histogram(consistency, steps, {
+  const { result } = await statistics.histogram(consistency, steps, {
     kind: 'some',
     spans: getPrimarySpanCondition(traces),
   });
   const totals = [...groups.groups, groups.others, groups.without].map((group) => sumCounts(group?.calls ?? []));
-  return { answer: { ...groups, counted: computeSampleAccuracy(sumCounts(totals), answer), ...rest }, ...freshness };
+  return { result: { ...groups, counted: computeSampleAccuracy(sumCounts(totals), result), ...rest }, ...freshness };
 }
 
 const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStatistics, 'query'> => ({

@@ -16,7 +16,7 @@ import {
 import { sumCounts } from '../../query/counts.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import type { StatisticsRead } from '../../service/consistency.ts';
+import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjson, sendPartialResults } from '../http/streaming.ts';
 import { computeSampleAccuracy } from './sample-accuracy.ts';
@@ -34,20 +34,20 @@ export async function statisticsRoutes(
   const serve = createRouter(server, clock);
   const send = async (
     reply: FastifyReply,
-    { answer, ...freshness }: StatisticsRead<object>,
+    { result, ...freshness }: AggregationResult<object>,
     formatElement: ElementFormatter = (element) => element,
   ): Promise<FastifyReply> => {
-    const json = await executor.run(serializeJson(answer, formatElement));
+    const json = await executor.run(serializeJson(result, formatElement));
     return reply.headers(buildFreshnessHeaders(store.id, freshness)).type('application/json').send(json);
   };
 
   const serveStatistics = <Declared extends Route>(
     route: Declared,
-    read: (statistics: TraceReads['statistics'], input: RouteInput<Declared>) => Promise<StatisticsRead<object>>,
+    read: (statistics: TraceReads['statistics'], input: RouteInput<Declared>) => Promise<AggregationResult<object>>,
     formatElement?: ElementFormatter,
   ): void =>
     serve(route, async (input, reply) =>
-      send(reply, await read(store.readsFor(input.principal.services).statistics, input), formatElement),
+      send(reply, await read(store.getScopedReads(input.principal.services).statistics, input), formatElement),
     );
 
   const formatSeries = (series: unknown): object => withQuantiles(series as CallSeries);
@@ -84,13 +84,13 @@ export async function statisticsRoutes(
     return statistics.conditions(query.consistency, toRangeMs(resolveRange(query, nowMs)), query.text ?? '', limit);
   });
   serveStatistics(routes.getServiceMap, (statistics, { query, nowMs }) => {
-    if (!query.addresses) return statistics.joinedCalls(query.consistency, resolveRange(query, nowMs));
+    if (!query.addresses) return statistics.findUnaddressedCalls(query.consistency, resolveRange(query, nowMs));
     const neighborhood = { at: query.at, hops: query.hops };
     return statistics.serviceMap(query.consistency, resolveRange(query, nowMs), neighborhood);
   });
 
   serve(routes.maxGroupSpans, async ({ query, nowMs, principal }, reply) => {
-    const reads = store.readsFor(principal.services);
+    const reads = store.getScopedReads(principal.services);
     return send(reply, await findGroups(reads, query, nowMs, query.consistency));
   });
 
@@ -98,13 +98,13 @@ export async function statisticsRoutes(
     const { traces, lastMs } = query.q;
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const consistency = query.consistency;
-    const { searches, statistics } = store.readsFor(principal.services);
+    const { searches, statistics } = store.getScopedReads(principal.services);
     if (hasOnlySpanConditions(traces)) {
       if (headers.accept?.includes(ndjson) !== true)
         return send(reply, await statistics.histogram(consistency, steps, traces));
       return sendPartialResults(
         reply,
-        async (onPartial) => (await statistics.histogram(consistency, steps, traces, onPartial)).answer,
+        async (onPartial) => (await statistics.histogram(consistency, steps, traces, onPartial)).result,
       );
     }
     const {
@@ -117,7 +117,7 @@ export async function statisticsRoutes(
     const { fromMs, stepMs } = effectiveSteps;
     if (sample.isAll) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
     // Ignoring the trace-level conditions gives an upper bound.
-    const { answer: upperBound } = await statistics.histogram(consistency, steps, {
+    const { result: upperBound } = await statistics.histogram(consistency, steps, {
       kind: 'some',
       spans: getPrimarySpanCondition(traces),
     });

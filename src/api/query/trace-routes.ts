@@ -7,7 +7,7 @@ import type { FastifyInstance } from 'fastify';
 import { formatSkippedHeader } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
-import type { PageEnd } from '../../service/lookup.ts';
+import type { PageCursor } from '../../service/lookup.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
@@ -31,7 +31,7 @@ export async function traceRoutes(
     const { consistency: requestedConsistency, after, asOf: upTo } = query;
     const startMs = clock.monotonicMs();
     const result = await store
-      .readsFor(request.principal.services)
+      .getScopedReads(request.principal.services)
       .read(Buffer.from(traceId, 'hex'), requestedConsistency, { after, upTo });
     durations.add(clock.monotonicMs() - startMs);
     const { trace, next, expired, lacksArchive, skippedFiles = [], consistency, release } = result;
@@ -70,7 +70,7 @@ export async function traceRoutes(
  * Formats a page cursor: `42`, or `ORIGIN-42` for a block that is not in the Raft log yet. On a gateway, ORIGIN encodes
  * a position in each cell.
  */
-const formatPageCursor = ({ origin, index }: PageEnd): string =>
+const formatPageCursor = ({ origin, index }: PageCursor): string =>
   origin === null ? String(index) : `${origin}-${index}`;
 
 /** JSON is the default. A client gets protobuf if its Accept header lists it, and does not list JSON first. */

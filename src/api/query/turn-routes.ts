@@ -40,7 +40,7 @@ export async function turnRoutes(server: FastifyInstance, { store, clock, json, 
     const baseRequest = { ...resolveSearchScope(query, nowMs), after: null, workMs: limits.searchWorkMs };
     // `limit` has no effect on this route, but an invalid value is rejected as in a search.
     void bindParameters(routes.searchTraces.query, { ...request.query }, nowMs).limit;
-    const reads = store.readsFor(principal.services);
+    const reads = store.getScopedReads(principal.services);
     // Fetch one extra trace to determine whether there is a next page.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
     const {

@@ -18,11 +18,11 @@ export interface UnpagedSearchResult extends Freshness {
 
 /** See `SearchOptions` for `visit`. Rejects with `unavailable` if the search times out without finding any trace. */
 export async function searchUnpaged(
-  searches: Pick<TraceReads['searches'], 'within'>,
+  searches: Pick<TraceReads['searches'], 'withSearchView'>,
   { limit, ...criteria }: Omit<SearchRequest, 'after'>,
   visit: NonNullable<SearchOptions['visit']>,
 ): Promise<UnpagedSearchResult> {
-  const result = await searches.within(limits.searchStreamMs, null, async (view) => {
+  const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => {
     const request = { ...criteria, limit: Math.min(limit, limits.searchResultsMax), after: null };
     const results = search(request, { ...view, visit });
     const traces: RankedSummary[] = [];

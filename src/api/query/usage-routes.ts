@@ -24,7 +24,7 @@ export async function usageRoutes(
     const calls = toCallSelection(traces);
     if (calls === null) throw badRequest('usage is counted span by span: leave out braces and conditions about traces');
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
-    const { searches } = store.readsFor(principal.services);
+    const { searches } = store.getScopedReads(principal.services);
     const request = {
       calls,
       steps,

@@ -125,7 +125,7 @@ async function startNats(
 
 function watchChanges(
   { clock, logger, meters }: ApiOptions,
-  { changes, told: notifier }: TraceStore,
+  { changes, changePublisher: notifier }: TraceStore,
   webhook: Webhook | null,
 ): { readonly close: () => Promise<void> } {
   const alerts = new ChangeAlerts({ changes, notifier, clock, logger, meters, webhook });

@@ -64,8 +64,10 @@ export async function metricRoutes(
     const found =
       metric.word === 'compare'
         ? await store
-            .readsFor(request.principal.services)
-            .searches.within(limits.searchStreamMs, null, (means) => compareSpans(spans, metric, gridOf(false), means))
+            .getScopedReads(request.principal.services)
+            .searches.withSearchView(limits.searchStreamMs, null, (means) =>
+              compareSpans(spans, metric, gridOf(false), means),
+            )
         : await calculated(count, { spans, metric }, gridOf);
     return {
       series: found.series.map(bodyOf),

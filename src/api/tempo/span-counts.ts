@@ -54,7 +54,7 @@ export const countingOn = (reads: Pick<NodeReads, 'searches' | 'statistics'>): C
     // A span is only once in a whole trace.
     if (condition === null) return found;
     const time = timeOf(gridOf(found.isByMinute));
-    const { repeated } = await reads.searches.within(limits.searchStreamMs, null, async (means) => ({
+    const { repeated } = await reads.searches.withSearchView(limits.searchStreamMs, null, async (means) => ({
       repeated: await countResentSpans({ condition, time }, means),
     }));
     return { ...found, repeated };
@@ -69,15 +69,19 @@ const countingOnce =
     const { usesRollups } = aggregator;
     const grid = gridOf(false);
     const countSpans = (bytesMax: number) =>
-      searches.within(limits.searchStreamMs, null, async (means): Promise<{ readonly found: Measured | null }> => ({
-        found: bytesIn(timeOf(grid), means) > bytesMax ? null : await measureSpans(spans, metric, grid, means),
-      }));
+      searches.withSearchView(
+        limits.searchStreamMs,
+        null,
+        async (means): Promise<{ readonly found: Measured | null }> => ({
+          found: bytesIn(timeOf(grid), means) > bytesMax ? null : await measureSpans(spans, metric, grid, means),
+        }),
+      );
     const exact = await countSpans(usesRollups ? limits.countedBytesMax : Infinity);
     if (exact.found !== null)
       return { ...exact, ...exact.found, isByMinute: false, wholeFromNs: exact.found.searchedToNs };
     const condition = grid.stepNs < nsPerMinute ? spanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
-      const { sampled, ...freshness } = await searches.within(limits.sampleMs, null, (means) =>
+      const { sampled, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (means) =>
         sampleMetric(condition, metric, grid, means),
       );
       if (sampled === null) throw noneInTime();

@@ -64,8 +64,8 @@ export async function tagRoutes(
     if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope}: it must be one of ${scopes.join(', ')}`);
     const time = timeIn(query, clock.nowMs());
     const limit = listLimit(query);
-    const { searches } = store.readsFor(principal.services);
-    return searches.within(limits.sampleMs, null, async (means) => {
+    const { searches } = store.getScopedReads(principal.services);
+    return searches.withSearchView(limits.sampleMs, null, async (means) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
         ? await tagNames(conditionIn(query), time, means, (reason) => markPartial(reply, reason))
@@ -88,8 +88,8 @@ export async function tagRoutes(
       limit: listLimit(query),
       onPartial: (reason: string) => markPartial(reply, reason),
     };
-    const { searches } = store.readsFor(principal.services);
-    return searches.within(limits.sampleMs, null, async (means) => {
+    const { searches } = store.getScopedReads(principal.services);
+    return searches.withSearchView(limits.sampleMs, null, async (means) => {
       let values: readonly Scalar[] = [];
       for (const field of fields) if (values.length === 0) values = await tagValues({ ...wanted, field }, means);
       return { values };

@@ -36,7 +36,7 @@ export async function tempoRoutes(server: FastifyInstance, options: ApiOptions):
   await server.register(metricRoutes, {
     ...own,
     isGateway: false,
-    countingFor: ({ principal }) => countingOn(options.store.readsFor(principal.services)),
+    countingFor: ({ principal }) => countingOn(options.store.getScopedReads(principal.services)),
   });
 }
 
@@ -67,8 +67,8 @@ export async function tempoTraceRoutes(
       limit: tracesIn(query),
       spansMax: spansIn(query),
     };
-    const { searches } = store.readsFor(principal.services);
-    const found = await searches.within(limits.searchStreamMs, null, (means) => findTraces(search, means));
+    const { searches } = store.getScopedReads(principal.services);
+    const found = await searches.withSearchView(limits.searchStreamMs, null, (means) => findTraces(search, means));
     if (found.searchedToNs !== null && found.traces.length === 0) throw noneInTime();
     void reply.headers(buildFreshnessHeaders(store.id, found));
     return {

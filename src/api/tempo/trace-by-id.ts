@@ -6,8 +6,8 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
-import type { PageEnd } from '../../service/lookup.ts';
-import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
+import type { PageCursor } from '../../service/lookup.ts';
+import type { TraceReadResult, TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
@@ -30,7 +30,7 @@ export async function traceByIdRoutes(
     // A trace is shown whole, whatever part of it the range covers.
     askedTimeIn(query, clock.nowMs());
     const id = parseTraceId(params.traceId);
-    const found = await wholeTrace(store.readsFor(principal.services), Buffer.from(id, 'hex'));
+    const found = await wholeTrace(store.getScopedReads(principal.services), Buffer.from(id, 'hex'));
     onDisconnect(reply, found.last.release);
     void reply.headers(buildFreshnessHeaders(store.id, found.last));
     const { trace, missing } = found;
@@ -62,13 +62,13 @@ async function wholeTrace(
 ): Promise<{
   readonly trace: Uint8Array;
   readonly missing: Missing | null;
-  readonly last: TraceRead;
+  readonly last: TraceReadResult;
 }> {
   const pages: Uint8Array[] = [];
   let bytes = 0;
   let hasExpired = false;
   let archiveGap: string | null = null;
-  let after: PageEnd | null = null;
+  let after: PageCursor | null = null;
   for (;;) {
     const page = await reads.read(traceId, null, { after });
     if (page.trace !== null) pages.push(page.trace);

@@ -4,7 +4,7 @@ import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import { asIndex } from '../../raft/types.ts';
-import type { PageEnd } from '../../service/lookup.ts';
+import type { PageCursor } from '../../service/lookup.ts';
 import {
   getRepeatedParameter,
   getRawParameter,
@@ -385,7 +385,7 @@ export const readRoutes = {
 /**
  * A cursor is the last block of the previous page: `42`, or `ORIGIN-42` for a block that is not in the Raft log yet.
  */
-function parseTraceCursor(value: unknown): PageEnd | null {
+function parseTraceCursor(value: unknown): PageCursor | null {
   if (value === undefined) return null;
   const [, origin = null, digits] =
     (typeof value === 'string' && /^(?:([\w-]{16,})-)?([1-9]\d{0,15})$/.exec(value)) || [];

@@ -62,7 +62,7 @@ export async function parseSearch(query: RawParameters, nowMs: number, listings:
 
 /** In Zipkin a trace is as old as its first root, or as its earliest span if it has none. */
 export function findTraces(
-  searches: Pick<TraceReads['searches'], 'within'>,
+  searches: Pick<TraceReads['searches'], 'withSearchView'>,
   search: ZipkinSearch,
 ): Promise<UnpagedSearchResult> {
   const { fromNs, toNs } = search.time;

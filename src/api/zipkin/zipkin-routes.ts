@@ -38,7 +38,7 @@ export async function zipkinRoutes(
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
   const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
-    new Listings(store.readsFor(services), clock, reply);
+    new Listings(store.getScopedReads(services), clock, reply);
   /** Lower case, sorted, each once, without ''. */
   const names = (all: readonly string[]): string[] =>
     [...new Set(all.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
@@ -83,7 +83,7 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/trace/:traceId', read, async ({ params, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
-    const trace = await FullTraceReader.openComplete(store.readsFor(principal.services), traceId, null);
+    const trace = await FullTraceReader.openComplete(store.getScopedReads(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
     return sendJsonStream(reply, writingTrace(trace), () => trace.release());
   });
@@ -92,11 +92,11 @@ export async function zipkinRoutes(
     const ids = getRequiredParameter(query, 'traceIds').split(',').map(parseTraceId);
     if (ids.length < 2) throw badRequest('traceIds has one id: ask for /api/v2/trace/TRACE_ID');
     if (new Set(ids).size < ids.length) throw badRequest('traceIds has an id twice: give it once');
-    return send(reply, openTraces(store.readsFor(principal.services), ids, null));
+    return send(reply, openTraces(store.getScopedReads(principal.services), ids, null));
   });
 
   server.get<CompatibilityRequest>('/api/v2/traces', read, async ({ query, principal }, reply) => {
-    const reads = store.readsFor(principal.services);
+    const reads = store.getScopedReads(principal.services);
     const search = await parseSearch(query, clock.nowMs(), new Listings(reads, clock, reply));
     const found = await findTraces(reads.searches, search);
     setSearchHeaders(reply, store.id, found);

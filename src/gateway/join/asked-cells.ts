@@ -134,7 +134,7 @@ export class AskedCells {
       applied: asIndex(0),
       mode: this.#modes.has('ap') ? 'ap' : 'cp',
       consistency: this.#consistencies.has('stale') ? 'stale' : 'linearizable',
-      unsettled: [...this.#unsettled],
+      undrainedMembers: [...this.#unsettled],
     };
   }
 

@@ -21,8 +21,8 @@ export async function joinedMetricRoutes(
     const metrics = metricsIn(question);
     return async ({ spans, metric }, gridOf) => {
       if (spanCondition(spans, metric) === null) {
-        const { searches } = options.store.readsFor(principal.services);
-        const found = await searches.within(limits.searchStreamMs, null, (means) =>
+        const { searches } = options.store.getScopedReads(principal.services);
+        const found = await searches.withSearchView(limits.searchStreamMs, null, (means) =>
           measureSpans(spans, metric, gridOf(false), means),
         );
         return { ...found, isByMinute: false, wholeFromNs: found.searchedToNs };

@@ -11,8 +11,8 @@ import { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { Consistency } from '../../service/consistency.ts';
-import { createLargeLookupSemaphore, type PageEnd } from '../../service/lookup.ts';
-import type { ReadOptions, TraceRead, TraceReads } from '../../service/trace-store.ts';
+import { createLargeLookupSemaphore, type PageCursor } from '../../service/lookup.ts';
+import type { ReadOptions, TraceReadResult, TraceReads } from '../../service/trace-store.ts';
 import { type AskedCell, AskedCells } from './asked-cells.ts';
 import { JoinedSearches, type JoinedSearchOptions } from './joined-searches.ts';
 import { joinedStatistics } from './joined-statistics.ts';
@@ -51,7 +51,11 @@ export class JoinedReads implements TraceReads {
   }
 
   /** A page has the next page of each cell that has more. */
-  async read(traceId: Uint8Array, asked: Consistency | null, { after = null }: ReadOptions = {}): Promise<TraceRead> {
+  async read(
+    traceId: Uint8Array,
+    asked: Consistency | null,
+    { after = null }: ReadOptions = {},
+  ): Promise<TraceReadResult> {
     const cells = new AskedCells({ ...this.#options, cells: this.#options.holders }, asked);
     const release = (): void => cells.release();
     try {
@@ -74,12 +78,12 @@ export class JoinedReads implements TraceReads {
 }
 
 /** The places stand where a node names its own log, and the number is that of the page. */
-const pageEnd = (next: Places, page: number): PageEnd => ({
+const pageEnd = (next: Places, page: number): PageCursor => ({
   origin: Buffer.from(JSON.stringify([...next])).toString('base64url'),
   index: asIndex(page),
 });
 
-function placesIn(after: PageEnd | null): Places | null {
+function placesIn(after: PageCursor | null): Places | null {
   if (after === null) return null;
   try {
     return new Map(JSON.parse(Buffer.from(after.origin ?? '', 'base64url').toString()) as [string, string][]);

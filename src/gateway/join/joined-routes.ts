@@ -27,7 +27,7 @@ export async function joinedRoutes(server: FastifyInstance, options: JoinedRoute
   const store: QueryService = {
     id: asNodeId('gateway'),
     ready: true,
-    readsFor: (services) => new JoinedReads(options, services),
+    getScopedReads: (services) => new JoinedReads(options, services),
     changes: joinedChanges(options),
   };
   server.addHook('onSend', compressResponse);

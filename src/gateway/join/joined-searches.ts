@@ -29,18 +29,18 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import { matchesOnPartialTrace } from '../../service/partial-match.ts';
+import { isMonotoneCondition } from '../../service/partial-match.ts';
 import {
   type Continuation,
-  continuationOf,
-  countOverTime,
-  type FoundTraces,
-  marking,
-  noPage,
-  resumed,
-  type SampledOverTime,
+  decodePageToken,
+  sampleHistogram,
+  type TraceStream,
+  markArchived,
+  createInvalidTokenError,
+  prependResult,
+  type SampledHistogram,
   type SearchRequest,
-  tokenOf,
+  encodePageToken,
 } from '../../service/searches.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, type CellAnswer, type Parameters, timeText } from './asked-cells.ts';
@@ -105,7 +105,7 @@ export class JoinedSearches implements NodeSearches {
   async stream(request: SearchRequest, asked: Consistency | null): ReturnType<NodeSearches['stream']> {
     const cells = new AskedCells(this.#options, asked);
     const found = this.#search(request, cells);
-    return { found: resumed(await found.next(), found), ...cells.freshness };
+    return { results: prependResult(await found.next(), found), ...cells.freshness };
   }
 
   async reach({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveScanEstimate> {
@@ -131,15 +131,15 @@ export class JoinedSearches implements NodeSearches {
   }
 
   differences(compared: TraceComparisonRequest, asked: Consistency | null): Promise<TraceComparison & Freshness> {
-    return this.within(limits.sampleMs, asked, (options) => compareTraces(compared, options));
+    return this.withSearchView(limits.sampleMs, asked, (options) => compareTraces(compared, options));
   }
 
-  histogram(query: TraceCondition, steps: TimeSteps, asked: Consistency | null): Promise<SampledOverTime & Freshness> {
-    return this.within(limits.sampleMs, asked, (options) => countOverTime(query, steps, options));
+  histogram(query: TraceCondition, steps: TimeSteps, asked: Consistency | null): Promise<SampledHistogram & Freshness> {
+    return this.withSearchView(limits.sampleMs, asked, (options) => sampleHistogram(query, steps, options));
   }
 
   usage(wanted: UsageRequest, asked: Consistency | null): Promise<AgentUsage & Freshness> {
-    return joinUsage(wanted, asked, { options: this.#options, within: this.within.bind(this) });
+    return joinUsage(wanted, asked, { options: this.#options, within: this.withSearchView.bind(this) });
   }
 
   /** Some traces of a time, each whole. */
@@ -149,12 +149,12 @@ export class JoinedSearches implements NodeSearches {
     maxTraces: number,
     visit: (spans: readonly SpanSlice[]) => Iterable<void>,
   ): Promise<TraceSample> {
-    return this.within(limits.sampleMs, asked, (options) =>
+    return this.withSearchView(limits.sampleMs, asked, (options) =>
       sampleTraces({ traces: { kind: 'some', spans: everySpan }, time, maxTraces, visit }, options),
     );
   }
 
-  async within<Result extends object>(
+  async withSearchView<Result extends object>(
     workMs: number,
     asked: Consistency | null,
     look: (options: SearchOptions) => Promise<Result>,
@@ -180,7 +180,7 @@ export class JoinedSearches implements NodeSearches {
     }
   }
 
-  async *#search(request: SearchRequest, cells: AskedCells): FoundTraces {
+  async *#search(request: SearchRequest, cells: AskedCells): TraceStream {
     const { clock, turns } = this.#options;
     const after = placeIn(request);
     const findings: Findings = {
@@ -195,15 +195,15 @@ export class JoinedSearches implements NodeSearches {
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
         {
-          ...this.#optionsFor(cells, request.workMs, findings, matchesOnPartialTrace(request.query.traces)),
+          ...this.#optionsFor(cells, request.workMs, findings, isMonotoneCondition(request.query.traces)),
           ...(request.visit === undefined ? {} : { visit: request.visit }),
         },
       );
-      const { next, ...pageEnd } = yield* marking(results, findings.archived ?? new Set());
+      const { next, ...pageEnd } = yield* markArchived(results, findings.archived ?? new Set());
       const skippedFiles = [...findings.skippedFiles.values()];
       const end = { ...pageEnd, ...(skippedFiles.length > 0 && { skippedFiles }) };
       if (next === null) return { ...end, next, hasExpired: findings.hasExpired };
-      const token = tokenOf(request.query, { upTo: asIndex(0), time, position: next });
+      const token = encodePageToken(request.query, { upTo: asIndex(0), time, position: next });
       return { ...end, next: textOf(token, findings.snapshot), hasExpired: false };
     } finally {
       cells.release();
@@ -329,9 +329,9 @@ function placeIn({ query, after }: SearchRequest): (Continuation & { readonly sn
   if (after === null) return null;
   const [token, ...entries] = listIn(after);
   const snapshot = new Map(entries as [string, LogIndex][]);
-  const place = typeof token === 'string' ? continuationOf({ query, after: token }) : null;
+  const place = typeof token === 'string' ? decodePageToken({ query, after: token }) : null;
   const isSound = [...snapshot].every(([cell, index]) => typeof cell === 'string' && Number.isSafeInteger(index));
-  if (place === null || !isSound) throw noPage();
+  if (place === null || !isSound) throw createInvalidTokenError();
   return { ...place, snapshot };
 }
 

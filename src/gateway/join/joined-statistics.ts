@@ -32,7 +32,7 @@ import {
 } from '../../query/scan/time-steps.ts';
 import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
-import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
+import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, markOf, type Parameters } from './asked-cells.ts';
@@ -51,7 +51,7 @@ export function joinedStatistics(
   const read = <Answer extends object>(
     asked: Consistency | null,
     look: (cells: AskedCells) => Promise<Answer>,
-  ): Promise<StatisticsRead<Answer>> =>
+  ): Promise<AggregationResult<Answer>> =>
     AskedCells.during(options, asked, async (cells) => ({ answer: await look(cells), ...cells.freshness }));
   const statistics: NodeStatistics = {
     callRates: (asked, steps, grouping) => read(asked, (cells) => ratesOf(cells, steps, grouping)),
@@ -61,7 +61,7 @@ export function joinedStatistics(
         const { series, fromMs: _from, stepMs: _step, counted: _counted, ...rest } = rates;
         return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
       }),
-    usual: (asked, time, query) =>
+    baselines: (asked, time, query) =>
       read(asked, async (cells) => {
         const { fromMs, toMs } = time;
         const q = formatQuery({ traces: query, lastMs: null });
@@ -93,7 +93,7 @@ export function joinedStatistics(
         const wanted = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
         return mergeGroups(await inSteps<SpanGroupsResult>(cells, '/api/v1/groups', steps, wanted), limit);
       }),
-    joinedCalls: (asked, time) => read(asked, (cells) => joinedCalls(cells, asked, time)),
+    findUnaddressedCalls: (asked, time) => read(asked, (cells) => joinedCalls(cells, asked, time)),
     serviceMap: (asked, time, around) => {
       const mark = markOf(options.client);
       const names: Pick<CalleeResolver, 'getCached' | 'resolve'> = {

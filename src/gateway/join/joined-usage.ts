@@ -22,7 +22,7 @@ const concurrentTraces = 16;
 export async function joinUsage(
   wanted: UsageRequest,
   consistency: Consistency | null,
-  { options, within }: { readonly options: AskOptions; readonly within: TraceReads['searches']['within'] },
+  { options, within }: { readonly options: AskOptions; readonly within: TraceReads['searches']['withSearchView'] },
 ): Promise<AgentUsage & Freshness> {
   const { calls, steps, by } = wanted;
   const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };

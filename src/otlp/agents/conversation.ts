@@ -186,7 +186,7 @@ export class Conversation {
     // time.
     const isSameThread =
       commonCount > 0 || (thread !== undefined && commonPrefixLength(thread.hashes.slice(1), hashes.slice(1)) > 0);
-    const updated = { keys: [...hashes, ...output.map(hashMessage)], sent: hashes.length };
+    const updated = { hashes: [...hashes, ...output.map(hashMessage)], inputCount: hashes.length };
     this.#threads.set(
       threadKey,
       [updated, ...threads.filter((other) => other !== thread || !isSameThread)].slice(0, maxThreads),

@@ -5,7 +5,7 @@
 import { formatChange } from '../../common/format-change.ts';
 import type { DetectedChange } from '../../common/api-types.ts';
 import type { Entry } from '../../raft/types.ts';
-import type { BlockEvent, EventName, VisibleEventFilter } from '../block-event.ts';
+import type { BlockEvent, EventIdentity, VisibleEventFilter } from '../block-event.ts';
 
 export const noticeOf = (change: DetectedChange): Uint8Array => Buffer.from(JSON.stringify(change));
 
@@ -16,7 +16,7 @@ export const changeIn = ({ payload }: Pick<Entry, 'payload'>): DetectedChange =>
 export function changeEvent(
   change: DetectedChange,
   { visibility, onlyErrors }: VisibleEventFilter,
-  { id, source }: EventName,
+  { id, source }: EventIdentity,
 ): BlockEvent | null {
   if (!visibility.allowsService(change.service) || (onlyErrors && change.kind !== 'failed')) return null;
   const event = {

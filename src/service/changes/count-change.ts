@@ -45,8 +45,8 @@ async function countSpans(
   ): Promise<{ readonly spans: number; readonly counted: CountAccuracy }> => {
     let sum = 0;
     for (let { toNs } = time; ;) {
-      const { answer } = await statistics.histogram(null, createStepsWithin({ ...time, toNs }, minuteMs), spans);
-      const { counts, counted, fromMs, searchedTo } = answer;
+      const { result } = await statistics.histogram(null, createStepsWithin({ ...time, toNs }, minuteMs), spans);
+      const { counts, counted, fromMs, searchedTo } = result;
       const left = searchedTo === null ? 0 : Math.ceil((Number(BigInt(searchedTo) / 1_000_000n) - fromMs) / minuteMs);
       const isStuck = left >= counts.length;
       sum += sumCounts(isStuck ? counts : counts.slice(Math.max(0, left)));

@@ -29,7 +29,7 @@ import { type Watched, type WatchedLog, Watcher } from './watcher.ts';
 
 export interface ChangesOptions {
   readonly parts: NodeContext;
-  readonly events: Pick<Events, 'now' | 'nowMs' | 'placeBefore'>;
+  readonly events: Pick<Events, 'appliedIndex' | 'logTimeMs' | 'findIndexBefore'>;
   readonly pace: QueryThrottle;
   /** What counts for a client that may see these services. */
   readonly countersFor: (visibility: Visibility) => Counters & { readonly searches: Pick<Searches, 'page'> };
@@ -67,20 +67,20 @@ export class Changes {
     this.#boards = parts.shown.keeping(() => new BoundedCache<string, Board>(boardsMax));
     this.#log = {
       get now() {
-        return events.now;
+        return events.appliedIndex;
       },
       get nowMs() {
-        return events.nowMs;
+        return events.logTimeMs;
       },
       get erasedTo() {
         return parts.shown.erasedTo;
       },
-      placeBefore: (timeMs) => events.placeBefore(timeMs),
+      placeBefore: (timeMs) => events.findIndexBefore(timeMs),
       entriesAfter: async (place) => {
-        const { now } = events;
-        if (now <= place) return [];
+        const { appliedIndex } = events;
+        if (appliedIndex <= place) return [];
         const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-        return parts.shown.readRange(asIndex(place + 1), now, limits.appendBytesMax, deadlineMs);
+        return parts.shown.readRange(asIndex(place + 1), appliedIndex, limits.appendBytesMax, deadlineMs);
       },
     };
     this.#watcher = new Watcher({ clock, codec, pace, logger: parts.logger, log: this.#log });

@@ -9,7 +9,7 @@ import type { DetectedChange } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
-import { allEvents, type BlockEvent } from '../block-event.ts';
+import { unfiltered, type BlockEvent } from '../block-event.ts';
 import type { Events } from '../events.ts';
 import { changeEvent, noticeOf } from './change-event.ts';
 import { isSameChange } from './same-change.ts';
@@ -52,7 +52,7 @@ export class ToldChanges {
       // Another leader has put something else there.
       if (entry.term !== term) return;
       told.push(change);
-      const event = changeEvent(change, allEvents, { id: this.#events.idOf(index), source: this.#events.source });
+      const event = changeEvent(change, unfiltered, { id: this.#events.formatId(index), source: this.#events.source });
       if (event !== null) yield event;
     }
   }

@@ -1,9 +1,10 @@
 /**
- * Deletes traces for ever. Any node takes the order. It puts `erase` entries into the log through the leader, one for each part of the traces,
- * and the last one hides them all on every node that applies it.
+ * Permanently deletes traces. Any node accepts the request, splits the trace IDs into parts, and proposes one tombstone
+ * entry (kind `erase`) per part through the leader. The last part hides all the traces on every node that applies it.
  *
- * Each entry names the newest one before it, and the leader appends no other. So the parts of two deletions never mix, and a part is in the
- * log once, even if an answer was lost and the node sends the part again.
+ * The entries form a hash chain: each names its predecessor, and the leader rejects an entry that does not extend the
+ * chain. The parts of two deletions therefore never interleave, and a part is appended only once, even if it is resent
+ * after a lost response.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { toError, QuorateError } from '../../common/errors.ts';
@@ -28,19 +29,19 @@ import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';
 
 export type { SearchBarrier };
 
-export interface DeletionOrder {
-  /** 16 bytes each, distinct, in any order. */
+export interface DeletionCommand {
+  /** Distinct 16-byte IDs, concatenated in any order. */
   readonly traceIds: Uint8Array;
-  /** All spans of these traces, as they were counted. */
+  /** The total number of spans in these traces when they were counted. */
   readonly spans: number;
-  /** Why, as the operator names it. */
+  /** The operator's reference for the reason. */
   readonly ticket: string | null;
   readonly by: string | null;
 }
 
 export interface Deletion {
   readonly deletion: number;
-  /** Its last `erase` entry, with which it took effect. */
+  /** The index of its last tombstone entry, at which it took effect. */
   readonly index: LogIndex;
   readonly traces: number;
   readonly spans: number;
@@ -49,24 +50,26 @@ export interface Deletion {
   readonly atMs: number;
 }
 
-export interface DeletionOnNode {
+export interface NodeDeletionStatus {
   readonly id: NodeId;
-  /** `clean`: no file of the node has the traces any more. `away`: the node is not connected, and still has them. */
+  /**
+   * `clean`: the traces have been purged from the node's files. `away`: the node is disconnected and still has them.
+   */
   readonly state: 'clean' | 'cleaning' | 'away';
-  /** When it became clean, by its wall clock; null: that is not known. */
+  /** When the purge finished, by the node's wall clock. Null if unknown. */
   readonly sinceMs: number | null;
 }
 
-type Draft = Omit<TombstoneRecord, 'previous' | 'deletion'>;
+type UnlinkedRecord = Omit<TombstoneRecord, 'previous' | 'deletion'>;
 
 const pollIntervalMs = 20;
 const busy: EraseResult = { outcome: 'busy' };
 
 export class Deletions {
   readonly #node: RaftNode;
-  /** One deletion at a time: another one would only have to begin again. */
-  #last: Promise<unknown> = Promise.resolve();
-  #listed: { readonly parts: readonly TombstonePart[]; readonly deletions: readonly Deletion[] } = {
+  /** Serializes deletions, because a concurrent one would only have to restart. */
+  #queueTail: Promise<unknown> = Promise.resolve();
+  #listCache: { readonly parts: readonly TombstonePart[]; readonly deletions: readonly Deletion[] } = {
     parts: [],
     deletions: [],
   };
@@ -76,91 +79,98 @@ export class Deletions {
     const { link } = node.parts;
     link.answer({
       'erase-traces': ({ requestId, payload }, from) =>
-        link.send(from.node, { kind: 'traces-erased', requestId, result: this.#eraseHere(payload) }),
+        link.send(from.node, { kind: 'traces-erased', requestId, result: this.#proposeAsLeader(payload) }),
     });
   }
 
   /**
-   * Resolves with the number of the deletion once this node and all that are connected hide the traces, or some seconds later. Rejects with `conflict`, or with
-   * `unavailable`: then the sentence says whether the traces may be deleted.
+   * Resolves with the deletion's number once this node and all connected nodes hide the traces, or after a timeout of
+   * some seconds. Rejects with `conflict`, or with `unavailable` and a message that states whether the traces may have
+   * been deleted.
    */
-  erase(order: DeletionOrder): Promise<number> {
-    const deleted = this.#last.then(() => this.#erase(order));
-    this.#last = deleted.catch(() => undefined);
+  deleteTraces(command: DeletionCommand): Promise<number> {
+    const deleted = this.#queueTail.then(() => this.#deleteTraces(command));
+    this.#queueTail = deleted.catch(() => undefined);
     return deleted;
   }
 
-  async #erase(order: DeletionOrder): Promise<number> {
-    // An older leader cannot read the order.
+  async #deleteTraces(command: DeletionCommand): Promise<number> {
+    // An older leader cannot decode the request.
     if (this.#node.requireGroup().replica.status.formatLevel < formatLevelOfDeletion)
       throw new QuorateError(
         'conflict',
         'to delete traces, every member needs Quorate 0.6 or newer: upgrade them first. `quorate cluster status` shows their versions',
       );
-    if (order.traceIds.length === 0 || order.traceIds.length % traceIdBytes !== 0)
+    if (command.traceIds.length === 0 || command.traceIds.length % traceIdBytes !== 0)
       throw new QuorateError('bad-request', 'a deletion needs the ids of traces, with 16 bytes each');
     const atMs = Math.max(0, Math.round(this.#node.parts.platform.clock.nowMs()));
     for (;;) {
-      const last = await this.#appendAll(partsOf(order, atMs), await this.#whenClosed());
-      // Otherwise another deletion came first. Nothing of this one has an effect, so it begins again.
+      const last = await this.#appendAll(splitIntoParts(command, atMs), await this.#awaitIdle());
+      // Another deletion came first. An incomplete deletion has no effect, so it is safe to restart.
       if (last === null) continue;
-      await this.#whenHidden(last);
+      await this.#awaitPropagation(last);
       return last.deletion;
     }
   }
 
   /** Resolves with the last part, or with null if another deletion came first. */
-  async #appendAll(drafts: Iterable<Draft>, newest: TombstonePart | null): Promise<TombstonePart | null> {
+  async #appendAll(records: Iterable<UnlinkedRecord>, newest: TombstonePart | null): Promise<TombstonePart | null> {
     const deletion = (newest?.deletion ?? 0) + 1;
     let last = newest;
-    for (const draft of drafts) {
-      last = await this.#append({ ...draft, deletion, previous: nameOf(last) });
+    for (const record of records) {
+      last = await this.#append({ ...record, deletion, previous: toChainLink(last) });
       if (last === null) return null;
     }
     return last;
   }
 
-  /** The newest part in the log, once no other deletion is under way. One that does not go on was given up. */
-  async #whenClosed(): Promise<TombstonePart | null> {
+  /**
+   * Waits until no other deletion is in progress, and returns the newest part. A deletion that stalls is treated as
+   * abandoned.
+   */
+  async #awaitIdle(): Promise<TombstonePart | null> {
     const { clock } = this.#node.parts.platform;
-    let newest = (await this.#parts()).at(-1);
+    let newest = (await this.#readCommittedParts()).at(-1);
     let deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     while (newest?.isLast === false && clock.monotonicMs() < deadlineMs) {
       await new Sleeper(clock).sleep(pollIntervalMs);
-      const now = (await this.#parts()).at(-1);
-      if (now !== newest) deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
-      newest = now;
+      const current = (await this.#readCommittedParts()).at(-1);
+      if (current !== newest) deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
+      newest = current;
     }
     return newest ?? null;
   }
 
-  /** All `erase` entries that were committed when this was called. */
-  async #parts(): Promise<readonly TombstonePart[]> {
+  /** Returns all tombstone entries that were committed before this call. */
+  async #readCommittedParts(): Promise<readonly TombstonePart[]> {
     const { replica, facts } = this.#node.requireGroup();
     await replica.linearize();
     const { erased } = facts.current;
     return erased === undefined ? [] : this.#node.parts.eraseJournal.loadUpTo(erased);
   }
 
-  /** Resolves with the part once it is in the log and applied here, or with null if another part took its place. */
+  /**
+   * Resolves with the part once it is committed and applied locally, or with null if another part extended the chain
+   * first.
+   */
   async #append(record: TombstoneRecord): Promise<TombstonePart | null> {
     const { clock } = this.#node.parts.platform;
     const payload = encodeTombstoneRecord(record);
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (;;) {
       const result = await this.#node.requireGroup().requests.ask<EraseResult>({
-        here: () => this.#eraseHere(payload),
+        here: () => this.#proposeAsLeader(payload),
         message: (requestId) => ({ kind: 'erase-traces', requestId, payload }),
         channel: 'bulk',
         noLeader: busy,
         noAnswer: busy,
       });
       if (result.outcome === 'refused') throw new QuorateError(result.code, result.sentence);
-      // Whatever the answer was: only the log says whether the part is there.
-      const parts = await this.#parts().catch((error: unknown) => toError(error));
+      // Regardless of the response, only the log determines whether the part was appended.
+      const parts = await this.#readCommittedParts().catch((error: unknown) => toError(error));
       if (!(parts instanceof Error)) {
         const next = parts.find(({ previous }) => previous.index === record.previous.index);
-        if (next !== undefined) return next.deletion === record.deletion && isSame(next, record) ? next : null;
+        if (next !== undefined) return next.deletion === record.deletion && isSameRecord(next, record) ? next : null;
       }
       if (clock.monotonicMs() >= deadlineMs)
         throw new QuorateError(
@@ -171,24 +181,24 @@ export class Deletions {
     }
   }
 
-  /** Appends a part, if this node leads. */
-  #eraseHere(payload: Uint8Array): EraseResult {
+  /** Proposes a part, or returns `busy` if this node is not the leader. */
+  #proposeAsLeader(payload: Uint8Array): EraseResult {
     const { group, parts } = this.#node;
     if (group?.replica.status.role !== 'leader') return busy;
     const { deletion, traceIds, isLast, ticket } = decodeTombstoneRecord(payload);
-    const [holds, before] = [this.#holds(group), isLast ? this.#partsBefore(group, deletion) : []];
-    if (holds === null || before === null) return busy;
-    // A trace of an earlier part may be held since then.
-    const held = heldIn([...before, traceIds], holds);
-    if (held.length > 0) return { outcome: 'refused', code: 'conflict', sentence: heldText(held) };
+    const [holds, earlierParts] = [this.#getHolds(group), isLast ? this.#getEarlierParts(group, deletion) : []];
+    if (holds === null || earlierParts === null) return busy;
+    // A hold may have been placed on a trace of an earlier part in the meantime.
+    const held = findHolds([...earlierParts, traceIds], holds);
+    if (held.length > 0) return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(held) };
     const result = group.replica.control.proposeErase(payload);
     if (result !== 'appended') return busy;
     parts.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
     return { outcome: 'begun' };
   }
 
-  /** The traces in the earlier parts of a deletion; null: this node still reads them. */
-  #partsBefore({ facts }: LogGroup, deletion: number): readonly Uint8Array[] | null {
+  /** Returns the trace IDs of the earlier parts of a deletion, or null while this node is still loading them. */
+  #getEarlierParts({ facts }: LogGroup, deletion: number): readonly Uint8Array[] | null {
     const { eraseJournal } = this.#node.parts;
     const { erased } = facts.current;
     if (erased !== undefined && !eraseJournal.has(erased)) {
@@ -198,8 +208,11 @@ export class Deletions {
     return eraseJournal.entries.filter((part) => part.deletion === deletion).map(({ traceIds }) => traceIds);
   }
 
-  /** What is held by now; null: this node still reads the list. `proposeErase` waits until a change of it is applied. */
-  #holds(group: LogGroup): readonly Hold[] | null {
+  /**
+   * Returns the current holds, or null while this node is still loading them. `proposeErase` waits for pending changes
+   * to them.
+   */
+  #getHolds(group: LogGroup): readonly Hold[] | null {
     const { journal, log } = this.#node.parts;
     const archive = getArchiveState(group.facts.current, log.clusterId);
     if (archive === null) return [];
@@ -208,24 +221,24 @@ export class Deletions {
     return null;
   }
 
-  /** Waits for the nodes that are connected: from then on, not even their stale reads show the traces, also after a restart. */
-  async #whenHidden({ index, deletion }: TombstonePart): Promise<void> {
+  /** Waits for the connected nodes, after which even their stale reads omit the traces, including after a restart. */
+  async #awaitPropagation({ index, deletion }: TombstonePart): Promise<void> {
     const { clock } = this.#node.parts.platform;
-    // A node that has just died counts as connected for a while.
+    // A node that has just crashed counts as connected for a while.
     const deadlineMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
-    const late = (): readonly NodeId[] => this.nodesBehind(index);
-    if (await waitUntil(clock, () => late().length === 0, { deadlineMs, pollIntervalMs })) return;
-    // The traces are deleted all the same, so this is no error for the client.
+    const getLagging = (): readonly NodeId[] => this.listLaggingNodes(index);
+    if (await waitUntil(clock, () => getLagging().length === 0, { deadlineMs, pollIntervalMs })) return;
+    // The deletion has taken effect regardless, so the client gets no error.
     this.#node.parts.logger.warn(
-      { deletion, nodes: late() },
+      { deletion, nodes: getLagging() },
       'nodes that are behind may show deleted traces in stale reads until they have caught up with the log',
     );
   }
 
-  /** Connected members that may still show the traces of the deletion that took effect with this entry. */
-  nodesBehind(index: LogIndex): readonly NodeId[] {
+  /** Returns the connected members that may still return the traces of the deletion that took effect at `index`. */
+  listLaggingNodes(index: LogIndex): readonly NodeId[] {
     const { peers, hardState, self } = this.#node.parts;
-    return this.#members(this.#node.requireGroup()).filter((member) => {
+    return this.#listMembers(this.#node.requireGroup()).filter((member) => {
       const peer = peers.get(member);
       if (member === toNodeId(self)) return (hardState.state?.commit ?? 0) < index;
       return peer?.connected === true && Math.min(peer.report?.applied ?? 0, peer.report?.committed ?? 0) < index;
@@ -237,76 +250,82 @@ export class Deletions {
     return awaitSearchBarrier(this.#node);
   }
 
-  #members({ replica }: LogGroup): readonly NodeId[] {
+  #listMembers({ replica }: LogGroup): readonly NodeId[] {
     return [...new Set(listReplicas(replica.configuration.configuration).map(toNodeId))];
   }
 
-  /** As this node knows them, the newest last. */
+  /** The completed deletions known to this node, oldest first. */
   get all(): readonly Deletion[] {
     const parts = this.#node.parts.eraseJournal.entries;
-    if (this.#listed.parts !== parts) this.#listed = { parts, deletions: deletionsOf(parts) };
-    return this.#listed.deletions;
+    if (this.#listCache.parts !== parts) this.#listCache = { parts, deletions: listCompletedDeletions(parts) };
+    return this.#listCache.deletions;
   }
 
-  /** How far each member is with a deletion. Throws `not-found` for one that this node does not know. */
-  nodesOf(deletion: number): readonly DeletionOnNode[] {
-    const index = this.all.find((one) => one.deletion === deletion)?.index;
+  /** Returns the purge progress of each member. Throws `not-found` if the deletion is unknown to this node. */
+  getNodeStatuses(deletion: number): readonly NodeDeletionStatus[] {
+    const index = this.all.find((candidate) => candidate.deletion === deletion)?.index;
     if (index === undefined) throw new QuorateError('not-found', `there is no deletion ${deletion}`);
     const group = this.#node.requireGroup();
     const { peers, self } = this.#node.parts;
-    return this.#members(group).map((id) => {
+    return this.#listMembers(group).map((id) => {
       const peer = peers.get(id);
-      const clean = id === toNodeId(self) ? group.cleaner.state : peer?.report?.clean;
-      if (clean !== undefined && clean.cleanTo >= index) return { id, state: 'clean', sinceMs: clean.sinceMs };
+      const purgeState = id === toNodeId(self) ? group.cleaner.state : peer?.report?.clean;
+      if (purgeState !== undefined && purgeState.cleanTo >= index)
+        return { id, state: 'clean', sinceMs: purgeState.sinceMs };
       return { id, state: id === toNodeId(self) || peer?.connected === true ? 'cleaning' : 'away', sinceMs: null };
     });
   }
 }
 
-const nameOf = (part: TombstonePart | null): TombstoneRecord['previous'] =>
+const toChainLink = (part: TombstonePart | null): TombstoneRecord['previous'] =>
   part === null ? { index: asIndex(0), hash: zeroHash } : { index: part.index, hash: part.hash };
 
-const isSame = (one: Draft, other: Draft): boolean =>
-  one.isLast === other.isLast &&
-  one.atMs === other.atMs &&
-  one.by === other.by &&
-  one.ticket === other.ticket &&
-  Buffer.compare(one.traceIds, other.traceIds) === 0;
+const isSameRecord = (a: UnlinkedRecord, b: UnlinkedRecord): boolean =>
+  a.isLast === b.isLast &&
+  a.atMs === b.atMs &&
+  a.by === b.by &&
+  a.ticket === b.ticket &&
+  Buffer.compare(a.traceIds, b.traceIds) === 0;
 
-function heldText(held: readonly Hold[]): string {
-  const some = held.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
-  const others = held.length > some.length ? `, and ${held.length - some.length} others are held` : '';
-  return `nothing was deleted: ${some.join(', ')}${others}. Use \`quorate trace release\` first, or leave them out`;
+function formatHeldMessage(held: readonly Hold[]): string {
+  const examples = held.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
+  const suffix = held.length > examples.length ? `, and ${held.length - examples.length} others are held` : '';
+  return `nothing was deleted: ${examples.join(', ')}${suffix}. Use \`quorate trace release\` first, or leave them out`;
 }
 
-/** Each part is sorted when its turn comes: a million ids at once would delay heartbeats. */
-function* partsOf({ traceIds, spans, ticket, by }: DeletionOrder, atMs: number): Generator<Draft, void, void> {
+/** Sorts each part lazily, because sorting a million IDs at once would delay heartbeats. */
+function* splitIntoParts(
+  { traceIds, spans, ticket, by }: DeletionCommand,
+  atMs: number,
+): Generator<UnlinkedRecord, void, void> {
   const partBytes = limits.erasedTracesMax * traceIdBytes;
-  for (let at = 0; at < traceIds.length; at += partBytes) {
-    const isLast = at + partBytes >= traceIds.length;
-    yield { traceIds: sortedIds(traceIds.subarray(at, at + partBytes)), isLast, ticket, by, spans, atMs };
+  for (let offset = 0; offset < traceIds.length; offset += partBytes) {
+    const isLast = offset + partBytes >= traceIds.length;
+    yield { traceIds: sortTraceIds(traceIds.subarray(offset, offset + partBytes)), isLast, ticket, by, spans, atMs };
   }
 }
 
-/** The holds of traces in these parts. */
-function heldIn(parts: readonly Uint8Array[], holds: readonly Hold[]): readonly Hold[] {
+/** Returns the holds that cover traces in these parts. */
+function findHolds(parts: readonly Uint8Array[], holds: readonly Hold[]): readonly Hold[] {
   if (holds.length === 0) return [];
   const held = toTraceSet(Buffer.from(holds.map(({ traceId }) => traceId).join(''), 'hex'));
-  const met = new Set<string>();
+  const heldIds = new Set<string>();
   for (const traceIds of parts)
-    for (let at = 0; at < traceIds.length; at += traceIdBytes)
-      if (held.has(traceIds, at)) met.add(Buffer.from(traceIds.subarray(at, at + traceIdBytes)).toString('hex'));
-  return holds.filter(({ traceId }) => met.has(traceId));
+    for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
+      if (held.has(traceIds, offset))
+        heldIds.add(Buffer.from(traceIds.subarray(offset, offset + traceIdBytes)).toString('hex'));
+  return holds.filter(({ traceId }) => heldIds.has(traceId));
 }
 
-function sortedIds(traceIds: Uint8Array): Uint8Array {
+function sortTraceIds(traceIds: Uint8Array): Uint8Array {
   const ids: Uint8Array[] = [];
-  for (let at = 0; at < traceIds.length; at += traceIdBytes) ids.push(traceIds.subarray(at, at + traceIdBytes));
-  return Buffer.concat(ids.toSorted((one, other) => Buffer.compare(one, other)));
+  for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
+    ids.push(traceIds.subarray(offset, offset + traceIdBytes));
+  return Buffer.concat(ids.toSorted((a, b) => Buffer.compare(a, b)));
 }
 
-/** Those that took effect: a deletion without its last part was given up. */
-function deletionsOf(parts: readonly TombstonePart[]): Deletion[] {
+/** Omits abandoned deletions, which lack their last part. */
+function listCompletedDeletions(parts: readonly TombstonePart[]): Deletion[] {
   const traces = new Map<number, number>();
   const deletions: Deletion[] = [];
   for (const { deletion, traceIds, isLast, index, spans, ticket, by, atMs } of parts) {

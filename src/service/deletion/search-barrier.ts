@@ -1,6 +1,7 @@
 /**
- * Waits until a search on this node sees every span that the cluster acknowledged before the call. In mode cp, a read index is enough.
- * In mode ap, and for a while afterward, each node can have acknowledged spans in its own log alone (docs/protocol.md, rules H).
+ * Waits until a search on this node sees every span that the cluster acknowledged before the call. In mode cp, a read
+ * index is enough. In mode ap, and for a while afterward, each node can have acknowledged spans that are only in its
+ * local log (docs/protocol.md, rules H).
  */
 import { QuorateError } from '../../common/errors.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
@@ -14,30 +15,30 @@ export interface SearchBarrier {
   /** True if no leader confirmed that this node's log is current. Only possible in mode ap. */
   readonly isStale: boolean;
   /** Members that may have acknowledged spans that are not in the Raft log. */
-  readonly uncopied: readonly NodeId[];
+  readonly undrainedMembers: readonly NodeId[];
 }
 
-const pollMs = 20;
+const pollIntervalMs = 20;
 
 /** In mode cp, rejects like a linearizable read. */
 export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier> {
   const group = node.requireGroup();
   const { clock } = node.parts.platform;
   const isCurrent = await catchUp(group);
-  if (group.localWrites.modeEpoch === 0) return { isStale: !isCurrent, uncopied: [] };
+  if (group.localWrites.modeEpoch === 0) return { isStale: !isCurrent, undrainedMembers: [] };
 
   const voters = group.replica.configuration.configuration.voters.map(toNodeId);
   let pending = voters.map((id) => ({ id, hasDrained: watchDrain(node, group, id) }));
-  const isOver = (): boolean => {
+  const isDone = (): boolean => {
     pending = pending.filter(({ hasDrained }) => !hasDrained());
     const canDrain = ({ id }: { readonly id: NodeId }): boolean =>
       id === toNodeId(node.parts.self) || node.parts.peers.get(id)?.connected === true;
     return !isCurrent || !pending.some(canDrain);
   };
-  await waitUntil(clock, isOver, { deadlineMs: clock.monotonicMs() + limits.readDeadlineMs, pollIntervalMs: pollMs });
-  // What the members have copied is committed, but this node may not have applied it yet.
+  await waitUntil(clock, isDone, { deadlineMs: clock.monotonicMs() + limits.readDeadlineMs, pollIntervalMs });
+  // The blocks that the members have replicated are committed, but this node may not have applied them yet.
   const isStale = !isCurrent || !(await catchUp(group));
-  return { isStale, uncopied: pending.map(({ id }) => id) };
+  return { isStale, undrainedMembers: pending.map(({ id }) => id) };
 }
 
 /** Applies all committed entries. Returns false if that is impossible in mode ap, where reads need no leader. */
@@ -51,7 +52,7 @@ async function catchUp({ replica, localWrites }: LogGroup): Promise<boolean> {
   }
 }
 
-/** Returns a predicate to poll: whether the member has copied all spans that it acknowledged before this call. */
+/** Returns a predicate to poll: whether the member has replicated all spans that it acknowledged before this call. */
 function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean {
   const { peers, self, platform } = node.parts;
   const { localWrites } = group;
@@ -67,11 +68,14 @@ function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean 
     if (report === null || report === lastReport) return false;
     const createdAfterMs = previousReportMs;
     [lastReport, previousReportMs] = [report, elapsedMs()];
-    // The first report may have been in flight at the start. A node reports epoch 0 until it has opened its own log.
+    // The first report may have been in flight at the start. A node reports epoch 0 until it has opened its local log.
     return createdAfterMs !== null && report.modeEpoch > 0 && isOnlyRecent(report.uncopied, createdAfterMs);
   };
 }
 
-/** A busy node always has some uncopied spans, so it is enough that all are younger than `ageMs`. An age of 0 means unknown. */
-const isOnlyRecent = (uncopied: Uncopied, ageMs: number): boolean =>
-  uncopied.blocks === 0 || (uncopied.ageMs > 0 && uncopied.ageMs < ageMs);
+/**
+ * A busy node always has some unreplicated spans, so it is enough that all are younger than `ageMs`. An age of 0 means
+ * unknown.
+ */
+const isOnlyRecent = (backlog: Uncopied, ageMs: number): boolean =>
+  backlog.blocks === 0 || (backlog.ageMs > 0 && backlog.ageMs < ageMs);

@@ -1,6 +1,6 @@
 /**
- * Finds all traces that a deletion is about: those that match a query, up to the log entry at which the search began, and in the
- * archive. It goes page by page, so a million traces need no more memory than a few thousand.
+ * Finds all traces that match the query of a deletion, in the archive and in the log up to the entry at which the
+ * search started. The search is paginated, so a million traces need no more memory than a few thousand.
  */
 import { type FileFault, deduplicateFaults } from '../../common/archive-faults.ts';
 import { limits } from '../../common/limits.ts';
@@ -9,51 +9,58 @@ import { MatchingSpanCollector } from '../../query/search/matching-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches, SearchRequest } from '../searches.ts';
 
-export interface ToDelete {
+export interface DeletionCriteria {
   readonly query: Query;
-  /** A trace counts if a span that matches started in this time. It is deleted whole. */
+  /** A trace is selected if a matching span started in this range. The entire trace is then deleted. */
   readonly time: TimeRangeNs;
 }
 
-/** Some of the traces. */
-export interface TracesToDelete {
+/** One page of matching traces. */
+export interface DeletionCandidates {
   /** 32 hex digits each. */
   readonly traceIds: readonly string[];
   readonly spans: number;
-  /** Those that the query is about. */
+  /** The number of spans that match the query. */
   readonly matching: number;
-  /** All traces that are newer than this have been found; null: all traces. */
+  /** All matching traces newer than this have been found. Null if the search is complete. */
   readonly searchedToNs: bigint | null;
 }
 
-/** What the search could not examine, up to and including this part. */
+/** What the search could not examine, up to and including this page. */
 export interface SkippedData {
   readonly skippedFiles: readonly FileFault[];
-  /** Whether a part of the time range has expired. Only the last part can tell. */
+  /** Whether part of the time range has expired. Known only on the last page. */
   readonly hasExpired: boolean;
 }
 
-/** Traces that are found before the search lets others have their turn. */
-const pageTraces = 2_000;
+/** After each page, the search releases its permit so that other searches can run. */
+const tracesPerPage = 2_000;
 
-/** `signal` ends the search. Rejects as `Searches.page` does. */
-export async function* tracesToDelete(
+/** `signal` aborts the search. Rejects like `Searches.page`. */
+export async function* findTracesToDelete(
   searches: Pick<Searches, 'page' | 'reach'>,
-  { query, time }: ToDelete,
+  { query, time }: DeletionCriteria,
   signal: AbortSignal,
-): AsyncGenerator<TracesToDelete & SkippedData, void, void> {
+): AsyncGenerator<DeletionCandidates & SkippedData, void, void> {
   const needsArchive = async (): Promise<boolean> => (await searches.reach(time)).files > 0;
-  let isArchived = await needsArchive();
+  let includesArchive = await needsArchive();
   let after: string | null = null;
   let skippedFiles: readonly FileFault[] = [];
   for (;;) {
     signal.throwIfAborted();
     const matching = new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
-    const page: SearchRequest = { query, time, limit: pageTraces, after, visit: matching.visit, ...worksFor(null) };
-    const { traces, end } = await searches.page(isArchived ? { ...page, ...worksFor(signal) } : page, null);
-    if (!isArchived && (await needsArchive())) {
-      // Traces may have left the log before this page came to them.
-      isArchived = true;
+    const page: SearchRequest = {
+      query,
+      time,
+      limit: tracesPerPage,
+      after,
+      visit: matching.visit,
+      ...getSearchBudget(null),
+    };
+    const { traces, end } = await searches.page(includesArchive ? { ...page, ...getSearchBudget(signal) } : page, null);
+    if (!includesArchive && (await needsArchive())) {
+      // Traces may have expired from the log before this page reached them, so repeat it with the archive.
+      includesArchive = true;
       continue;
     }
     skippedFiles = deduplicateFaults([...skippedFiles, ...(end.skippedFiles ?? [])]);
@@ -70,6 +77,6 @@ export async function* tracesToDelete(
   }
 }
 
-/** `archive`: null if only the log is searched. */
-const worksFor = (archive: AbortSignal | null): Pick<SearchRequest, 'archive' | 'workMs'> =>
+/** `archive` is null if only the log is searched. */
+const getSearchBudget = (archive: AbortSignal | null): Pick<SearchRequest, 'archive' | 'workMs'> =>
   archive === null ? { workMs: limits.searchStreamMs } : { archive, workMs: limits.archiveSearchMs / 2 };

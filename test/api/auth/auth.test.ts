@@ -43,7 +43,7 @@ test('a token is replaced without a moment at which none holds', async () => {
     ],
   ] as const) {
     writeAuthFile(path, { tokens, anonymous: ['metrics'] });
-    await node.node.reread();
+    await node.node.reloadFiles();
     expect(await statuses()).toEqual(expected);
   }
 });
@@ -55,14 +55,14 @@ test.each([
   ['none', () => rmSync(path)],
 ])('%s opens and closes nothing', async (_, spoil) => {
   spoil();
-  await node.node.reread();
+  await node.node.reloadFiles();
   expect(await statuses()).toEqual([401, 200]);
   expect(await node.metric('quorate_auth_file_refused')).toBe(1);
 });
 
 test('the right file is in force again', async () => {
   writeAuthFile(path, { tokens: [old, limited, bomber], anonymous: ['metrics'] });
-  await node.node.reread();
+  await node.node.reloadFiles();
   expect(await statuses()).toEqual([200, 401]);
   expect(await node.metric('quorate_auth_file_refused')).toBe(0);
 });

@@ -5,12 +5,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { deletionRoutes } from '../../../src/api/deletion/deletion-routes.ts';
 import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import { buildErrorBody } from '../../../src/api/http/error-responses.ts';
-import type { DeletionOrder } from '../../../src/service/deletion/deletions.ts';
+import type { DeletionCommand } from '../../../src/service/deletion/deletions.ts';
 import { errorCodes, QuorateError } from '../../../src/common/errors.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { eventually } from '../../support/quorate-client.ts';
-import type { ToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
+import type { DeletionCriteria } from '../../../src/service/deletion/traces-to-delete.ts';
 
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '00000000000000000000000000000a11'];
 const ada: Principal = { name: 'ada', services: null, quota: null };
@@ -23,7 +23,7 @@ let principal = ada;
 let server: FastifyInstance;
 let url: string;
 let asked: string[];
-let orders: DeletionOrder[];
+let orders: DeletionCommand[];
 /** Why searches ended early. */
 let ended: unknown[];
 /** What the audit would say. */
@@ -44,7 +44,7 @@ beforeEach(async () => {
     clock,
     authorizer: { authorize: (_request, role) => (principal.name === 'ada' || role === 'read' ? principal : refuse()) },
     deletionBackend: {
-      async *find({ query }: ToDelete, _client, signal) {
+      async *find({ query }: DeletionCriteria, _client, signal) {
         asked.push(formatQuery(query));
         if (asked.at(-1) === 'user.id=slow') {
           yield { traceIds: ids, spans: 2, matching: 2, searchedToNs: 1n, uncopied: [] };

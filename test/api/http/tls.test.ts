@@ -75,7 +75,7 @@ test('new files are used for new connections, and open ones go on', async () => 
   await once(open, 'secureConnect');
   const renewed = await authority.node('n1', { names: ['renewed', '127.0.0.1'] });
   writeCertificates(directory, renewed, authority.certificate);
-  await node.node.reread();
+  await node.node.reloadFiles();
   const fresh = connectTls({ port, host: '127.0.0.1' });
   await once(fresh, 'secureConnect');
   expect(fresh.getPeerX509Certificate()?.subject).toBe('CN=renewed');
@@ -91,8 +91,8 @@ test('wrong files change nothing, and are counted', async () => {
   const { certificate } = await authority.node('n1');
   const { key } = await authority.node('n1');
   writeCertificates(directory, { certificate, key }, authority.certificate);
-  await node.node.reread();
-  await node.node.reread();
+  await node.node.reloadFiles();
+  await node.node.reloadFiles();
   expect(lines.filter((line) => line.includes('tls.key is not the key of tls.crt'))).toHaveLength(1);
   expect(await node.metric(failures)).toBe(1);
   const expiry = await node.metric('quorate_tls_certificate_not_after_timestamp_seconds{use="clients"}');

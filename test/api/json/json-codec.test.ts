@@ -294,7 +294,7 @@ describe('as an answer', () => {
         release: () => (released += 1),
       }),
     };
-    const store = { id: 'n1', readsFor: () => reads };
+    const store = { id: 'n1', getScopedReads: () => reads };
     const server: FastifyInstance = Fastify({ forceCloseConnections: true });
     server.decorateRequest('principal', { getter: () => ({ name: 'anybody', services: null, quota: null }) });
     await server.register(traceRoutes, {

@@ -51,9 +51,9 @@ function reading(messages: readonly Message[], config: object = {}) {
     },
   } as unknown as JetStreamManager;
   const events = {
-    placeIn: (id: string) => (id.startsWith(own) ? asIndex(Number(id.split('-')[1])) : null),
+    parseId: (id: string) => (id.startsWith(own) ? asIndex(Number(id.split('-')[1])) : null),
     ancestors: async () => new Map([[before, asIndex(50)]]),
-    placeBefore: async (timeMs: number) => {
+    findIndexBefore: async (timeMs: number) => {
       asked.push(timeMs);
       return asIndex(beginning);
     },

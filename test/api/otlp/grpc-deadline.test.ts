@@ -22,7 +22,7 @@ const unused = (): never => undefined as never;
 beforeAll(async () => {
   const meters = new Meters();
   // A store that never comes to an end with what it has taken.
-  const store = { refusal: null, write: () => new Promise<never>(() => undefined) };
+  const store = { admissionError: null, write: () => new Promise<never>(() => undefined) };
   const json = { decode: () => Promise.reject(new Error('no JSON here')) };
   const warnings = new ClientWarnings({ clock, logger });
   intake = new Intake({ store, json, limits, meters, warnings });
@@ -30,7 +30,7 @@ beforeAll(async () => {
     authorizer: door,
     audit: new Audit({ clock, logger }),
     tls: null,
-    store: { ready: true, unconfirmed, readsFor: unused },
+    store: { ready: true, unconfirmedWriteError: unconfirmed, readsFor: unused },
     executor: unused(),
     intake,
     meters,

@@ -10,13 +10,13 @@ import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 
 const overloaded = new QuorateError('overloaded', 'behind', { limit: 'queueWaitMsMax' });
 
-function setUp({ refusal = null }: { refusal?: QuorateError | null } = {}) {
+function setUp({ refusal: admissionError = null }: { refusal?: QuorateError | null } = {}) {
   const written: Uint8Array[] = [];
   const warnings: unknown[][] = [];
   const meters = new Meters();
   const intake = new Intake({
     store: {
-      refusal,
+      admissionError,
       write: async (request) => {
         written.push(request);
         const { spanCount, rejected } = walk(request);
@@ -137,7 +137,7 @@ test('a gateway may still be sending an export after its acknowledgement, so the
   const sent: Uint8Array[] = [];
   const intake = new Intake({
     store: {
-      refusal: null,
+      admissionError: null,
       write: async (bytes) => {
         sent.push(bytes);
         return { mode: 'cp', rejectedSpans: 0, message: '' };

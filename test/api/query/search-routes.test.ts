@@ -8,7 +8,7 @@ import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
 import { searchRoutes } from '../../../src/api/query/search-routes.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
-import type { FoundTraces } from '../../../src/service/searches.ts';
+import type { TraceStream } from '../../../src/service/searches.ts';
 import type { QueryService, TraceReads } from '../../../src/service/trace-store.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
@@ -17,10 +17,10 @@ test('a search ends if its client leaves before the first trace is found', async
   onTestFinished(() => server.close());
   let hasEnded = false;
   let hasLeft: Promise<unknown> = Promise.resolve();
-  const found = (async function* (): FoundTraces {
+  const found = (async function* (): TraceStream {
     try {
       yield { traceId: '1', rankNs: 1n, startNs: 1n, durationNs: 1n, root: null, spans: 1, errors: 0, services: [] };
-      return { next: null, searchedToNs: null, isCut: false, hasExpired: false };
+      return { next: null, searchedToNs: null, isTruncated: false, hasExpired: false };
     } finally {
       hasEnded = true;
     }
@@ -40,7 +40,7 @@ test('a search ends if its client leaves before the first trace is found', async
     hasLeft = once(reply.raw, 'close');
   });
   const reads = { searches } as unknown as TraceReads;
-  const store = { id: asNodeId('n1'), ready: true, readsFor: () => reads } as unknown as QueryService;
+  const store = { id: asNodeId('n1'), ready: true, getScopedReads: () => reads } as unknown as QueryService;
   await server.register(searchRoutes, { clock, store });
   await server.listen({ host: '127.0.0.1', port: 0 });
   const { port } = server.server.address() as AddressInfo;

@@ -21,7 +21,7 @@ async function traceOf(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
       return {
         ...{ trace: Uint8Array.from(pages[at] ?? []), base: asIndex(0), expired: false, release: () => undefined },
         next: at + 1 < pages.length ? { origin: null, index: asIndex(at + 1) } : null,
-        ...{ mode: 'cp', consistency: 'linearizable', applied: asIndex(1), unsettled: [] },
+        ...{ mode: 'cp', consistency: 'linearizable', applied: asIndex(1), undrainedMembers: [] },
       };
     },
   };

@@ -88,7 +88,7 @@ export class CrashPointCluster {
 
   async delete(node: SimNode, traceIds: readonly string[]): Promise<void> {
     const order = { traceIds: Buffer.from(traceIds.join(''), 'hex'), spans: traceIds.length, ticket: null, by: null };
-    await this.#complete(storeOf(node).deletions.erase(order));
+    await this.#complete(storeOf(node).deletions.deleteTraces(order));
   }
 
   async runFor(durationMs: number): Promise<void> {

@@ -33,7 +33,7 @@ async function erase(
   ...traces: readonly number[]
 ): Promise<DeletionList> {
   const traceIds = Buffer.concat(traces.map((trace) => traceIdOf(trace)));
-  await cluster.scheduler.complete(opened.deletions.erase({ traceIds, spans: 1, ticket: 'DSR-812', by: 'ada' }));
+  await cluster.scheduler.complete(opened.deletions.deleteTraces({ traceIds, spans: 1, ticket: 'DSR-812', by: 'ada' }));
   const list = await cluster.scheduler.complete(opened.cluster.copyDeletions());
   expect(() => decodeDeletions(encodeDeletions(list).subarray(0, -1), 'the list')).toThrow('is damaged');
   return decodeDeletions(encodeDeletions(list), 'the list');
@@ -190,5 +190,5 @@ test('a backup of before the upgrade is restored without the trace, and a node t
   await cluster.until(() => node.opened.ready);
   await erase(cluster, node, 3);
   expect(await textsOf(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
-  await cluster.until(() => node.opened.deletions.nodesOf(2).every(({ state }) => state === 'clean'));
+  await cluster.until(() => node.opened.deletions.getNodeStatuses(2).every(({ state }) => state === 'clean'));
 });

@@ -76,7 +76,7 @@ class Disaster extends StoreCluster {
 
   erase({ opened }: ClusterNode, trace: number): Promise<number> {
     return this.scheduler.complete(
-      opened.deletions.erase({ traceIds: traceIdOf(trace), spans: 1, ticket: null, by: null }),
+      opened.deletions.deleteTraces({ traceIds: traceIdOf(trace), spans: 1, ticket: null, by: null }),
     );
   }
 

@@ -5,7 +5,7 @@ import { QuorateError } from '../../../src/common/errors.ts';
 import { asIndex, asNodeId, type LogIndex, type Mode } from '../../../src/raft/types.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
 import { entriesEnd, entryKey } from '../../../src/store/log/log-keys.ts';
-import type { TraceRead } from '../../../src/service/trace-store.ts';
+import type { TraceReadResult } from '../../../src/service/trace-store.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { exportOf, spansIn, traceIdOf } from '../../store/exports.ts';
 import { type ClusterNode, smallExport, StoreCluster } from '../../service/store-cluster.ts';
@@ -27,7 +27,7 @@ async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly 
   return given;
 }
 
-const read = (cluster: StoreCluster, node: ClusterNode, trace: number): Promise<TraceRead> =>
+const read = (cluster: StoreCluster, node: ClusterNode, trace: number): Promise<TraceReadResult> =>
   cluster.scheduler.complete(node.opened.read(traceIdOf(trace), null));
 
 /** The traces that a node shows, each with all its spans. */
@@ -84,7 +84,7 @@ describe('in mode ap', () => {
     const cluster = await founded('ap');
     const [n1] = cluster.nodes;
     await write(cluster, n1, [1]);
-    expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'ap', consistency: 'stale', unsettled: [] });
+    expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'ap', consistency: 'stale', undrainedMembers: [] });
     expect(await refusal(cluster.read(n1, 1, 'linearizable'))).toBe(
       'conflict: the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
     );
@@ -187,10 +187,14 @@ describe('a switch', () => {
     expect(await write(cluster, n3, [2])).toEqual(['ap']);
     await cluster.runFor(1_000);
     expect(await shown(cluster, n3, [2])).toEqual(textsOf([2]));
-    expect(await read(cluster, n1, 2)).toMatchObject({ trace: null, consistency: 'linearizable', unsettled: ['n3'] });
+    expect(await read(cluster, n1, 2)).toMatchObject({
+      trace: null,
+      consistency: 'linearizable',
+      undrainedMembers: ['n3'],
+    });
     cluster.network.heal();
     await cluster.until(() => n1.opened.cluster.mode.unsettled.length === 0);
-    expect(await read(cluster, n1, 2)).toMatchObject({ unsettled: [] });
+    expect(await read(cluster, n1, 2)).toMatchObject({ undrainedMembers: [] });
     for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2])).toEqual(textsOf([1, 2]));
   });
 

@@ -17,7 +17,7 @@ test('after a time without questions, nothing old is said while the log is read 
   const shown = new FilteredLog({ platform, entries: { read: never, readRange: never }, erased: () => null });
   const changes = new Changes({
     parts: { platform, shown, logger: silentLogger } as unknown as NodeContext,
-    events: { now: place, nowMs: 1e12, placeBefore: () => placeBefore() },
+    events: { appliedIndex: place, logTimeMs: 1e12, findIndexBefore: () => placeBefore() },
     pace: { run: async () => [] } as never,
     countersFor: () => {
       throw new Error('there is nothing to count');

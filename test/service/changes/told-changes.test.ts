@@ -17,9 +17,9 @@ const failing: DetectedChange = {
 };
 const slow: DetectedChange = { ...failing, kind: 'slow', service: 'loans' };
 
-async function tell({ told }: TraceStore, found: readonly DetectedChange[]): Promise<readonly BlockEvent[]> {
+async function tell({ changePublisher }: TraceStore, found: readonly DetectedChange[]): Promise<readonly BlockEvent[]> {
   const events: BlockEvent[] = [];
-  for await (const event of told.tell(found)) events.push(event);
+  for await (const event of changePublisher.tell(found)) events.push(event);
   return events;
 }
 
@@ -42,7 +42,7 @@ async function eventsOf(
   filter: Partial<EventFilter> = {},
   rights: Services = null,
 ): Promise<readonly BlockEvent[]> {
-  const { events } = opened.readsFor(rights);
+  const { events } = opened.getScopedReads(rights);
   return (await cluster.scheduler.complete(events.read(asIndex(0), { services: null, onlyErrors: false, ...filter })))
     .events;
 }

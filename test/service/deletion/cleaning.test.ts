@@ -19,11 +19,11 @@ function storesWith({ disk }: ClusterNode, trace: number): string[] {
 
 const deleteSecret = (cluster: StoreCluster, node: ClusterNode): Promise<number> =>
   cluster.scheduler.complete(
-    node.opened.deletions.erase({ traceIds: traceIdOf(secret), spans: 1, ticket: null, by: null }),
+    node.opened.deletions.deleteTraces({ traceIds: traceIdOf(secret), spans: 1, ticket: null, by: null }),
   );
 
 const areClean = (node: ClusterNode): boolean =>
-  node.opened.deletions.nodesOf(1).every(({ state, sinceMs }) => state === 'clean' && sinceMs !== null);
+  node.opened.deletions.getNodeStatuses(1).every(({ state, sinceMs }) => state === 'clean' && sinceMs !== null);
 
 /** Every other trace is answered whole, and nothing of the secret is left. */
 async function expectForgotten(cluster: StoreCluster, nodes: readonly ClusterNode[]): Promise<void> {
@@ -43,7 +43,7 @@ test('also of a node that was away, after the leader died, and of nodes that sta
   for (const { id } of cluster.nodes) cluster.network.cut(away.id, id);
   away.crash();
   expect(await deleteSecret(cluster, other)).toBe(1);
-  expect(other.opened.deletions.nodesOf(1)).toContainEqual({ id: away.id, state: 'away', sinceMs: null });
+  expect(other.opened.deletions.getNodeStatuses(1)).toContainEqual({ id: away.id, state: 'away', sinceMs: null });
   leader.crash();
   cluster.network.heal();
   await cluster.start(leader, away);
@@ -79,7 +79,9 @@ test('hundreds of traces are found by reading the whole index, in memory and on 
   const walks = vi.spyOn(IndexScanner.prototype, 'blocksWith');
   onTestFinished(() => walks.mockRestore());
   const traceIds = Buffer.concat([...early, ...late].map(traceIdOf));
-  await cluster.scheduler.complete(leader.opened.deletions.erase({ traceIds, spans: 800, ticket: null, by: null }));
+  await cluster.scheduler.complete(
+    leader.opened.deletions.deleteTraces({ traceIds, spans: 800, ticket: null, by: null }),
+  );
   await cluster.until(() => areClean(leader));
   expect(walks).toHaveBeenCalledTimes(3);
   for (const node of cluster.nodes)

@@ -1,11 +1,11 @@
 /** A deletion is in the log once, whoever leads, and every node knows it. */
 import { expect, test } from 'vitest';
-import type { DeletionOrder } from '../../../src/service/deletion/deletions.ts';
+import type { DeletionCommand } from '../../../src/service/deletion/deletions.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { traceIdOf } from '../../store/exports.ts';
 import { type ClusterNode, readyStage, StoreCluster, type StoreClusterOptions } from '../store-cluster.ts';
 
-const orderFor = (...traces: readonly number[]): DeletionOrder => ({
+const orderFor = (...traces: readonly number[]): DeletionCommand => ({
   traceIds: Buffer.concat(traces.map((trace) => traceIdOf(trace))),
   spans: traces.length,
   ticket: 'DSR-812',
@@ -28,8 +28,8 @@ async function started(options: Partial<StoreClusterOptions> = {}): Promise<Stor
 
 test('any node takes a deletion, and all know it', async () => {
   const { cluster, leader, followers } = await readyStage(1_000);
-  expect(await cluster.scheduler.complete(followers[0].opened.deletions.erase(orderFor(2, 1)))).toBe(1);
-  expect(await cluster.scheduler.complete(leader.opened.deletions.erase(orderFor(3)))).toBe(2);
+  expect(await cluster.scheduler.complete(followers[0].opened.deletions.deleteTraces(orderFor(2, 1)))).toBe(1);
+  expect(await cluster.scheduler.complete(leader.opened.deletions.deleteTraces(orderFor(3)))).toBe(2);
   await cluster.runFor(500);
   for (const { opened } of cluster.nodes)
     expect(opened.deletions.all).toMatchObject([
@@ -37,10 +37,10 @@ test('any node takes a deletion, and all know it', async () => {
       { deletion: 2, traces: 1 },
     ]);
   lose(cluster, followers[1]);
-  expect(await cluster.scheduler.complete(leader.opened.deletions.erase(orderFor(4)))).toBe(3);
+  expect(await cluster.scheduler.complete(leader.opened.deletions.deleteTraces(orderFor(4)))).toBe(3);
   const statesOf = (deletion: number): string[] =>
     leader.opened.deletions
-      .nodesOf(deletion)
+      .getNodeStatuses(deletion)
       .map(({ state }) => state)
       .toSorted((one, other) => one.localeCompare(other));
   await cluster.until(() => statesOf(3).join(' ') === 'away clean clean');
@@ -51,7 +51,7 @@ test('deletions that begin at the same time on all nodes all take effect, also o
   const cluster = await started();
   const many = orderFor(...Array.from({ length: limits.erasedTracesMax + 1 }, (_, trace) => trace));
   const orders = [many, orderFor(1), orderFor(2)];
-  const deleted = cluster.nodes.map(({ opened }, at) => opened.deletions.erase(orders[at] ?? many));
+  const deleted = cluster.nodes.map(({ opened }, at) => opened.deletions.deleteTraces(orders[at] ?? many));
   const numbers = await cluster.scheduler.complete(Promise.all(deleted));
   await cluster.runFor(500);
   for (const { opened } of cluster.nodes) {
@@ -63,7 +63,7 @@ test('deletions that begin at the same time on all nodes all take effect, also o
 
 test('while the leader dies, a deletion waits for the next one, and is there once', async () => {
   const { cluster, leader, followers } = await readyStage(1_000);
-  const deleted = followers[0].opened.deletions.erase(orderFor(1));
+  const deleted = followers[0].opened.deletions.deleteTraces(orderFor(1));
   lose(cluster, leader);
   expect(await cluster.scheduler.complete(deleted)).toBe(1);
   await cluster.runFor(500);
@@ -74,7 +74,7 @@ test('the list outlives the entries, on a node that starts again and on one with
   const retention = { ageMs: 6_000, bytes: null };
   const cluster = await started({ retention, tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 } });
   const [first, second, third] = cluster.nodes;
-  await cluster.scheduler.complete(first.opened.deletions.erase(orderFor(1)));
+  await cluster.scheduler.complete(first.opened.deletions.deleteTraces(orderFor(1)));
   third.crash();
   for (let trace = 10; trace < 40; trace += 1) {
     await cluster.write(first, [trace]);
@@ -84,7 +84,7 @@ test('the list outlives the entries, on a node that starts again and on one with
   await cluster.scheduler.complete(second.stop());
   await cluster.start(second, third);
   await cluster.caughtUp();
-  await cluster.scheduler.complete(second.opened.deletions.erase(orderFor(2)));
+  await cluster.scheduler.complete(second.opened.deletions.deleteTraces(orderFor(2)));
   await cluster.runFor(500);
   expect(cluster.nodes.map(numbersOf)).toEqual([
     [1, 2],
@@ -97,7 +97,7 @@ test('a node whose disk is slow answers as soon as the disk has the deletion, al
   const { cluster, followers } = await readyStage(1_000);
   const startMs = cluster.scheduler.nowMs;
   followers[0].disk.stall(startMs + 500);
-  await cluster.scheduler.complete(followers[0].opened.deletions.erase(orderFor(1)));
+  await cluster.scheduler.complete(followers[0].opened.deletions.deleteTraces(orderFor(1)));
   expect(cluster.scheduler.nowMs - startMs).toBeLessThan(2_000);
   expect(followers[0].log.filter((line) => line.startsWith('warn: nodes that are behind'))).toEqual([]);
 });
@@ -106,7 +106,7 @@ test('a node that starts again hides the traces before it has applied the deleti
   const { cluster, followers } = await readyStage(1_000);
   const [node] = followers;
   await cluster.write(node, [1, 2]);
-  await cluster.scheduler.complete(node.opened.deletions.erase(orderFor(1)));
+  await cluster.scheduler.complete(node.opened.deletions.deleteTraces(orderFor(1)));
   for (const each of cluster.nodes) lose(cluster, each);
   // The index is a cache, so the node applies its log from the beginning.
   node.disk.keyValue('index').keepOnly(() => false);
@@ -123,5 +123,7 @@ test('while a member cannot read deletions, any node refuses at once and says wh
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   for (const { opened } of cluster.nodes)
-    await expect(cluster.scheduler.complete(opened.deletions.erase(orderFor(1)))).rejects.toThrow('upgrade them first');
+    await expect(cluster.scheduler.complete(opened.deletions.deleteTraces(orderFor(1)))).rejects.toThrow(
+      'upgrade them first',
+    );
 });

@@ -20,7 +20,7 @@ test('a deletion of a held trace refuses with its ticket, hides nothing, and wor
 
   const order = { traceIds: Buffer.concat([traceIdOf(1), traceIdOf(2)]), spans: 2, ticket: null, by: 'bob' };
   const erase = (): Promise<number | string> =>
-    cluster.scheduler.complete(other.deletions.erase(order).catch((error: unknown) => toError(error).message));
+    cluster.scheduler.complete(other.deletions.deleteTraces(order).catch((error: unknown) => toError(error).message));
   expect(await erase()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);
   expect(other.deletions.all).toEqual([]);
   expect((await cluster.read(cluster.nodes[0], 2)).trace).not.toBeNull();

@@ -170,7 +170,7 @@ test('a lagging node does not acknowledge a span of a deleted trace, and rejects
   cutOff(stage, lagging);
   await erase(stage, leader);
   cluster.network.heal();
-  await cluster.until(() => lagging.opened.refusal === null);
+  await cluster.until(() => lagging.opened.admissionError === null);
   expect(lagging.opened.deletions.all).toEqual([]);
   const writes = [1, 2].map((trace) => lagging.opened.write(smallExport(trace)));
   expect(await cluster.scheduler.complete(Promise.allSettled(writes))).toMatchObject([

@@ -23,13 +23,13 @@ async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly 
 
 const erase = (cluster: StoreCluster, { opened }: ClusterNode, traces: readonly number[]): Promise<number> =>
   cluster.scheduler.complete(
-    opened.deletions.erase({ traceIds: Buffer.concat(traces.map(traceIdOf)), spans: 0, ticket: null, by: null }),
+    opened.deletions.deleteTraces({ traceIds: Buffer.concat(traces.map(traceIdOf)), spans: 0, ticket: null, by: null }),
   );
 
 /** How many spans the node counts. */
 async function counted({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<number> {
   const rates = opened.statistics.callRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
-  const { series } = (await scheduler.complete(rates)).answer;
+  const { series } = (await scheduler.complete(rates)).result;
   return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
 }
 
@@ -59,9 +59,9 @@ test('a search that began before a deletion does not go on to show the traces', 
   const [n1] = cluster.nodes;
   const query = { traces: { kind: 'some', spans: { kind: 'and', of: [] } }, lastMs: null } as const;
   const request = { query, time: { fromNs: 0n, toNs: 1_000n }, limit: 10, after: null, workMs: 1_000 };
-  const { found } = await cluster.scheduler.complete(n1.opened.searches.stream(request, null));
-  const first = await cluster.scheduler.complete(found.next());
+  const { results } = await cluster.scheduler.complete(n1.opened.searches.stream(request, null));
+  const first = await cluster.scheduler.complete(results.next());
   expect(first.done).toBe(false);
   await erase(cluster, n1, [1, 2, 3]);
-  expect(await cluster.scheduler.complete(found.next())).toMatchObject({ done: true });
+  expect(await cluster.scheduler.complete(results.next())).toMatchObject({ done: true });
 });

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { Searches, SearchRequest } from '../../../src/service/searches.ts';
-import { tracesToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
+import { findTracesToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
 
-const freshness = { applied: asIndex(9), mode: 'cp', consistency: 'linearizable', unsettled: [] } as const;
+const freshness = { applied: asIndex(9), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
 const wanted = { query: parseQuery('user.id=4711'), time: { fromNs: 0n, toNs: 9n } };
 
 /** Searches with two traces on each page. `files`: how many files of the archive are needed before each step. */
@@ -21,7 +21,7 @@ function searchesWith(traces: readonly string[], files: readonly number[] = []) 
         ...{ traceId, startNs: 1n, durationNs: 1n, root: null, spans: 3, errors: 0, services: [], rankNs: 1n },
       }));
       const next = from + 2 < traces.length ? String(from + 2) : null;
-      return { traces: found, end: { next, searchedToNs: 1n, isCut: false, hasExpired: false }, ...freshness };
+      return { traces: found, end: { next, searchedToNs: 1n, isTruncated: false, hasExpired: false }, ...freshness };
     },
   };
   return { asked, searches };
@@ -29,7 +29,7 @@ function searchesWith(traces: readonly string[], files: readonly number[] = []) 
 
 async function idsOf(searches: Pick<Searches, 'page' | 'reach'>, signal = new AbortController().signal) {
   const ids: string[] = [];
-  for await (const { traceIds } of tracesToDelete(searches, wanted, signal)) ids.push(...traceIds);
+  for await (const { traceIds } of findTracesToDelete(searches, wanted, signal)) ids.push(...traceIds);
   return ids;
 }
 

@@ -68,7 +68,7 @@ test('a node stops when a background cleanup fails to write, without waiting for
   const [follower] = followers;
   await cluster.write(leader, [1]);
   await cluster.scheduler.complete(
-    leader.opened.deletions.erase({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
+    leader.opened.deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
   );
   const { last } = leader.opened.cluster.replicaStatus ?? {};
   await cluster.until(() => follower.opened.cluster.replicaStatus?.applied === last);

@@ -33,7 +33,11 @@ export const gateway: CommandModule = {
     const log = createLogger({ id: 'gateway', level: config.logLevel });
     let running: RunningGateway | null = null;
     const hasReloadableFiles = config.auth !== null || config.cells !== null || config.tls !== null;
-    const stopSignal = waitForStopSignal('this gateway', log, hasReloadableFiles ? () => void running?.reread() : null);
+    const stopSignal = waitForStopSignal(
+      'this gateway',
+      log,
+      hasReloadableFiles ? () => void running?.reloadFiles() : null,
+    );
     const { startGateway } = await import('../../../gateway.ts');
     running = await startGateway(config, log);
     await stopAndExit('this gateway', { running, signal: await stopSignal, log });

@@ -48,7 +48,11 @@ export const start: CommandModule = {
     });
     let running: RunningNode | null = null;
     const hasReloadableFiles = [config.auth, config.audit, config.tls, config.peerTls].some((files) => files !== null);
-    const stopSignal = waitForStopSignal('this node', log, hasReloadableFiles ? () => void running?.reread() : null);
+    const stopSignal = waitForStopSignal(
+      'this node',
+      log,
+      hasReloadableFiles ? () => void running?.reloadFiles() : null,
+    );
     const stopping = new AbortController();
     void stopSignal.then(() => stopping.abort());
     const { startNode } = await import('../../../node.ts');

@@ -7,8 +7,8 @@ import { limits } from '../../src/common/limits.ts';
 import type { Services } from '../../src/otlp/services.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
-import { isInArchive, withArchive } from '../../src/service/archived-trace.ts';
-import { createLargeLookupSemaphore, type PageEnd, type TracePage } from '../../src/service/lookup.ts';
+import { isArchiveCursor, addArchivedSpans } from '../../src/service/archive-lookup.ts';
+import { createLargeLookupSemaphore, type PageCursor, type TracePage } from '../../src/service/lookup.ts';
 import { ArchivedRanges } from '../archive/archived-files.ts';
 import { spanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
 import { Machine } from '../store/machine.ts';
@@ -45,7 +45,7 @@ interface Asked {
   readonly gone?: readonly number[];
   readonly traceId?: Uint8Array;
   readonly services?: Services;
-  readonly after?: PageEnd | null;
+  readonly after?: PageCursor | null;
   /** The first entry that the index knows. */
   readonly indexedFrom?: number;
   /** The log begins after this entry. */
@@ -66,7 +66,7 @@ function lookUp({
   readMs = 0,
 }: Asked): Promise<TracePage> {
   const { platform } = new Machine(1);
-  const large = createLargeLookupSemaphore(platform.clock, 1);
+  const largeLookups = createLargeLookupSemaphore(platform.clock, 1);
   const page = {
     trace,
     next: null,
@@ -82,10 +82,10 @@ function lookUp({
     after: () => () => undefined,
   };
   const executor = { ...platform.executor, run: async <Result>(job: Iterator<void, Result, void>) => ran(job) };
-  return withArchive(
+  return addArchivedSpans(
     page,
     { traceId, visibility: Visibility.forServices(services), after, indexedFrom: asIndex(indexedFrom) },
-    { archive, clock, large, executor },
+    { archive, clock, largeLookups, executor },
   );
 }
 
@@ -164,14 +164,14 @@ test('files of which nothing is known make a trace a part only if they can have 
 test('a large trace comes in pages: first those of the archive, then that of the log', async () => {
   archive = filled(...['one', 'two', 'three'].map((name) => slice(name, 'cart', 5_000_000)));
   const names: string[] = [];
-  let after: PageEnd | null = null;
+  let after: PageCursor | null = null;
   for (let pages = 0; pages < 5; pages += 1) {
     const page: TracePage = await lookUp({ trace: slice('four'), gone: [4], after });
     names.push(...namesOf(page));
     page.release();
     after = page.next;
     if (after === null) break;
-    expect(isInArchive(after)).toBe(true);
+    expect(isArchiveCursor(after)).toBe(true);
   }
   expect(after).toBeNull();
   expect(names.toSorted()).toEqual(['four', 'one', 'three', 'two']);
@@ -182,7 +182,7 @@ test('a trace in many files comes in pages before its time is over', async () =>
   archive = filled(...all.map((name) => slice(name)));
   const names: string[] = [];
   const pages: number[] = [];
-  let after: PageEnd | null = null;
+  let after: PageCursor | null = null;
   do {
     archive.asked.length = 0;
     const page: TracePage = await lookUp({ trace: slice('log'), after, base: 99, readMs: limits.archiveReadMs / 4 });

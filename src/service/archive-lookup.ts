@@ -1,0 +1,266 @@
+/**
+ * Extends a trace lookup to the archive. For recently expired entries, the log index still records whether they held
+ * the trace. For earlier ones, the node consults its local table of archived traces. The archive itself is read only if
+ * a file may contain the trace. Archived spans come first, followed by those from the log, without duplicates.
+ *
+ * If the archive is unreachable, the client receives the spans from the log, marked as incomplete, and never "not
+ * found". The same holds for an unreadable file, which is skipped and reported.
+ */
+import {
+  type ReadableArchive,
+  requireStillArchived,
+  type TraceLocation,
+  UnindexedFilesError,
+} from '../archive/archive-reader.ts';
+import { spansKey } from '../archive/file-name.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
+import { toError, QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import { readTrace } from '../otlp/read-trace.ts';
+import { mergeTrace } from '../otlp/trace-merge.ts';
+import type { Clock } from '../platform/clock.ts';
+import type { Executor } from '../platform/executor.ts';
+import { withTimeout } from '../platform/timers.ts';
+import type { Semaphore } from '../platform/semaphore.ts';
+import type { Visibility } from '../query/visibility.ts';
+import { asIndex, type LogIndex } from '../raft/types.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
+import type { PageCursor, TracePage } from './lookup.ts';
+
+/** The `origin` of a page cursor normally names a local log. This value marks a position in the archive instead. */
+const origin = 'from-the-archive';
+/** An upper bound on the row groups in a file. */
+const maxRowGroups = 1_000;
+/** The number of row groups that are read concurrently. */
+const readConcurrency = 2;
+
+export const isArchiveCursor = (after: PageCursor | null): boolean => after?.origin === origin;
+
+export interface ArchiveLookupRequest {
+  readonly traceId: Uint8Array;
+  readonly visibility: Visibility;
+  /** The end of the previous page. Null for the first page. */
+  readonly after: PageCursor | null;
+  /** The first entry that the log index covers. */
+  readonly indexedFrom: LogIndex;
+}
+
+export interface ArchiveLookupDeps {
+  readonly archive: ReadableArchive;
+  readonly clock: Clock;
+  readonly executor: Executor;
+  readonly largeLookups: Semaphore;
+}
+
+/** Returns the files that may contain expired spans of the trace, according to the log index. */
+const selectCandidateFiles = (
+  files: readonly ArchivedFile[],
+  { expiredBlocks = [] }: TracePage,
+  { indexedFrom }: ArchiveLookupRequest,
+): readonly ArchivedFile[] =>
+  files.filter(
+    ({ first, last }) => first < indexedFrom || expiredBlocks.some((block) => first <= block && block <= last),
+  );
+
+/** Adds archived spans to `page`, which must be the first page from the log. */
+export async function addArchivedSpans<Page extends TracePage>(
+  page: Page,
+  lookup: ArchiveLookupRequest,
+  { archive, clock, executor, largeLookups }: ArchiveLookupDeps,
+): Promise<Page> {
+  const { traceId, visibility, after } = lookup;
+  let releasePermit = (): void => undefined;
+  /**
+   * Files that may or may not contain the trace. Null if the file list is unavailable, or the archive is known to have
+   * more spans.
+   */
+  let uncheckedFiles: readonly ArchivedFile[] | null = null;
+  try {
+    const files = (await archive.files()).filter(({ first }) => first <= page.base);
+    if (files.length === 0) return page;
+    const expired = (page.expiredBlocks ?? []).some(
+      (block) => !files.some(({ first, last }) => first <= block && block <= last),
+    );
+    uncheckedFiles = selectCandidateFiles(files, page, lookup);
+    const located = await withArchiveTimeout(
+      settleLocations(archive.reader.locateTrace(traceId, uncheckedFiles)),
+      clock,
+    );
+    const { locations } = located;
+    if (locations.length === 0 && after === null)
+      return { ...page, expired, ...describeGaps(page.trace, { located, skipped: [], visibility }) };
+    uncheckedFiles = null;
+    const archivePage = await withArchiveTimeout(readPage(lookup, locations, { archive, clock, executor }), clock);
+    await requireStillArchived(archive, files, archivePage.skipped);
+    const slices = [...archivePage.slices, ...(archivePage.next === null ? [page.trace ?? []].flat() : [])];
+    const bytes = slices.reduce((sum, { length }) => sum + length, 0);
+    if (bytes > limits.largeLookupBytes) {
+      page.release();
+      releasePermit = await largeLookups.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    }
+    const trace = await executor.run(mergeTrace(slices, traceId, visibility.allowsScope));
+    const next = archivePage.next ?? page.next;
+    const merged = trace.length === 0 && next === null && after === null ? null : trace;
+    return {
+      ...page,
+      trace: merged,
+      next,
+      isArchived: archivePage.slices.length > 0,
+      ...describeGaps(merged, { located, skipped: archivePage.skipped, visibility }),
+      expired,
+      release: () => {
+        releasePermit();
+        page.release();
+      },
+    };
+  } catch (error) {
+    releasePermit();
+    if (page.trace !== null && after === null)
+      return uncheckedFiles === null || selectFilesWithPossibleSpans(page.trace, uncheckedFiles).length > 0
+        ? { ...page, lacksArchive: true }
+        : page;
+    page.release();
+    if (error instanceof ArchiveFileError)
+      throw new ArchiveFileError(
+        visibility.maskFaults(listSkippedFiles(error)),
+        'this trace may be in a part of the archive that cannot be read: ',
+      );
+    throw new QuorateError(
+      'unavailable',
+      `the log no longer has this trace, but the archive may, and it cannot be read now: retry later (${toError(error).message})`,
+    );
+  }
+}
+
+interface TraceLocations {
+  readonly locations: readonly TraceLocation[];
+  readonly uncheckedFiles: readonly ArchivedFile[];
+  readonly error: UnindexedFilesError | null;
+}
+
+async function settleLocations(promise: Promise<readonly TraceLocation[]>): Promise<TraceLocations> {
+  try {
+    return { locations: await promise, uncheckedFiles: [], error: null };
+  } catch (error) {
+    if (!(error instanceof UnindexedFilesError)) throw error;
+    return { locations: error.locations, uncheckedFiles: error.unindexedFiles, error };
+  }
+}
+
+interface GapInputs {
+  readonly located: TraceLocations;
+  /** Files that contain the trace according to their Bloom filters, but could not be read. */
+  readonly skipped: readonly FileFault[];
+  readonly visibility: Visibility;
+}
+
+/** Marks a page that may lack spans. Throws if `trace` is null, because "not found" might then be wrong. */
+function describeGaps(
+  trace: Uint8Array | null,
+  { located: { uncheckedFiles, error }, skipped, visibility }: GapInputs,
+): Pick<TracePage, 'lacksArchive' | 'skippedFiles'> {
+  const relevant = new Set(selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => spansKey(name)));
+  if (error !== null && relevant.size > 0 && error.faults.length === 0) {
+    if (trace === null) throw error;
+    return { lacksArchive: true };
+  }
+  const fileErrors = deduplicateFaults([...skipped, ...(error?.faults ?? []).filter(({ name }) => relevant.has(name))]);
+  if (fileErrors.length === 0) return {};
+  if (trace === null) throw new ArchiveFileError(fileErrors);
+  return { lacksArchive: true, skippedFiles: visibility.maskFaults(fileErrors) };
+}
+
+/** The assumed maximum clock skew between clients and nodes. */
+const maxClockSkewMs = 3_600_000;
+
+/**
+ * Returns the unchecked files that may have more spans of the trace. The root span starts first, and spans are stored
+ * after they end, so a file whose entries all predate the root has none.
+ */
+function selectFilesWithPossibleSpans(
+  trace: Uint8Array | null,
+  uncheckedFiles: readonly ArchivedFile[],
+): readonly ArchivedFile[] {
+  if (uncheckedFiles.length === 0) return uncheckedFiles;
+  const roots = readTrace(trace ?? new Uint8Array(0)).filter(({ parentSpanId }) => parentSpanId === '');
+  const traceStartMs = roots.length === 1 ? Number((roots[0]?.startTimeUnixNano ?? 0n) / 1_000_000n) : 0;
+  return uncheckedFiles.filter(({ lastMs }) => lastMs >= traceStartMs - maxClockSkewMs);
+}
+
+interface ArchivePage {
+  readonly slices: readonly Uint8Array[];
+  /** Null if the archive has no more spans. */
+  readonly next: PageCursor | null;
+  readonly skipped: readonly FileFault[];
+}
+
+/** Reads row groups in log order until the page is full. */
+async function readPage(
+  { traceId, visibility, after }: ArchiveLookupRequest,
+  locations: readonly TraceLocation[],
+  { archive: { reader }, clock, executor }: Omit<ArchiveLookupDeps, 'largeLookups'>,
+): Promise<ArchivePage> {
+  // A trace that is spread over many files can take longer to read than one response may.
+  const deadlineMs = clock.monotonicMs() + limits.archiveReadMs / 2;
+  const groups = locations.flatMap(({ file, groups: groupIndexes }) =>
+    groupIndexes.map((group) => ({ file, group, position: toCursorPosition(file, group) })),
+  );
+  const remaining = groups
+    .filter(({ position }) => !isArchiveCursor(after) || position > (after?.index ?? 0))
+    .toSorted((a, b) => a.position - b.position);
+  const slices: Uint8Array[] = [];
+  const skipped: FileFault[] = [];
+  let bytes = 0;
+  for (let readCount = 0; readCount < remaining.length;) {
+    // Files written under different rules can share a position, so they must be on the same page.
+    const last = remaining[Math.min(readCount + readConcurrency, remaining.length) - 1]?.position ?? asIndex(0);
+    const batch = remaining.slice(readCount).filter(({ position }) => position <= last);
+    const batchLocations = batch.map(({ file, group }): TraceLocation => ({ file, groups: [group] }));
+    // Skip unreadable files only on the first page, because some clients check only that page for the partial marker.
+    const rawSlices = await (after === null
+      ? readIntact(reader, traceId, batchLocations, skipped)
+      : reader.readTrace(traceId, batchLocations));
+    // Spans that the client may not read do not count toward the budget, or an empty page would reveal their existence.
+    const visibleSlices = visibility.isRestricted
+      ? [await executor.run(mergeTrace(rawSlices, traceId, visibility.allowsScope))]
+      : rawSlices;
+    slices.push(...visibleSlices.filter(({ length }) => length > 0));
+    bytes += visibleSlices.reduce((sum, { length }) => sum + length, 0);
+    readCount += batch.length;
+    const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= deadlineMs);
+    if (isFull && readCount < remaining.length) return { slices, next: { origin, index: last }, skipped };
+  }
+  return { slices, next: null, skipped };
+}
+
+/** Reads the locations in readable files, and appends newly failed files to `skipped`. */
+async function readIntact(
+  reader: ReadableArchive['reader'],
+  traceId: Uint8Array,
+  locations: readonly TraceLocation[],
+  skipped: FileFault[],
+): Promise<readonly Uint8Array[]> {
+  const intact = locations.filter(({ file }) => !skipped.some(({ name }) => name === spansKey(file.name)));
+  if (intact.length === 0) return [];
+  try {
+    return await reader.readTrace(traceId, intact);
+  } catch (error) {
+    const fileErrors = listSkippedFiles(error).filter(({ name }) =>
+      intact.some(({ file }) => spansKey(file.name) === name),
+    );
+    if (fileErrors.length === 0) throw error;
+    skipped.push(...fileErrors);
+    return readIntact(reader, traceId, intact, skipped);
+  }
+}
+
+const toCursorPosition = ({ first }: { readonly first: LogIndex }, group: number): LogIndex =>
+  asIndex(first * maxRowGroups + group + 1);
+
+/** Treats a hung archive like an unreachable one. */
+function withArchiveTimeout<Result>(promise: Promise<Result>, clock: Clock): Promise<Result> {
+  return withTimeout(clock, promise, {
+    timeoutMs: limits.archiveReadMs,
+    createError: () => new Error('it did not answer in time'),
+  });
+}
