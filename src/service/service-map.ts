@@ -73,16 +73,16 @@ async function resolveCallees(
     const spans = buildDependencyCondition(line);
     const hours = listActiveRanges(line, steps);
     const name = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
-    return { line, name, calls: { spans, hours }, answerers: names.getCached(name, hours, visibility) };
+    return { line, name, calls: { spans, hours }, callees: names.getCached(name, hours, visibility) };
   });
-  const getResolved = (): ResolvedDependency[] => entries.map(({ line, answerers = [] }) => ({ ...line, answerers }));
-  const unresolved = entries.filter(({ answerers }) => answerers === undefined);
+  const getResolved = (): ResolvedDependency[] => entries.map(({ line, callees = [] }) => ({ ...line, callees }));
+  const unresolved = entries.filter(({ callees }) => callees === undefined);
   if (unresolved.length === 0) return { named: getResolved(), isTruncated: false };
   const { isCut: isTruncated } = await searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
     for (let index = 0; index < unresolved.length; index += searchConcurrency)
       await Promise.all(
         unresolved.slice(index, index + searchConcurrency).map(async (entry) => {
-          entry.answerers = await names.resolve(entry.name, entry.calls, options);
+          entry.callees = await names.resolve(entry.name, entry.calls, options);
         }),
       );
     return { isCut: options.clock.monotonicMs() >= options.untilMs };

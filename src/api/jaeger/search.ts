@@ -6,7 +6,7 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
-import { readStored } from '../../query/traceql/stored-span.ts';
+import { decodeStoredSpan } from '../../query/traceql/span-decoder.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import { computeSpanKey } from '../../query/scan/block-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
@@ -133,7 +133,7 @@ function fieldCondition(key: string, value: string): SpanCondition | null {
 export const checked = (of: SpanCondition, passes: (span: DecodedSpan) => boolean): SpanCondition => ({
   kind: 'checked',
   of,
-  passes: (scope, bytes, { start, end }) => passes(readStored({ scope, bytes, start, end })),
+  passes: (scope, bytes, { start, end }) => passes(decodeStoredSpan({ scope, bytes, start, end })),
 });
 
 const equals = (key: string, text: string): SpanCondition => ({

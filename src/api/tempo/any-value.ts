@@ -1,9 +1,9 @@
 /** Values in Tempo's JSON. */
-import type { Note } from '../../query/traceql/run.ts';
-import type { Scalar } from '../../query/traceql/syntax.ts';
+import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
+import type { Scalar } from '../../query/traceql/ast.ts';
 
 /** The form of OTLP JSON. A duration is text, such as `1m0.5s`. */
-export function anyValue({ value, type }: Pick<Note, 'value' | 'type'>): object {
+export function anyValue({ value, type }: Pick<TypedAttribute, 'value' | 'type'>): object {
   if (type === 'duration' && typeof value === 'bigint') return { stringValue: durationText(value) };
   if (value === undefined) return { stringValue: 'nil' };
   return typeof value === 'object' ? { arrayValue: { values: value.map(scalarValue) } } : scalarValue(value);

@@ -7,7 +7,7 @@
  */
 import { Packr } from 'msgpackr';
 import { badRequest } from '../../common/errors.ts';
-import { metricsIn } from '../../query/traceql/metrics.ts';
+import { listBaseMetrics } from '../../query/traceql/metrics.ts';
 import type { SeriesCounts } from '../../query/traceql/series.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { countIn } from './parameters.ts';
@@ -50,7 +50,7 @@ export function countsFor(
   { gridOf, ...query }: MetricQuestion,
   count: CountSpans,
 ): Promise<SpanCounts> {
-  const counted = metricsIn(query)[metric];
+  const counted = listBaseMetrics(query)[metric];
   if (counted === undefined) throw badRequest(`invalid counts: the query has no metric number ${metric}`);
   return count(counted, isByMinute ? () => gridOf(true) : gridOf);
 }

@@ -6,9 +6,9 @@ import { nsPerHour, nsPerMinute, nsPerMs, nsPerSecond } from '../../common/units
 import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { calculateSeries } from '../../query/traceql/calculate-series.ts';
 import { compareSpans } from '../../query/traceql/compare.ts';
-import type { Progress } from '../../query/traceql/find-traces.ts';
-import { areSame, type Grid, type Series } from '../../query/traceql/series.ts';
-import type { Operand } from '../../query/traceql/syntax.ts';
+import type { SearchProgress } from '../../query/traceql/find-traces.ts';
+import { isSameGrid, type SampleGrid, type Series } from '../../query/traceql/series.ts';
+import type { MetricOperand } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
@@ -40,7 +40,7 @@ export async function metricRoutes(
 ): Promise<void> {
   const questionIn = (
     query: RawParameters,
-    gridFor: (time: AskedTime, isByMinute: boolean) => Grid,
+    gridFor: (time: AskedTime, isByMinute: boolean) => SampleGrid,
   ): MetricQuestion => {
     const { spans, metric } = traceqlIn(getStringParameter(query, 'q') ?? getStringParameter(query, 'query') ?? '');
     if (metric === null) throw badRequest('not a metrics query: end it with a metric such as | rate()');
@@ -62,7 +62,7 @@ export async function metricRoutes(
       return packCounts(counted);
     }
     const found =
-      metric.word === 'compare'
+      metric.kind === 'compare'
         ? await store
             .getScopedReads(request.principal.services)
             .searches.withSearchView(limits.searchStreamMs, null, (means) =>
@@ -98,7 +98,7 @@ export async function metricRoutes(
   });
 }
 
-interface Found extends Freshness, Progress {
+interface Found extends Freshness, SearchProgress {
   readonly series: readonly Series[];
   /** There are more series. */
   readonly hasMore: boolean;
@@ -111,25 +111,25 @@ interface Found extends Freshness, Progress {
 /** A metric, or what is calculated from several. */
 async function calculated(
   count: CountSpans,
-  { spans, metric }: Operand,
-  gridOf: (isByMinute: boolean) => Grid,
+  { spans, metric }: MetricOperand,
+  gridOf: (isByMinute: boolean) => SampleGrid,
 ): Promise<Found> {
-  if (metric.word !== 'calculation') {
+  if (metric.kind !== 'calculation') {
     const found = await count({ spans, metric }, gridOf);
     const series = found.series.result(found.wholeFromNs);
     return { ...found, series, hasMore: found.series.hasMore };
   }
   const { left: one, right: other } = metric;
   if (typeof one !== 'object' || typeof other !== 'object') {
-    const found = await calculated(count, (typeof one === 'object' ? one : other) as Operand, gridOf);
+    const found = await calculated(count, (typeof one === 'object' ? one : other) as MetricOperand, gridOf);
     const seriesOf = (side: typeof one) => (typeof side === 'object' ? found.series : side);
     return { ...found, series: calculateSeries(metric, seriesOf(one), seriesOf(other)) };
   }
   // One after the other: each can be as much work as a search.
   let left = await calculated(count, one, gridOf);
-  const byMinute = (): Grid => gridOf(true);
+  const byMinute = (): SampleGrid => gridOf(true);
   const right = await calculated(count, other, left.isByMinute ? byMinute : gridOf);
-  if (right.isByMinute && !left.isByMinute && !areSame(gridOf(false), gridOf(true)))
+  if (right.isByMinute && !left.isByMinute && !isSameGrid(gridOf(false), gridOf(true)))
     left = await calculated(count, one, byMinute);
   return {
     ...right,
@@ -145,7 +145,7 @@ async function calculated(
 const upTo = (ns: bigint, unit: bigint): bigint => ((ns + unit - 1n) / unit) * unit;
 
 /** The samples stand at whole steps, so the first and the last one can reach outside of the range. */
-function rangeGrid({ startNs, endNs }: AskedTime, stepNs: bigint): Grid {
+function rangeGrid({ startNs, endNs }: AskedTime, stepNs: bigint): SampleGrid {
   const firstNs = (startNs / stepNs) * stepNs;
   const count = Number((upTo(endNs, stepNs) - firstNs) / stepNs) + 1;
   return { firstNs, stepNs, count, afterNs: firstNs === startNs ? firstNs - stepNs : firstNs };

@@ -4,8 +4,8 @@ import { limits } from '../../common/limits.ts';
 import { nsPerSecond } from '../../common/units.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { parseTraceql } from '../../query/traceql/parse.ts';
-import type { TraceqlQuery } from '../../query/traceql/syntax.ts';
-import { durationIn, TraceqlError, unquoted } from '../../query/traceql/tokens.ts';
+import type { TraceqlQuery } from '../../query/traceql/ast.ts';
+import { parseTraceqlDuration, TraceqlError, unquoteString } from '../../query/traceql/lexer.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { parseTime } from '../query/time-range.ts';
 
@@ -44,7 +44,7 @@ function sinceIn(query: RawParameters): bigint | null {
 /** A duration in ns: `30s`, or seconds. */
 export function lengthIn(name: string, text: string): bigint {
   if (/^\d{1,9}(?:\.\d{1,9})?$/.test(text)) return BigInt(Math.round(Number(text) * 1e9));
-  if (/^(?:\d{1,9}(?:\.\d{1,9})?(?:ns|us|µs|ms|s|m|h|d|w|y))+$/.test(text)) return durationIn(text);
+  if (/^(?:\d{1,9}(?:\.\d{1,9})?(?:ns|us|µs|ms|s|m|h|d|w|y))+$/.test(text)) return parseTraceqlDuration(text);
   throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a duration such as 30s`);
 }
 
@@ -114,7 +114,7 @@ export function oldFormIn(query: RawParameters): string | null {
     if (text === null) continue;
     if (!/^(?:\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h))+$/.test(text))
       throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a duration such as 100ms`);
-    conditions.push(`traceDuration ${sign} ${durationIn(text)}`);
+    conditions.push(`traceDuration ${sign} ${parseTraceqlDuration(text)}`);
   }
   return conditions.length === 0 ? null : `{ ${conditions.join(' && ')} }`;
 }
@@ -143,7 +143,7 @@ function tagsIn(text: string): string[] {
 /** People write `C:\\Windows` without a second backslash, too. */
 function unescaped(quoted: string): string {
   try {
-    return unquoted(`"${quoted}"`, 0);
+    return unquoteString(`"${quoted}"`, 0);
   } catch (error) {
     if (error instanceof TraceqlError) return quoted;
     throw error;

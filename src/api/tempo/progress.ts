@@ -2,7 +2,7 @@
 import type { FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { Progress } from '../../query/traceql/find-traces.ts';
+import type { SearchProgress } from '../../query/traceql/find-traces.ts';
 
 export const noneInTime = (): QuorateError =>
   new QuorateError(
@@ -13,7 +13,11 @@ export const noneInTime = (): QuorateError =>
 const jobs = 100;
 
 /** Says how far the answer goes, in the only fields that Grafana has for it, and in headers. */
-export function progressBody(reply: FastifyReply, { searchedToNs }: Progress, { fromNs, toNs }: TimeRangeNs): object {
+export function progressBody(
+  reply: FastifyReply,
+  { searchedToNs }: SearchProgress,
+  { fromNs, toNs }: TimeRangeNs,
+): object {
   if (searchedToNs === null) return {};
   void reply.headers({ 'quorate-partial': 'time', 'quorate-searched-to': String(searchedToNs) });
   const share = Number(toNs - searchedToNs) / Number(toNs - fromNs);

@@ -3,18 +3,18 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { countResentSpans } from '../../query/aggregate/resent-spans.ts';
 import {
-  bytesIn,
-  type CountedMetric,
-  type Measured,
+  estimateScanBytes,
+  type BaseMetric,
+  type MetricResult,
   measureSpans,
   MetricAggregator,
-  minuteSteps,
+  toMinuteSteps,
   sampleMetric,
-  spanCondition,
-  timeOf,
+  getMetricSpanCondition,
+  getGridTimeRange,
 } from '../../query/traceql/metrics.ts';
-import type { Grid } from '../../query/traceql/series.ts';
-import type { Calculation, Comparison, Metric, Stage } from '../../query/traceql/syntax.ts';
+import type { SampleGrid } from '../../query/traceql/series.ts';
+import type { Calculation, CompareMetric, Metric, Stage } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { NodeReads } from '../../service/trace-store.ts';
 import type { AskedTime } from './parameters.ts';
@@ -23,12 +23,12 @@ import { noneInTime } from './progress.ts';
 /** What a query asks for, and the samples that the answer has. */
 export interface MetricQuestion {
   readonly spans: Stage;
-  readonly metric: Metric | Comparison | Calculation;
+  readonly metric: Metric | CompareMetric | Calculation;
   readonly time: AskedTime;
-  readonly gridOf: (isByMinute: boolean) => Grid;
+  readonly gridOf: (isByMinute: boolean) => SampleGrid;
 }
 
-export interface SpanCounts extends Measured, Freshness {
+export interface SpanCounts extends MetricResult, Freshness {
   /** The steps are whole minutes. */
   readonly isByMinute: boolean;
   /** Earlier samples lack spans; null: none does. */
@@ -40,7 +40,7 @@ export interface SpanCounts extends Measured, Freshness {
 }
 
 /** `gridOf`: the samples that were asked for, or the nearest ones whose steps are whole minutes. */
-export type CountSpans = (of: CountedMetric, gridOf: (isByMinute: boolean) => Grid) => Promise<SpanCounts>;
+export type CountSpans = (of: BaseMetric, gridOf: (isByMinute: boolean) => SampleGrid) => Promise<SpanCounts>;
 
 /**
  * Few spans are counted one by one. Many are too, if the index has not counted what is asked for. The index counts by the minute,
@@ -50,10 +50,10 @@ export const countingOn = (reads: Pick<NodeReads, 'searches' | 'statistics'>): C
   const count = countingOnce(reads);
   return async ({ spans, metric }, gridOf) => {
     const found = await count({ spans, metric }, gridOf);
-    const condition = spanCondition(spans, metric);
+    const condition = getMetricSpanCondition(spans, metric);
     // A span is only once in a whole trace.
     if (condition === null) return found;
-    const time = timeOf(gridOf(found.isByMinute));
+    const time = getGridTimeRange(gridOf(found.isByMinute));
     const { repeated } = await reads.searches.withSearchView(limits.searchStreamMs, null, async (means) => ({
       repeated: await countResentSpans({ condition, time }, means),
     }));
@@ -72,14 +72,17 @@ const countingOnce =
       searches.withSearchView(
         limits.searchStreamMs,
         null,
-        async (means): Promise<{ readonly found: Measured | null }> => ({
-          found: bytesIn(timeOf(grid), means) > bytesMax ? null : await measureSpans(spans, metric, grid, means),
+        async (means): Promise<{ readonly found: MetricResult | null }> => ({
+          found:
+            estimateScanBytes(getGridTimeRange(grid), means) > bytesMax
+              ? null
+              : await measureSpans(spans, metric, grid, means),
         }),
       );
     const exact = await countSpans(usesRollups ? limits.countedBytesMax : Infinity);
     if (exact.found !== null)
       return { ...exact, ...exact.found, isByMinute: false, wholeFromNs: exact.found.searchedToNs };
-    const condition = grid.stepNs < nsPerMinute ? spanCondition(spans, metric) : null;
+    const condition = grid.stepNs < nsPerMinute ? getMetricSpanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
       const { sampled, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (means) =>
         sampleMetric(condition, metric, grid, means),
@@ -90,7 +93,7 @@ const countingOnce =
     if (usesRollups) {
       const { isDecided, summarisedFrom, ...freshness } = await statistics.rollups(
         null,
-        minuteSteps(coarse),
+        toMinuteSteps(coarse),
         aggregator,
       );
       const searchedToNs = summarisedFrom === null ? null : BigInt(summarisedFrom) * nsPerMs;

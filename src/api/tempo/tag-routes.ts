@@ -5,12 +5,12 @@ import { limits } from '../../common/limits.ts';
 import { statuses } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { parseField } from '../../query/traceql/parse-expression.ts';
-import { aliases, type Field, intrinsics, type Scalar } from '../../query/traceql/syntax.ts';
-import { tagNames } from '../../query/traceql/tag-names.ts';
-import { tagValues } from '../../query/traceql/tag-values.ts';
-import { TraceqlError } from '../../query/traceql/tokens.ts';
-import { exactCondition, translate } from '../../query/traceql/translate.ts';
-import { finishedCondition } from '../../query/traceql/unfinished.ts';
+import { intrinsicAliases, type Field, intrinsics, type Scalar } from '../../query/traceql/ast.ts';
+import { listTagNames } from '../../query/traceql/tag-names.ts';
+import { listTagValues } from '../../query/traceql/tag-values.ts';
+import { TraceqlError } from '../../query/traceql/lexer.ts';
+import { toExactCondition, translateTraceqlExpression } from '../../query/traceql/translate.ts';
+import { parseIncompleteQuery } from '../../query/traceql/incomplete-query.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
@@ -26,7 +26,7 @@ interface AskedTag extends Asked {
 
 const read = { config: { role: 'read' } } as const;
 const listMax = 5_000;
-const intrinsicTags = [...Object.keys(intrinsics), ...Object.keys(aliases)]
+const intrinsicTags = [...Object.keys(intrinsics), ...Object.keys(intrinsicAliases)]
   .filter((name) => !name.startsWith('nestedSet') && name !== 'span:childCount')
   .toSorted();
 const scopes = ['none', 'trace', 'intrinsic', 'event', 'instrumentation', 'link', 'resource', 'span'];
@@ -68,7 +68,7 @@ export async function tagRoutes(
     return searches.withSearchView(limits.sampleMs, null, async (means) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
-        ? await tagNames(conditionIn(query), time, means, (reason) => markPartial(reply, reason))
+        ? await listTagNames(conditionIn(query), time, means, (reason) => markPartial(reply, reason))
         : [];
       if ([...names].some(([name, tags]) => (scope === 'none' || scope === name) && tags.size > limit))
         markPartial(reply, 'limit');
@@ -91,7 +91,7 @@ export async function tagRoutes(
     const { searches } = store.getScopedReads(principal.services);
     return searches.withSearchView(limits.sampleMs, null, async (means) => {
       let values: readonly Scalar[] = [];
-      for (const field of fields) if (values.length === 0) values = await tagValues({ ...wanted, field }, means);
+      for (const field of fields) if (values.length === 0) values = await listTagValues({ ...wanted, field }, means);
       return { values };
     });
   };
@@ -150,8 +150,8 @@ const listLimit = (query: RawParameters): number => Math.min(listMax, countIn(qu
 /** The condition in `q`, as far as it is finished: it comes with every key stroke. */
 function conditionIn(query: RawParameters): SpanCondition | null {
   const text = getStringParameter(query, 'q');
-  const condition = text === null ? null : finishedCondition(text);
-  return condition && (exactCondition(condition) ?? translate(condition).condition);
+  const condition = text === null ? null : parseIncompleteQuery(text);
+  return condition && (toExactCondition(condition) ?? translateTraceqlExpression(condition).condition);
 }
 
 /** Old versions of Grafana encode a name twice. But `load%fan` is a name, too. */

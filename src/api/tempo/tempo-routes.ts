@@ -3,9 +3,9 @@
  * shows.
  */
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
-import type { AnsweredSet, AnsweredSpan } from '../../query/traceql/answer.ts';
-import type { FoundTrace } from '../../query/traceql/find-traces.ts';
-import type { Note } from '../../query/traceql/run.ts';
+import type { ProjectedSpanSet, ProjectedSpan } from '../../query/traceql/projection.ts';
+import type { TraceqlResult } from '../../query/traceql/find-traces.ts';
+import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
 import { anyValue } from './any-value.ts';
 import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
@@ -65,7 +65,7 @@ export async function tempoTraceRoutes(
       query: asked,
       time: timeIn(query, clock.nowMs()),
       limit: tracesIn(query),
-      spansMax: spansIn(query),
+      maxSpansPerSet: spansIn(query),
     };
     const { searches } = store.getScopedReads(principal.services);
     const found = await searches.withSearchView(limits.searchStreamMs, null, (means) => findTraces(search, means));
@@ -85,7 +85,7 @@ const noRoot = '<root span not yet received>';
  * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `hasSets` is false for
  * requests that select no spans.
  */
-function traceBody({ summary, sets }: FoundTrace, hasSets: boolean): object {
+function traceBody({ summary, sets }: TraceqlResult, hasSets: boolean): object {
   const { traceId, root, startNs, durationNs, services } = summary;
   return {
     traceID: traceId,
@@ -98,7 +98,7 @@ function traceBody({ summary, sets }: FoundTrace, hasSets: boolean): object {
 }
 
 /** Kiali reads only `spanSet`. Of several sets, Grafana would then show only that one. */
-function setsBody(sets: FoundTrace['sets']): object {
+function setsBody(sets: TraceqlResult['sets']): object {
   const spanSets = sets.map(setBody);
   return spanSets.length === 1 ? { spanSet: spanSets[0], spanSets } : { spanSets };
 }
@@ -111,11 +111,11 @@ const statsOf = (services: TraceSummary['services']): object =>
     ]),
   );
 
-function setBody({ spans, matched, notes }: AnsweredSet): object {
-  return { spans: spans.map(spanBody), matched, ...attributesOf(notes) };
+function setBody({ spans, matched, attributes }: ProjectedSpanSet): object {
+  return { spans: spans.map(spanBody), matched, ...attributesOf(attributes) };
 }
 
-function spanBody({ spanId, name, startNs, durationNs, attributes }: AnsweredSpan): object {
+function spanBody({ spanId, name, startNs, durationNs, attributes }: ProjectedSpan): object {
   return {
     spanID: spanId,
     ...(name === null ? {} : { name }),
@@ -125,5 +125,5 @@ function spanBody({ spanId, name, startNs, durationNs, attributes }: AnsweredSpa
   };
 }
 
-const attributesOf = (notes: readonly Note[]): object =>
+const attributesOf = (notes: readonly TypedAttribute[]): object =>
   notes.length === 0 ? {} : { attributes: notes.map((note) => ({ key: note.name, value: anyValue(note) })) };

@@ -9,8 +9,8 @@ import type { CountSpans, MetricQuestion } from '../../api/tempo/span-counts.ts'
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
-import { measureSpans, metricsIn, spanCondition } from '../../query/traceql/metrics.ts';
-import { areSame, MetricSeries } from '../../query/traceql/series.ts';
+import { measureSpans, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
+import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
 import { AskedCells, type AskOptions, type CellAnswer, type Parameters } from './asked-cells.ts';
 
 export async function joinedMetricRoutes(
@@ -18,9 +18,9 @@ export async function joinedMetricRoutes(
   options: AskOptions & Omit<MetricOptions, 'countingFor' | 'isGateway'>,
 ): Promise<void> {
   const countingFor: MetricOptions['countingFor'] = ({ query, principal, routeOptions }, question): CountSpans => {
-    const metrics = metricsIn(question);
+    const metrics = listBaseMetrics(question);
     return async ({ spans, metric }, gridOf) => {
-      if (spanCondition(spans, metric) === null) {
+      if (getMetricSpanCondition(spans, metric) === null) {
         const { searches } = options.store.getScopedReads(principal.services);
         const found = await searches.withSearchView(limits.searchStreamMs, null, (means) =>
           measureSpans(spans, metric, gridOf(false), means),
@@ -38,7 +38,7 @@ export async function joinedMetricRoutes(
           const answers = await cells.all(routeOptions.url ?? '', () => parameters, countsType);
           return answers.map(countsOf);
         };
-        const isFine = !areSame(gridOf(false), gridOf(true));
+        const isFine = !isSameGrid(gridOf(false), gridOf(true));
         let answers = await ask(!isFine);
         const isByMinute = answers.some((answer) => answer.isByMinute);
         // A cell with many spans has only minutes.

@@ -136,7 +136,7 @@ class AttributeValueCounter {
       const type = getCanonicalType(bytes, from, to);
       if (type !== 0) {
         if (bytes[from + 1] === key.length && hasBytesAt(key, bytes, from + 2))
-          (values ??= []).push(formatAttributeValue(type, bytes.subarray(from, to)));
+          (values ??= []).push(formatCanonicalValue(type, bytes.subarray(from, to)));
         continue;
       }
       const { key: decodedKey, messages, types } = canonicalizeAttribute(bytes, from, to);
@@ -144,10 +144,10 @@ class AttributeValueCounter {
       this.#hasUnlistedValues ||= (types & valueTypes.other) !== 0;
       for (const { type: valueType, message } of messages)
         if (message.length - key.length <= maxListedValueBytes)
-          (values ??= []).push(formatAttributeValue(valueType, message));
+          (values ??= []).push(formatCanonicalValue(valueType, message));
         else
           this.#hasUnlistedValues ||=
-            this.#prefix === '' || formatAttributeValue(valueType, message).startsWith(this.#prefix);
+            this.#prefix === '' || formatCanonicalValue(valueType, message).startsWith(this.#prefix);
     }
     return values ?? noValues;
   }
@@ -291,7 +291,7 @@ function collectNames(bytes: Uint8Array, { length, start, end }: AttributeRanges
 }
 
 /** Returns the value in a canonical KeyValue message as the string that a query would use for it. */
-export function formatAttributeValue(type: number, message: Uint8Array): string {
+export function formatCanonicalValue(type: number, message: Uint8Array): string {
   const reader = new WireReader(message);
   reader.skip(reader.readTag());
   reader.readTag();

@@ -12,7 +12,7 @@ import type { ReadView } from '../read-view.ts';
 import type { BlockSpans, Sample } from '../scan/sample.ts';
 import { readLabels, sampleListing } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { formatAttributeValue, visitAttributes } from './attribute-values.ts';
+import { formatCanonicalValue, visitAttributes } from './attribute-values.ts';
 import { mergeByKey, mergeMore, mergeOptionalSamples, type MoreFlag, toMoreFlag } from './merge.ts';
 
 export interface SuggestedCondition {
@@ -107,7 +107,7 @@ class SuggestionCollector {
       // Skip values that are not in canonical form, such as long strings.
       if (type === 0) continue;
       const keyEnd = from + 2 + (bytes[from + 1] as number);
-      const text = formatAttributeValue(type, bytes.subarray(from, to));
+      const text = formatCanonicalValue(type, bytes.subarray(from, to));
       if (!text.toLowerCase().startsWith(this.#term)) continue;
       const key = decodeUtf8Range(bytes, from + 2, keyEnd);
       // `addNames` already covers services.

@@ -20,7 +20,7 @@ import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { readShort } from '../traceql/stored-span.ts';
+import { decodeShortFields } from '../traceql/span-decoder.ts';
 import {
   type CallCostEstimator,
   findTraceCalls,
@@ -29,13 +29,13 @@ import {
   toUsage,
   type TraceCall,
 } from './trace-calls.ts';
-import { type SummedUsage, UsageAccumulator } from './usage-accumulator.ts';
+import { type AccumulatedUsage, UsageAccumulator } from './usage-accumulator.ts';
 
 /** The keys by which usage can be grouped. */
 export const usageKeys = ['model', 'tool', 'agent', 'user', 'conversation', 'trace'] as const;
 export type UsageKey = (typeof usageKeys)[number];
 
-export interface AgentUsage extends SummedUsage {
+export interface AgentUsage extends AccumulatedUsage {
   /**
    * All calls that started after this time, in ns since the Unix epoch, were counted. Null if the result is complete.
    */
@@ -164,7 +164,7 @@ async function countToolCalls(
   const seen = new SpanDeduplicator(limits.countedSpansToldApart);
   const addSpan: SpanVisitor = (scope, bytes, fields) => {
     if (!seen.isNew(scope, bytes, fields)) return;
-    const span = toCallSpan(readShort({ scope, bytes, start: fields.start, end: fields.end }), null);
+    const span = toCallSpan(decodeShortFields({ scope, bytes, start: fields.start, end: fields.end }), null);
     if (span.metadata?.kind !== 'tool') return;
     const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, estimateCost);
     sums.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));

@@ -16,7 +16,7 @@ import { walkTree } from '../../otlp/span-tree.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
-import { readShort } from '../traceql/stored-span.ts';
+import { decodeShortFields } from '../traceql/span-decoder.ts';
 import { replaceLongValue, mergeUsage } from './usage-accumulator.ts';
 
 /** Returns the cost in US dollars of a call whose spans report none, or null if it is unknown. */
@@ -59,7 +59,8 @@ export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, Cal
     const { scope, bytes, start, end } = source;
     fields.read(bytes, start, end);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs, endNs } = fields;
-    if (callSpanMatcher.forScope(scope).matches(bytes, fields)) result.push(toCallSpan(readShort(source), source));
+    if (callSpanMatcher.forScope(scope).matches(bytes, fields))
+      result.push(toCallSpan(decodeShortFields(source), source));
     else {
       const spanId = bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes);
       const parentSpanId = bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);

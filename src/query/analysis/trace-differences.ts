@@ -15,7 +15,7 @@ import {
 } from '../../otlp/span-fields.ts';
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { formatAttributeValue, maxListedValueBytes } from '../aggregate/attribute-values.ts';
+import { formatCanonicalValue, maxListedValueBytes } from '../aggregate/attribute-values.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -366,7 +366,7 @@ function toCondition(featureKey: string): SpanCondition | null {
   }
   const type = featureKey.codePointAt(0) ?? 0;
   const { key } = canonicalizeAttribute(bytes, 0, bytes.length);
-  const [name, text] = [decodeUtf8Range(key, 0, key.length), formatAttributeValue(type, bytes)];
+  const [name, text] = [decodeUtf8Range(key, 0, key.length), formatCanonicalValue(type, bytes)];
   if (!isValidUtf8(name, text)) return null;
   return { kind: 'attribute', key: name, test: { kind: 'equals', text, isString: type === valueTypes.text } };
 }

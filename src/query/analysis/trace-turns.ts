@@ -18,7 +18,7 @@ import {
   toCallSpan,
 } from './trace-calls.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
-import { readShort, readStored } from '../traceql/stored-span.ts';
+import { decodeShortFields, decodeStoredSpan } from '../traceql/span-decoder.ts';
 
 const spansPerYield = 64;
 /** Larger traces would take too long, and are skipped. */
@@ -59,7 +59,7 @@ export class TurnCollector {
     const agentCalls: AgentCall[] = [];
     const tree: CallSpan<null>[] = [];
     for (const slice of spans) {
-      const span = readShort(slice);
+      const span = decodeShortFields(slice);
       const callSpan = toCallSpan(span, null);
       tree.push(callSpan);
       const { metadata } = callSpan;
@@ -116,7 +116,7 @@ function* extractPrompts(
 ): Generator<void, Pick<TurnOverview, 'asked' | 'first'>, void> {
   const smallCalls = agentCalls.filter(({ slice: { start, end } }) => end - start <= maxPromptSpanBytes);
   for (const { slice } of smallCalls.filter(({ facts }) => facts.kind !== 'tool').slice(0, maxPromptSpans)) {
-    const messages = (readCall(readStored(slice))?.input ?? [])
+    const messages = (readCall(decodeStoredSpan(slice))?.input ?? [])
       .filter(({ role }) => role === 'user')
       .map(({ parts }) => parts.flatMap((part) => (part.kind === 'text' ? part.text : [])).join('\n'))
       .filter((text) => text.trim() !== '');

@@ -4,7 +4,7 @@
 import type { ModelUsage, UsageTotals, UsageSeries } from '../../common/api-types.ts';
 import { maxGroupValueCharacters } from '../aggregate/group-values.ts';
 
-export interface SummedUsage {
+export interface AccumulatedUsage {
   /** In descending order of tokens. */
   readonly usage: readonly ModelUsage[];
   /** The totals over all values. */
@@ -52,7 +52,7 @@ export class UsageAccumulator {
   }
 
   /** Adds another cluster's totals, which must use the same steps. */
-  merge({ usage, overTime, hasMore }: SummedUsage): void {
+  merge({ usage, overTime, hasMore }: AccumulatedUsage): void {
     addSeries(this.#overall, overTime);
     for (const entry of usage) addSeries(this.#add(entry, entry.overTime !== null), entry.overTime);
     this.#hasMore ||= hasMore;
@@ -62,7 +62,7 @@ export class UsageAccumulator {
     this.#hasMore = true;
   }
 
-  result(): SummedUsage {
+  result(): AccumulatedUsage {
     const sorted = [...this.#sums.values()].toSorted((a, b) => countTokens(b) - countTokens(a) || b.calls - a.calls);
     const hasMore = this.#hasMore || sorted.length > maxListedValues;
     return { usage: sorted.slice(0, maxListedValues), overTime: this.#overall, hasMore };

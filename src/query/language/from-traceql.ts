@@ -3,9 +3,9 @@ import { formatQuery } from './format-query.ts';
 import type { SpanCondition, StringTest, TraceCondition, ValueTest } from './query.ts';
 import { spanKinds, statuses } from './keywords.ts';
 import { parseTraceql } from '../traceql/parse.ts';
-import { type Compared, comparedIn, type Expression, type Field, type Stage } from '../traceql/syntax.ts';
-import { TraceqlError } from '../traceql/tokens.ts';
-import { deniedIf } from '../traceql/translate.ts';
+import { type FieldComparison, asFieldComparison, type Expression, type Field, type Stage } from '../traceql/ast.ts';
+import { TraceqlError } from '../traceql/lexer.ts';
+import { negateIf } from '../traceql/translate.ts';
 
 /** Returns undefined if the string is not TraceQL, and null if it is but has no native equivalent. */
 export function translateFromTraceql(text: string): string | null | undefined {
@@ -56,15 +56,15 @@ const flattenAnd = (expression: Expression): Expression[] =>
   expression.kind === 'and' ? [...flattenAnd(expression.left), ...flattenAnd(expression.right)] : [expression];
 
 function translateTraceField(expression: Expression): TraceCondition | null {
-  const comparison = comparedIn(expression);
+  const comparison = asFieldComparison(expression);
   if (comparison?.field.kind !== 'intrinsic') return null;
-  const { field, sign, value } = comparison;
-  if (field.name === 'traceDuration' && sign !== '!=' && typeof value === 'bigint')
-    return { kind: 'duration', compare: sign, ns: value };
+  const { field, operator, value } = comparison;
+  if (field.name === 'traceDuration' && operator !== '!=' && typeof value === 'bigint')
+    return { kind: 'duration', compare: operator, ns: value };
   const kind = { rootServiceName: 'service', rootName: 'operation' }[field.name as string] as 'service' | undefined;
-  if (kind === undefined || (sign !== '=' && sign !== '!=')) return null;
+  if (kind === undefined || (operator !== '=' && operator !== '!=')) return null;
   const nameCondition: SpanCondition = { kind, test: { kind: 'equals', text: String(value) } };
-  return { kind: 'some', spans: { kind: 'and', of: [{ kind: 'root' }, deniedIf(sign === '!=', nameCondition)] } };
+  return { kind: 'some', spans: { kind: 'and', of: [{ kind: 'root' }, negateIf(operator === '!=', nameCondition)] } };
 }
 
 function translateExpression(expression: Expression): SpanCondition | null {
@@ -85,45 +85,45 @@ function translateExpression(expression: Expression): SpanCondition | null {
     case 'exists':
     case 'missing':
       return expression.of.kind === 'attribute'
-        ? deniedIf(expression.kind === 'missing', matchAttribute(expression.of.name, { kind: 'exists' }))
+        ? negateIf(expression.kind === 'missing', matchAttribute(expression.of.name, { kind: 'exists' }))
         : null;
     case 'match': {
-      const { of, pattern, isDenied } = expression;
+      const { of, pattern, isNegated } = expression;
       if (of.kind !== 'attribute' && of.kind !== 'intrinsic') return null;
-      if (pattern.texts === null)
-        return translateFieldTest(of, { kind: 'pattern', pattern: anchorPattern(pattern.source) }, isDenied);
-      const tests = [...pattern.texts].map((text) => translateFieldTest(of, equalsString(text), false));
+      if (pattern.literals === null)
+        return translateFieldTest(of, { kind: 'pattern', pattern: anchorPattern(pattern.source) }, isNegated);
+      const tests = [...pattern.literals].map((text) => translateFieldTest(of, equalsString(text), false));
       const [only] = tests;
       if (only === undefined || tests.includes(null)) return null;
       const anyValue: SpanCondition =
         tests.length === 1 ? (only as SpanCondition) : { kind: 'or', of: tests as SpanCondition[] };
-      return isDenied && of.kind === 'attribute' && !isServiceName(of)
+      return isNegated && of.kind === 'attribute' && !isServiceName(of)
         ? matchOtherValue(of.name, anyValue)
-        : deniedIf(isDenied, anyValue);
+        : negateIf(isNegated, anyValue);
     }
     default: {
-      const comparison = comparedIn(expression);
+      const comparison = asFieldComparison(expression);
       return comparison && translateComparison(comparison);
     }
   }
 }
 
-function translateComparison({ field, sign, value }: Compared): SpanCondition | null {
-  const isEquality = sign === '=' || sign === '!=';
-  const isDenied = sign === '!=';
+function translateComparison({ field, operator, value }: FieldComparison): SpanCondition | null {
+  const isEquality = operator === '=' || operator === '!=';
+  const isDenied = operator === '!=';
   if (field.kind === 'intrinsic') {
     if (field.name === 'duration' && typeof value === 'bigint' && value >= 0n)
       return isDenied
         ? { kind: 'not', of: { kind: 'duration', compare: '=', ns: value } }
-        : { kind: 'duration', compare: sign, ns: value };
-    if (field.name === 'nestedSetParent' && ((sign === '<' && value === 0n) || (sign === '=' && value === -1n)))
+        : { kind: 'duration', compare: operator, ns: value };
+    if (field.name === 'nestedSetParent' && ((operator === '<' && value === 0n) || (operator === '=' && value === -1n)))
       return { kind: 'root' };
     if (!isEquality) return null;
     const text = String(value);
     if (field.name === 'kind')
-      return deniedIf(isDenied, { kind: 'span-kind', value: spanKinds.indexOf(text as 'server') });
-    if (field.name === 'status') return deniedIf(isDenied, { kind: 'status', value: statuses.indexOf(text as 'ok') });
-    if (field.name === 'trace:id') return deniedIf(isDenied, { kind: 'trace-id', id: text });
+      return negateIf(isDenied, { kind: 'span-kind', value: spanKinds.indexOf(text as 'server') });
+    if (field.name === 'status') return negateIf(isDenied, { kind: 'status', value: statuses.indexOf(text as 'ok') });
+    if (field.name === 'trace:id') return negateIf(isDenied, { kind: 'trace-id', id: text });
   }
   if (isEquality)
     return translateFieldTest(
@@ -134,7 +134,7 @@ function translateComparison({ field, sign, value }: Compared): SpanCondition | 
   return field.kind === 'attribute' && (typeof value === 'bigint' || typeof value === 'number')
     ? matchAttribute(field.name, {
         kind: 'compare',
-        compare: sign,
+        compare: operator,
         value: Number.isSafeInteger(Number(value)) ? Number(value) : value,
       })
     : null;
@@ -160,7 +160,7 @@ function translateFieldTest(field: Field, test: ValueTest, isDenied: boolean): S
       ? 'operation'
       : null;
   if (name !== null && test.kind !== 'exists' && test.kind !== 'compare')
-    return deniedIf(isDenied, { kind: name, test: test as StringTest });
+    return negateIf(isDenied, { kind: name, test: test as StringTest });
   if (field.kind !== 'attribute') return null;
   const condition = matchAttribute(field.name, test);
   return isDenied ? matchOtherValue(field.name, condition) : condition;

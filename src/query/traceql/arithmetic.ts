@@ -1,16 +1,18 @@
-/** Comparisons and arithmetic on single values. Values that do not fit together compare as false and add up to nothing. */
-import type { ArithmeticSign, CompareSign, Scalar } from './syntax.ts';
+/**
+ * Comparisons and arithmetic on scalars. With mismatched types, a comparison is false and arithmetic gives undefined.
+ */
+import type { ArithmeticOperator, CompareOperator, Scalar } from './ast.ts';
 
-const sortOf = (value: Scalar): string => (typeof value === 'bigint' ? 'number' : typeof value);
+const getTypeClass = (value: Scalar): string => (typeof value === 'bigint' ? 'number' : typeof value);
 
-/** Numbers are compared as numbers: 2 equals 2.0. A text never equals a number. */
-export function compares(left: Scalar, sign: CompareSign, right: Scalar): boolean {
-  if (sortOf(left) !== sortOf(right)) return false;
-  switch (sign) {
+/** Integers and doubles are compared numerically, so 2 equals 2.0. A string never equals a number. */
+export function compareScalars(left: Scalar, operator: CompareOperator, right: Scalar): boolean {
+  if (getTypeClass(left) !== getTypeClass(right)) return false;
+  switch (operator) {
     case '=':
       return left === right || isSameNumber(left, right) || isSameNumber(right, left);
     case '!=':
-      return !compares(left, '=', right);
+      return !compareScalars(left, '=', right);
     case '<':
       return left < right;
     case '<=':
@@ -23,18 +25,22 @@ export function compares(left: Scalar, sign: CompareSign, right: Scalar): boolea
 }
 
 /** Whether an integer and a double are the same number. */
-const isSameNumber = (one: Scalar, other: Scalar): boolean =>
-  typeof one === 'bigint' && typeof other === 'number' && Number.isInteger(other) && BigInt(other) === one;
+const isSameNumber = (a: Scalar, b: Scalar): boolean =>
+  typeof a === 'bigint' && typeof b === 'number' && Number.isInteger(b) && BigInt(b) === a;
 
-/** undefined: the values are no numbers, or are divided by zero. */
-export function calculate(left: Scalar, sign: ArithmeticSign, right: Scalar): bigint | number | undefined {
-  if (typeof left === 'bigint' && typeof right === 'bigint') return ofIntegers(left, sign, right);
-  if (sortOf(left) !== 'number' || sortOf(right) !== 'number') return undefined;
-  return ofDoubles(Number(left), sign, Number(right));
+/** Returns undefined if an operand is not a number, or for an integer division by zero. */
+export function applyArithmetic(
+  left: Scalar,
+  operator: ArithmeticOperator,
+  right: Scalar,
+): bigint | number | undefined {
+  if (typeof left === 'bigint' && typeof right === 'bigint') return applyToIntegers(left, operator, right);
+  if (getTypeClass(left) !== 'number' || getTypeClass(right) !== 'number') return undefined;
+  return applyToDoubles(Number(left), operator, Number(right));
 }
 
-function ofIntegers(left: bigint, sign: ArithmeticSign, right: bigint): bigint | number | undefined {
-  switch (sign) {
+function applyToIntegers(left: bigint, operator: ArithmeticOperator, right: bigint): bigint | number | undefined {
+  switch (operator) {
     case '+':
       return BigInt.asIntN(64, left + right);
     case '-':
@@ -46,15 +52,15 @@ function ofIntegers(left: bigint, sign: ArithmeticSign, right: bigint): bigint |
     case '%':
       return right === 0n ? undefined : left % right;
     default: {
-      // The exact power could fill the memory.
+      // An exact bigint power could exhaust the memory.
       const power = Number(left) ** Number(right);
       return Number.isSafeInteger(power) ? BigInt(power) : power;
     }
   }
 }
 
-function ofDoubles(left: number, sign: ArithmeticSign, right: number): number {
-  switch (sign) {
+function applyToDoubles(left: number, operator: ArithmeticOperator, right: number): number {
+  switch (operator) {
     case '+':
       return left + right;
     case '-':

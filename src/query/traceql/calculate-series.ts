@@ -1,76 +1,85 @@
-/** Arithmetic of metrics, such as the share of errors: `({ status = error } | rate()) / ({} | rate())`. */
-import { calculate } from './arithmetic.ts';
-import type { Note } from './run.ts';
-import { chosen, type Series } from './series.ts';
-import type { ArithmeticSign, Calculation } from './syntax.ts';
+/** Arithmetic on metrics, such as an error ratio: `({ status = error } | rate()) / ({} | rate())`. */
+import { applyArithmetic } from './arithmetic.ts';
+import type { TypedAttribute } from './pipeline.ts';
+import { applySeriesFilter, type Series } from './series.ts';
+import type { ArithmeticOperator, Calculation } from './ast.ts';
 
 const nameLabel = '__name__';
 
-type Side = readonly Series[] | bigint | number;
+type SeriesOperand = readonly Series[] | bigint | number;
 
 /**
- * Joins series with equal labels. One without labels goes with each of the other side, and a number with each value. Times at
- * which a side has no value, or at which it would be divided by zero, are left out.
+ * Joins series that have equal labels. A series without labels pairs with every series of the other side, and a number
+ * with every sample. Samples that are missing on either side, or that divide by zero, are dropped.
  */
 export function calculateSeries(
-  { sign, choices }: Pick<Calculation, 'sign' | 'choices'>,
-  left: Side,
-  right: Side,
+  { operator, seriesFilters }: Pick<Calculation, 'operator' | 'seriesFilters'>,
+  left: SeriesOperand,
+  right: SeriesOperand,
 ): Series[] {
   let series =
     typeof left === 'object' && typeof right === 'object'
-      ? joined(left, sign, right)
+      ? joinSeries(left, operator, right)
       : typeof left === 'object'
-        ? changed(left, (value) => calculate(value, sign, right as number))
-        : changed(right as readonly Series[], (value) => calculate(left, sign, value));
-  for (const choice of choices) series = chosen(series, choice);
+        ? mapSamples(left, (value) => applyArithmetic(value, operator, right as number))
+        : mapSamples(right as readonly Series[], (value) => applyArithmetic(left, operator, value));
+  for (const filter of seriesFilters) series = applySeriesFilter(series, filter);
   return series.filter(({ samples }) => samples.length > 0);
 }
 
-const changed = (series: readonly Series[], change: (value: number) => bigint | number | undefined): Series[] =>
+const mapSamples = (series: readonly Series[], transform: (value: number) => bigint | number | undefined): Series[] =>
   series.map(({ labels, samples }) => ({
     labels,
     samples: samples
-      .map(({ atNs, value }) => ({ atNs, value: Number(change(value)) }))
+      .map(({ atNs, value }) => ({ atNs, value: Number(transform(value)) }))
       .filter(({ value }) => Number.isFinite(value)),
   }));
 
-function joined(left: readonly Series[], sign: ArithmeticSign, right: readonly Series[]): Series[] {
-  const [ours, others] = [byLabels(left), byLabels(right)];
+function joinSeries(left: readonly Series[], operator: ArithmeticOperator, right: readonly Series[]): Series[] {
+  const [leftByLabels, rightByLabels] = [indexByLabels(left), indexByLabels(right)];
   const series: Series[] = [];
-  for (const key of (others.has('') ? ours : others).keys()) {
-    const [one, other] = [ours.get(key) ?? ours.get(''), others.get(key) ?? others.get('')];
-    if (one === undefined || other === undefined) continue;
-    const values = new Map(other.samples.map(({ atNs, value }) => [atNs, value]));
-    const samples = one.samples.flatMap(({ atNs, value }) => {
-      const result = Number(calculate(value, sign, values.get(atNs) ?? Number.NaN));
+  for (const key of (rightByLabels.has('') ? leftByLabels : rightByLabels).keys()) {
+    const [leftSeries, rightSeries] = [
+      leftByLabels.get(key) ?? leftByLabels.get(''),
+      rightByLabels.get(key) ?? rightByLabels.get(''),
+    ];
+    if (leftSeries === undefined || rightSeries === undefined) continue;
+    const values = new Map(rightSeries.samples.map(({ atNs, value }) => [atNs, value]));
+    const samples = leftSeries.samples.flatMap(({ atNs, value }) => {
+      const result = Number(applyArithmetic(value, operator, values.get(atNs) ?? Number.NaN));
       return Number.isFinite(result) ? [{ atNs, value: result }] : [];
     });
-    if (samples.length > 0) series.push({ labels: joinedLabels(one.labels, sign, other.labels), samples });
+    if (samples.length > 0)
+      series.push({ labels: mergeLabels(leftSeries.labels, operator, rightSeries.labels), samples });
   }
   return series;
 }
 
-const byLabels = (series: readonly Series[]): ReadonlyMap<string, Series> =>
+const indexByLabels = (series: readonly Series[]): ReadonlyMap<string, Series> =>
   new Map(
-    series.map((one) => [
-      one.labels
+    series.map((item) => [
+      item.labels
         .filter(({ name }) => name !== nameLabel)
         .map(({ name, value }) => `${name} ${typeof value} ${String(value)}`)
         .join('\0'),
-      one,
+      item,
     ]),
   );
 
-/** The name says what was calculated. */
-function joinedLabels(left: readonly Note[], sign: string, right: readonly Note[]): readonly Note[] {
-  const nameIn = (labels: readonly Note[]): Note | undefined => labels.find(({ name }) => name === nameLabel);
-  const [one, other] = [nameIn(left), nameIn(right)];
+/** The name label of the result describes the calculation. */
+function mergeLabels(
+  left: readonly TypedAttribute[],
+  operator: string,
+  right: readonly TypedAttribute[],
+): readonly TypedAttribute[] {
+  const findName = (labels: readonly TypedAttribute[]): TypedAttribute | undefined =>
+    labels.find(({ name }) => name === nameLabel);
+  const [leftName, rightName] = [findName(left), findName(right)];
   const name =
-    one === undefined || other === undefined
+    leftName === undefined || rightName === undefined
       ? []
-      : [{ ...one, value: `(${String(one.value)} ${sign} ${String(other.value)})` }];
-  const known = new Set(left.map((label) => label.name));
-  const labels = [...left, ...right.filter((label) => !known.has(label.name))];
+      : [{ ...leftName, value: `(${String(leftName.value)} ${operator} ${String(rightName.value)})` }];
+  const leftNames = new Set(left.map((label) => label.name));
+  const labels = [...left, ...right.filter((label) => !leftNames.has(label.name))];
   return [...name, ...labels.filter((label) => label.name !== nameLabel)];
 }

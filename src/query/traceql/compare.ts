@@ -1,9 +1,10 @@
 /**
- * `compare()`: the values that attributes have on the selected spans, and on all others that the query finds.
+ * Implements `compare()`, which counts attribute values on the selected spans and on all other spans that the query
+ * finds.
  *
- * Few spans are counted in whole traces, which also tells the names of their roots. Of many, a sample of single spans is
- * counted, and what the spans of a block stand for. If only whole traces can tell which spans are meant, traces are sampled:
- * the shares of the values are then right, but the counts are lower.
+ * Small amounts of data are counted in whole traces, which also provides the root names. Otherwise a weighted sample of
+ * individual spans is counted. If the query needs whole traces, those are sampled instead: the proportions of the
+ * values are then correct, but the counts are too low.
  */
 import { limits } from '../../common/limits.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
@@ -13,29 +14,29 @@ import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { compileCheck, elementsOf, searchable, valueOf } from './evaluate.ts';
-import { bytesIn, timeOf } from './metrics.ts';
-import { compileStages, type Note } from './run.ts';
-import { type Grid, sampleAt, type Series } from './series.ts';
-import { placing, type SpanPlace } from './span-tree.ts';
-import { readStored } from './stored-span.ts';
-import { type Comparison, type IntrinsicName, intrinsics, type Scalar, type Stage } from './syntax.ts';
-import { exactCondition, traceCondition } from './translate.ts';
+import { compileExpressionPredicate, toElements, toTraceqlValue, evaluateExpression } from './evaluate.ts';
+import { estimateScanBytes, getGridTimeRange } from './metrics.ts';
+import { compileStages, type TypedAttribute } from './pipeline.ts';
+import { type SampleGrid, findSampleIndex, type Series } from './series.ts';
+import { buildSpanTree, type TreeSpan } from './span-tree.ts';
+import { decodeStoredSpan } from './span-decoder.ts';
+import { type CompareMetric, type IntrinsicName, intrinsics, type Scalar, type Stage } from './ast.ts';
+import { toExactCondition, toCandidateCondition } from './translate.ts';
 
-export interface Compared {
+export interface CompareResult {
   readonly series: readonly Series[];
-  /** Not all values were counted. */
+  /** Whether some values were not counted. */
   readonly hasMore: boolean;
-  /** Not all spans were counted. */
+  /** Whether only a sample of the spans was counted. */
   readonly isSample: boolean;
 }
 
 type Side = 'selection' | 'baseline';
 
-/** If there are no more bytes of blocks, all traces are counted. */
-const wholeBytesMax = 512 * 1024;
-const spansPerStep = 16;
-/** Durations and ids are not compared: nearly every span has others. */
+/** If the blocks in the time range are no larger than this, all traces are counted. */
+const maxFullScanBytes = 512 * 1024;
+const spansPerYield = 16;
+/** Excludes durations and IDs, which are different for nearly every span. */
 const comparedIntrinsics = [
   ...(['name', 'kind', 'status', 'statusMessage', 'rootName', 'rootServiceName', 'span:childCount'] as const),
   ...(['instrumentation:name', 'instrumentation:version'] as const),
@@ -43,196 +44,211 @@ const comparedIntrinsics = [
 
 export async function compareSpans(
   stage: Stage,
-  comparison: Comparison,
-  grid: Grid,
+  comparison: CompareMetric,
+  grid: SampleGrid,
   options: SearchOptions,
-): Promise<Compared> {
-  const counts = new ComparedValues(grid, comparison.valuesMax);
-  const of = stage.kind === 'filter' ? exactCondition(stage.of) : null;
-  const selected = exactCondition(comparison.selection);
+): Promise<CompareResult> {
+  const counts = new ValueCounts(grid, comparison.maxValues);
+  const filter = stage.kind === 'filter' ? toExactCondition(stage.of) : null;
+  const selected = toExactCondition(comparison.selection);
   const isRemote = options.remote !== undefined;
-  const areFew = !isRemote && bytesIn(timeOf(grid), options) <= wholeBytesMax;
+  const isSmall = !isRemote && estimateScanBytes(getGridTimeRange(grid), options) <= maxFullScanBytes;
   const isSample =
-    areFew || isRemote || of === null || selected === null
-      ? await countTraces(stage, comparison, timeOf(grid), areFew ? Infinity : limits.sampleTracesMax, options, counts)
-      : await countSpans(of, selected, comparison.time, timeOf(grid), options, counts);
+    isSmall || isRemote || filter === null || selected === null
+      ? await countTraces(
+          stage,
+          comparison,
+          getGridTimeRange(grid),
+          isSmall ? Infinity : limits.sampleTracesMax,
+          options,
+          counts,
+        )
+      : await countSpans(filter, selected, comparison.time, getGridTimeRange(grid), options, counts);
   return { series: counts.result(), hasMore: counts.hasMore, isSample };
 }
 
-/** Resolves with whether it counted only a sample. */
+/** Resolves with true if only a sample was counted. */
 async function countSpans(
-  of: SpanCondition,
+  filter: SpanCondition,
   selected: SpanCondition,
   selectedTime: TimeRangeNs | null,
   time: TimeRangeNs,
   options: SearchOptions,
-  counts: ComparedValues,
+  counts: ValueCounts,
 ): Promise<boolean> {
-  const inside = selectedTime === null ? time : overlap(time, selectedTime);
+  const selectionRange = selectedTime === null ? time : intersectRanges(time, selectedTime);
   const parts = [
-    { side: 'selection', of: [of, selected], time: inside },
-    { side: 'baseline', of: [of, { kind: 'not', of: selected }], time: inside },
-    { side: 'baseline', of: [of], time: { fromNs: time.fromNs, toNs: inside.fromNs - 1n } },
-    { side: 'baseline', of: [of], time: { fromNs: inside.toNs + 1n, toNs: time.toNs } },
+    { side: 'selection', of: [filter, selected], time: selectionRange },
+    { side: 'baseline', of: [filter, { kind: 'not', of: selected }], time: selectionRange },
+    { side: 'baseline', of: [filter], time: { fromNs: time.fromNs, toNs: selectionRange.fromNs - 1n } },
+    { side: 'baseline', of: [filter], time: { fromNs: selectionRange.toNs + 1n, toNs: time.toNs } },
   ] as const;
   let isSample = false;
   for (const part of parts) {
     if (part.time.fromNs > part.time.toNs) continue;
-    const found: { readonly span: DecodedSpan; readonly standsFor: number }[] = [];
+    const sampled: { readonly span: DecodedSpan; readonly weight: number }[] = [];
     const condition: SpanCondition = { kind: 'and', of: part.of };
-    const wanted = { condition, time: part.time, maxSpans: limits.comparedSpansMax };
+    const request = { condition, time: part.time, maxSpans: limits.comparedSpansMax };
     const deadlineMs = Math.min(options.untilMs, options.clock.monotonicMs() + limits.sampleMs);
-    const share = await sampleSpans(wanted, { ...options, untilMs: deadlineMs }, (span, standsFor) =>
-      found.push({ span: readStored(span), standsFor }),
+    const share = await sampleSpans(request, { ...options, untilMs: deadlineMs }, (span, weight) =>
+      sampled.push({ span: decodeStoredSpan(span), weight }),
     );
-    isSample ||= share < 1 || found.some(({ standsFor }) => standsFor > 1);
-    for (const { span, standsFor } of found) counts.add(part.side, span, null, standsFor / share);
+    isSample ||= share < 1 || sampled.some(({ weight }) => weight > 1);
+    for (const { span, weight } of sampled) counts.add(part.side, span, null, weight / share);
   }
   return isSample;
 }
 
-/** The same. */
+/** Resolves with true if only a sample was counted. */
 async function countTraces(
   stage: Stage,
-  { selection, time: selectedTime }: Comparison,
+  { selection, time: selectedTime }: CompareMetric,
   time: TimeRangeNs,
   maxTraces: number,
   options: SearchOptions,
-  counts: ComparedValues,
+  counts: ValueCounts,
 ): Promise<boolean> {
-  const [run, meets] = [compileStages(stage), compileCheck(selection)];
-  const isSelected = (span: DecodedSpan, place: SpanPlace): boolean =>
-    (selectedTime === null || isWithin(selectedTime, place.startNs)) && meets(span, place);
-  const sample = (side: Side, of: Stage, within: TimeRangeNs): Promise<TraceSample> => {
+  const [run, matchesSelection] = [compileStages(stage), compileExpressionPredicate(selection)];
+  const isSelected = (span: DecodedSpan, treeSpan: TreeSpan): boolean =>
+    (selectedTime === null || isInRange(selectedTime, treeSpan.startNs)) && matchesSelection(span, treeSpan);
+  const sample = (side: Side, sampledStage: Stage, within: TimeRangeNs): Promise<TraceSample> => {
     const visit = function* (spans: readonly SpanSlice[]): Generator<void, void, void> {
-      for (const set of yield* run(yield* placing(spans)))
-        for (const [at, place] of set.spans.entries()) {
-          if (at % spansPerStep === 0) yield;
-          const span = readStored(place.found);
-          if (isSelected(span, place) === (side === 'selection')) counts.add(side, span, place, 1);
+      for (const set of yield* run(yield* buildSpanTree(spans)))
+        for (const [index, treeSpan] of set.spans.entries()) {
+          if (index % spansPerYield === 0) yield;
+          const span = decodeStoredSpan(treeSpan.slice);
+          if (isSelected(span, treeSpan) === (side === 'selection')) counts.add(side, span, treeSpan, 1);
         }
     };
-    return sampleTraces({ traces: traceCondition(of), time: within, maxTraces, visit }, options);
+    return sampleTraces({ traces: toCandidateCondition(sampledStage), time: within, maxTraces, visit }, options);
   };
   const selected: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', of: selection }] };
   const samples = await Promise.all([
-    sample('selection', selected, selectedTime === null ? time : overlap(time, selectedTime)),
+    sample('selection', selected, selectedTime === null ? time : intersectRanges(time, selectedTime)),
     sample('baseline', stage, time),
   ]);
   return samples.some(({ isAll }) => !isAll);
 }
 
-const isWithin = ({ fromNs, toNs }: TimeRangeNs, ns: bigint): boolean => ns >= fromNs && ns <= toNs;
+const isInRange = ({ fromNs, toNs }: TimeRangeNs, ns: bigint): boolean => ns >= fromNs && ns <= toNs;
 
-const overlap = (one: TimeRangeNs, other: TimeRangeNs): TimeRangeNs => ({
-  fromNs: one.fromNs > other.fromNs ? one.fromNs : other.fromNs,
-  toNs: one.toNs < other.toNs ? one.toNs : other.toNs,
+const intersectRanges = (a: TimeRangeNs, b: TimeRangeNs): TimeRangeNs => ({
+  fromNs: a.fromNs > b.fromNs ? a.fromNs : b.fromNs,
+  toNs: a.toNs < b.toNs ? a.toNs : b.toNs,
 });
 
-interface Counted {
-  readonly label: Note;
-  /** In all samples. */
+interface Counter {
+  readonly label: TypedAttribute;
+  /** The sum over all steps. */
   total: number;
-  /** By number of the sample. */
+  /** Indexed by step. */
   readonly spans: number[];
 }
 
-interface Attribute {
-  readonly all: Counted;
-  readonly values: Map<string, Counted>;
+interface AttributeCounters {
+  readonly all: Counter;
+  readonly values: Map<string, Counter>;
 }
 
-class ComparedValues {
-  readonly #grid: Grid;
-  readonly #valuesMax: number;
-  readonly #sides: Readonly<Record<Side, Map<string, Attribute>>> = { baseline: new Map(), selection: new Map() };
-  #values = 0;
+class ValueCounts {
+  readonly #grid: SampleGrid;
+  readonly #maxValues: number;
+  readonly #sides: Readonly<Record<Side, Map<string, AttributeCounters>>> = {
+    baseline: new Map(),
+    selection: new Map(),
+  };
+  #distinctValues = 0;
   hasMore = false;
 
-  constructor(grid: Grid, valuesMax: number) {
+  constructor(grid: SampleGrid, maxValues: number) {
     this.#grid = grid;
-    this.#valuesMax = valuesMax;
+    this.#maxValues = maxValues;
   }
 
-  /** `place`: null if the rest of the trace is not known. */
-  add(side: Side, span: DecodedSpan, place: SpanPlace | null, standsFor: number): void {
-    const at = sampleAt(this.#grid, span.startTimeUnixNano);
-    if (at === null) return;
-    for (const [name, values] of valuesOf(span, place)) {
-      const attribute = this.#attribute(side, name);
-      count(attribute.all, at, standsFor);
+  /** `toTreeSpan` is null if the rest of the trace is not available. */
+  add(side: Side, span: DecodedSpan, treeSpan: TreeSpan | null, weight: number): void {
+    const step = findSampleIndex(this.#grid, span.startTimeUnixNano);
+    if (step === null) return;
+    for (const [name, values] of collectValues(span, treeSpan)) {
+      const attribute = this.#getAttribute(side, name);
+      increment(attribute.all, step, weight);
       for (const value of values) {
-        const counted = this.#value(attribute, name, value);
-        if (counted !== undefined) count(counted, at, standsFor);
+        const counter = this.#getValueCounter(attribute, name, value);
+        if (counter !== undefined) increment(counter, step, weight);
       }
     }
   }
 
-  #attribute(side: Side, name: string): Attribute {
-    const known = this.#sides[side].get(name);
-    if (known !== undefined) return known;
-    const attribute: Attribute = { all: counted({ name, value: undefined, type: 'nil' }), values: new Map() };
+  #getAttribute(side: Side, name: string): AttributeCounters {
+    const existing = this.#sides[side].get(name);
+    if (existing !== undefined) return existing;
+    const attribute: AttributeCounters = {
+      all: createCounter({ name, value: undefined, type: 'nil' }),
+      values: new Map(),
+    };
     this.#sides[side].set(name, attribute);
     return attribute;
   }
 
-  #value({ values }: Attribute, name: string, value: Scalar): Counted | undefined {
+  #getValueCounter({ values }: AttributeCounters, name: string, value: Scalar): Counter | undefined {
     const key = `${typeof value} ${String(value)}`;
-    let known = values.get(key);
-    if (known !== undefined) return known;
-    if (this.#values >= limits.statisticsCellsMax / this.#grid.count) {
+    let counter = values.get(key);
+    if (counter !== undefined) return counter;
+    if (this.#distinctValues >= limits.statisticsCellsMax / this.#grid.count) {
       this.hasMore = true;
       return undefined;
     }
-    this.#values += 1;
-    values.set(key, (known = counted({ name, value, type: 'any' })));
-    return known;
+    this.#distinctValues += 1;
+    values.set(key, (counter = createCounter({ name, value, type: 'any' })));
+    return counter;
   }
 
-  /** The most frequent values of each attribute on each side, and how many spans have the attribute. */
+  /** Returns, for each side and attribute, the number of spans that have the attribute and its most frequent values. */
   result(): Series[] {
     return (['baseline', 'selection'] as const).flatMap((side) =>
       [...this.#sides[side].values()].flatMap(({ all, values }) => [
-        this.#series(`${side}_total`, all),
+        this.#toSeries(`${side}_total`, all),
         ...[...values.values()]
           .toSorted((a, b) => b.total - a.total || (String(a.label.value) < String(b.label.value) ? -1 : 1))
-          .slice(0, this.#valuesMax)
-          .map((value) => this.#series(side, value)),
+          .slice(0, this.#maxValues)
+          .map((value) => this.#toSeries(side, value)),
       ]),
     );
   }
 
-  #series(group: string, { label, spans }: Counted): Series {
+  #toSeries(group: string, { label, spans }: Counter): Series {
     const { firstNs, stepNs, count: samples } = this.#grid;
     return {
       labels: [{ name: '__meta_type', value: group, type: 'string' }, label],
-      samples: Array.from({ length: samples }, (_, at) => ({
-        atNs: firstNs + stepNs * BigInt(at),
-        value: Math.round(spans[at] ?? 0),
+      samples: Array.from({ length: samples }, (_, step) => ({
+        atNs: firstNs + stepNs * BigInt(step),
+        value: Math.round(spans[step] ?? 0),
       })),
     };
   }
 }
 
-const counted = (label: Note): Counted => ({ label, total: 0, spans: [] });
+const createCounter = (label: TypedAttribute): Counter => ({ label, total: 0, spans: [] });
 
-function count(of: Counted, at: number, spans: number): void {
-  of.total += spans;
-  of.spans[at] = (of.spans[at] ?? 0) + spans;
+function increment(counter: Counter, step: number, spans: number): void {
+  counter.total += spans;
+  counter.spans[step] = (counter.spans[step] ?? 0) + spans;
 }
 
-/** By name, as TraceQL names it. A list stands for each of its elements, and so do the events of a span. */
-function valuesOf(span: DecodedSpan, place: SpanPlace | null): ReadonlyMap<string, ReadonlySet<Scalar>> {
-  const found = new Map<string, Set<Scalar>>();
+/**
+ * Returns the values of a span by TraceQL field name. Includes every array element, and the attributes of every event.
+ */
+function collectValues(span: DecodedSpan, treeSpan: TreeSpan | null): ReadonlyMap<string, ReadonlySet<Scalar>> {
+  const byName = new Map<string, Set<Scalar>>();
   const add = (name: string, values: readonly Scalar[]): void => {
     if (values.length === 0) return;
-    const known = found.get(name);
-    if (known === undefined) found.set(name, new Set(values));
-    else for (const value of values) known.add(value);
+    const existing = byName.get(name);
+    if (existing === undefined) byName.set(name, new Set(values));
+    else for (const value of values) existing.add(value);
   };
-  const subject = { span, place, event: null, link: null };
+  const context = { span, treeSpan, event: null, link: null };
   for (const name of comparedIntrinsics)
-    add(name, elementsOf(valueOf({ kind: 'intrinsic', name, type: intrinsics[name] }, subject)));
+    add(name, toElements(evaluateExpression({ kind: 'intrinsic', name, type: intrinsics[name] }, context)));
   const levels = [
     ['resource', span.resource.attributes],
     ['instrumentation', span.scope.attributes],
@@ -240,7 +256,7 @@ function valuesOf(span: DecodedSpan, place: SpanPlace | null): ReadonlyMap<strin
     ...span.events.map(({ attributes }) => ['event', attributes] as const),
   ] as const;
   for (const [level, attributes] of levels)
-    // If a key occurs twice, the last value counts.
-    for (const [key, value] of new Map(attributes)) add(`${level}.${key}`, elementsOf(searchable(value)));
-  return found;
+    // If a key occurs twice, the last value wins.
+    for (const [key, value] of new Map(attributes)) add(`${level}.${key}`, toElements(toTraceqlValue(value)));
+  return byName;
 }

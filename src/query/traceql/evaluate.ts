@@ -1,182 +1,201 @@
-/** What an expression comes to for one span. */
+/** Evaluates TraceQL expressions on a decoded span. */
 import type { Attributes, AttributeValue, DecodedEvent, DecodedLink, DecodedSpan } from '../../otlp/read-trace.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
-import { calculate, compares } from './arithmetic.ts';
-import type { SpanPlace } from './span-tree.ts';
+import { applyArithmetic, compareScalars } from './arithmetic.ts';
+import type { TreeSpan } from './span-tree.ts';
 import {
-  type CompareSign,
+  type CompareOperator,
   type Expression,
   type Field,
-  fieldsIn,
+  listFields,
   type IntrinsicName,
-  eventOrLinkOf,
+  getEventOrLinkLevel,
   type Scalar,
   type Value,
-} from './syntax.ts';
-import { fits } from './text-pattern.ts';
+} from './ast.ts';
+import { matchesAnchoredPattern } from './anchored-pattern.ts';
 
-export interface Subject {
+export interface EvalContext {
   readonly span: DecodedSpan;
-  /** null: the rest of the trace is not known. */
-  readonly place: SpanPlace | null;
+  /** Null if the rest of the trace is not available. */
+  readonly treeSpan: TreeSpan | null;
   readonly event: DecodedEvent | null;
   readonly link: DecodedLink | null;
 }
 
 /**
- * Whether a span meets a condition. All that a condition says about events must hold for one event of the span, and the same
- * is true of links.
+ * Compiles a condition into a predicate on spans. All of its tests on events must hold for the same event, and likewise
+ * for links.
  */
-export function compileCheck(condition: Expression): (span: DecodedSpan, place: SpanPlace | null) => boolean {
-  const views = viewsFor(fieldsIn(condition));
-  return (span, place) =>
-    views({ span, place, event: null, link: null }).some((one) => valueOf(condition, one) === true);
+export function compileExpressionPredicate(
+  condition: Expression,
+): (span: DecodedSpan, treeSpan: TreeSpan | null) => boolean {
+  const expand = createContextExpander(listFields(condition));
+  return (span, treeSpan) =>
+    expand({ span, treeSpan, event: null, link: null }).some(
+      (context) => evaluateExpression(condition, context) === true,
+    );
 }
 
-/** The span as each pair of its events and links shows it, as far as the fields ask for them. */
-export function viewsFor(fields: readonly Field[]): (subject: Subject) => readonly Subject[] {
-  const levels = new Set(fields.map(eventOrLinkOf));
-  return (subject) => {
-    const { events, links } = subject.span;
-    let views = [subject];
-    if (levels.has('event') && events.length > 0) views = events.map((event) => ({ ...subject, event }));
-    if (levels.has('link') && links.length > 0) views = views.flatMap((one) => links.map((link) => ({ ...one, link })));
-    return views;
+/**
+ * Returns a function that expands a span into one context per combination of event and link, if `fields` refer to them.
+ */
+export function createContextExpander(fields: readonly Field[]): (context: EvalContext) => readonly EvalContext[] {
+  const levels = new Set(fields.map(getEventOrLinkLevel));
+  return (context) => {
+    const { events, links } = context.span;
+    let contexts = [context];
+    if (levels.has('event') && events.length > 0) contexts = events.map((event) => ({ ...context, event }));
+    if (levels.has('link') && links.length > 0)
+      contexts = contexts.flatMap((withEvent) => links.map((link) => ({ ...withEvent, link })));
+    return contexts;
   };
 }
 
-export function valueOf(expression: Expression, subject: Subject): Value {
+export function evaluateExpression(expression: Expression, context: EvalContext): Value {
   switch (expression.kind) {
     case 'constant':
       return expression.value;
     case 'attribute':
-      return searchable(attributeOf(expression, subject));
+      return toTraceqlValue(lookUpAttribute(expression, context));
     case 'intrinsic':
-      return intrinsicOf[expression.name](subject);
+      return intrinsicReaders[expression.name](context);
     case 'exists':
-      return valueOf(expression.of, subject) !== undefined;
+      return evaluateExpression(expression.of, context) !== undefined;
     case 'missing':
       return (
-        fieldsIn(expression).every((field) => hasEventOrLink(field, subject)) &&
-        valueOf(expression.of, subject) === undefined
+        listFields(expression).every((field) => hasEventOrLink(field, context)) &&
+        evaluateExpression(expression.of, context) === undefined
       );
     case 'not':
-      return valueOf(expression.of, subject) === false;
+      return evaluateExpression(expression.of, context) === false;
     case 'minus': {
-      const value = valueOf(expression.of, subject);
+      const value = evaluateExpression(expression.of, context);
       return typeof value === 'bigint' || typeof value === 'number' ? -value : undefined;
     }
     case 'and':
-      return valueOf(expression.left, subject) === true && valueOf(expression.right, subject) === true;
+      return (
+        evaluateExpression(expression.left, context) === true && evaluateExpression(expression.right, context) === true
+      );
     case 'or':
-      return valueOf(expression.left, subject) === true || valueOf(expression.right, subject) === true;
+      return (
+        evaluateExpression(expression.left, context) === true || evaluateExpression(expression.right, context) === true
+      );
     case 'match':
-      return holdsFor(expression, valueOf(expression.of, subject));
+      return testValue(expression, evaluateExpression(expression.of, context));
     case 'compare': {
-      const left = elementsOf(valueOf(expression.left, subject));
-      const right = elementsOf(valueOf(expression.right, subject));
-      const holds = (sign: CompareSign): boolean =>
-        left.some((one) => right.some((other) => compares(one, sign, other)));
-      return holds(expression.sign) && (expression.sign !== '!=' || !holds('='));
+      const left = toElements(evaluateExpression(expression.left, context));
+      const right = toElements(evaluateExpression(expression.right, context));
+      const holds = (operator: CompareOperator): boolean =>
+        left.some((a) => right.some((b) => compareScalars(a, operator, b)));
+      return holds(expression.operator) && (expression.operator !== '!=' || !holds('='));
     }
     default: {
-      const [left, right] = [valueOf(expression.left, subject), valueOf(expression.right, subject)];
-      return isScalar(left) && isScalar(right) ? calculate(left, expression.sign, right) : undefined;
+      const [left, right] = [
+        evaluateExpression(expression.left, context),
+        evaluateExpression(expression.right, context),
+      ];
+      return isScalar(left) && isScalar(right) ? applyArithmetic(left, expression.operator, right) : undefined;
     }
   }
 }
 
-/** Without events, a span has none that lacks an attribute. */
-function hasEventOrLink(field: Field, subject: Subject): boolean {
-  const level = eventOrLinkOf(field);
-  return level === null || subject[level] !== null;
+/**
+ * `event.x = nil` requires an event that lacks `x`, so it is false for a span without events. The same applies to
+ * links.
+ */
+function hasEventOrLink(field: Field, context: EvalContext): boolean {
+  const level = getEventOrLinkLevel(field);
+  return level === null || context[level] !== null;
 }
 
-/** Whether a comparison of a field with a constant holds if this is the value of the field. */
-export function holdsWith(comparison: Expression, value: Scalar): boolean {
+/** Evaluates a comparison between a field and a constant, with `value` as the value of the field. */
+export function testScalar(comparison: Expression, value: Scalar): boolean {
   if (comparison.kind === 'match')
-    return typeof value === 'string' && fits(comparison.pattern, value) !== comparison.isDenied;
+    return typeof value === 'string' && matchesAnchoredPattern(comparison.pattern, value) !== comparison.isNegated;
   if (comparison.kind !== 'compare') return false;
-  const { left, sign, right } = comparison;
-  if (right.kind === 'constant') return compares(value, sign, right.value);
-  return left.kind === 'constant' && compares(left.value, sign, value);
+  const { left, operator, right } = comparison;
+  if (right.kind === 'constant') return compareScalars(value, operator, right.value);
+  return left.kind === 'constant' && compareScalars(left.value, operator, value);
 }
 
-/** The same for a list. One element is enough, but `!=` and `!~` deny all of them. */
-export function holdsFor(comparison: Expression, value: Value): boolean {
-  const elements = elementsOf(value);
-  const holds = elements.some((one) => holdsWith(comparison, one));
+/**
+ * Like `testScalar`, but also for arrays. One passing element is enough, except that `!=` and `!~` must hold for all.
+ */
+export function testValue(comparison: Expression, value: Value): boolean {
+  const elements = toElements(value);
+  const holds = elements.some((element) => testScalar(comparison, element));
   if (!holds || elements.length === 1) return holds;
-  if (comparison.kind === 'match' && comparison.isDenied)
-    return !elements.some((one) => holdsWith({ ...comparison, isDenied: false }, one));
-  if (comparison.kind === 'compare' && comparison.sign === '!=')
-    return !elements.some((one) => holdsWith({ ...comparison, sign: '=' }, one));
+  if (comparison.kind === 'match' && comparison.isNegated)
+    return !elements.some((element) => testScalar({ ...comparison, isNegated: false }, element));
+  if (comparison.kind === 'compare' && comparison.operator === '!=')
+    return !elements.some((element) => testScalar({ ...comparison, operator: '=' }, element));
   return true;
 }
 
 const isScalar = (value: Value): value is Scalar => value !== undefined && typeof value !== 'object';
 
-/** A list stands for each of its elements. */
-export const elementsOf = (value: Value): readonly Scalar[] =>
+/** A scalar has one element, and a missing value has none. */
+export const toElements = (value: Value): readonly Scalar[] =>
   value === undefined ? [] : typeof value === 'object' ? value : [value];
 
-function attributeOf(
+function lookUpAttribute(
   { level, name }: Extract<Field, { kind: 'attribute' }>,
-  { span, event, link }: Subject,
+  { span, event, link }: EvalContext,
 ): AttributeValue | undefined {
   switch (level) {
     case 'span':
-      return valueIn(span.attributes, name);
+      return findAttributeValue(span.attributes, name);
     case 'resource':
-      return name === 'service.name' ? span.resource.serviceName : valueIn(span.resource.attributes, name);
+      return name === 'service.name' ? span.resource.serviceName : findAttributeValue(span.resource.attributes, name);
     case 'instrumentation':
-      return valueIn(span.scope.attributes, name);
+      return findAttributeValue(span.scope.attributes, name);
     case 'event':
-      return event === null ? undefined : valueIn(event.attributes, name);
+      return event === null ? undefined : findAttributeValue(event.attributes, name);
     case 'link':
-      return link === null ? undefined : valueIn(link.attributes, name);
+      return link === null ? undefined : findAttributeValue(link.attributes, name);
     default:
-      return valueIn((hasAttribute(span, name) ? span : span.resource).attributes, name);
+      return findAttributeValue((hasAttribute(span, name) ? span : span.resource).attributes, name);
   }
 }
 
 export const hasAttribute = ({ attributes }: Pick<DecodedSpan, 'attributes'>, name: string): boolean =>
   attributes.some(([key]) => key === name);
 
-/** If a key occurs twice, the last value counts. */
-export const valueIn = (attributes: Attributes, name: string): AttributeValue | undefined =>
+/** If a key occurs twice, the last value wins. */
+export const findAttributeValue = (attributes: Attributes, name: string): AttributeValue | undefined =>
   attributes.findLast(([key]) => key === name)?.[1];
 
-/** Maps, bytes and empty values cannot be searched. */
-export function searchable(value: AttributeValue | undefined): Value {
+/** Maps, bytes and empty values cannot be queried, and count as missing. */
+export function toTraceqlValue(value: AttributeValue | undefined): Value {
   if (value === undefined || value === null) return undefined;
   if (typeof value !== 'object') return value;
   return Array.isArray(value)
-    ? value.filter((one): one is Scalar => one !== null && typeof one !== 'object')
+    ? value.filter((element): element is Scalar => element !== null && typeof element !== 'object')
     : undefined;
 }
 
-const ofPlace =
+const readTreeField =
   (name: 'left' | 'right' | 'parent' | 'children') =>
-  ({ place }: Subject): Value =>
-    place === null ? undefined : BigInt(place[name]);
+  ({ treeSpan }: EvalContext): Value =>
+    treeSpan === null ? undefined : BigInt(treeSpan[name]);
 
-const intrinsicOf: Readonly<Record<IntrinsicName, (subject: Subject) => Value>> = {
-  duration: ({ span }) => durationOf(span),
+const intrinsicReaders: Readonly<Record<IntrinsicName, (context: EvalContext) => Value>> = {
+  duration: ({ span }) => computeDuration(span),
   name: ({ span }) => span.name,
   status: ({ span }) => statuses[span.status.code] ?? 'unset',
   statusMessage: ({ span }) => span.status.message,
   kind: ({ span }) => spanKinds[span.kind] ?? 'unspecified',
-  rootName: ({ place }) => place?.trace.rootName,
-  rootServiceName: ({ place }) => place?.trace.rootService,
-  traceDuration: ({ place }) => place?.trace.durationNs,
-  nestedSetLeft: ofPlace('left'),
-  nestedSetRight: ofPlace('right'),
-  nestedSetParent: ofPlace('parent'),
+  rootName: ({ treeSpan }) => treeSpan?.trace.rootName,
+  rootServiceName: ({ treeSpan }) => treeSpan?.trace.rootService,
+  traceDuration: ({ treeSpan }) => treeSpan?.trace.durationNs,
+  nestedSetLeft: readTreeField('left'),
+  nestedSetRight: readTreeField('right'),
+  nestedSetParent: readTreeField('parent'),
   'trace:id': ({ span }) => span.traceId,
   'span:id': ({ span }) => span.spanId,
   'span:parentID': ({ span }) => span.parentSpanId,
-  'span:childCount': ofPlace('children'),
+  'span:childCount': readTreeField('children'),
   'event:name': ({ event }) => event?.name,
   'event:timeSinceStart': ({ span, event }) => event?.timeUnixNano && event.timeUnixNano - span.startTimeUnixNano,
   'link:traceID': ({ link }) => link?.traceId,
@@ -185,7 +204,7 @@ const intrinsicOf: Readonly<Record<IntrinsicName, (subject: Subject) => Value>> 
   'instrumentation:version': ({ span }) => span.scope.version,
 };
 
-/** A span that ends before it starts has no duration. */
-function durationOf({ startTimeUnixNano, endTimeUnixNano }: DecodedSpan): bigint {
+/** A span that ends before it starts has a duration of zero. */
+function computeDuration({ startTimeUnixNano, endTimeUnixNano }: DecodedSpan): bigint {
   return endTimeUnixNano > startTimeUnixNano ? endTimeUnixNano - startTimeUnixNano : 0n;
 }

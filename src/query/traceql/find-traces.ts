@@ -1,81 +1,82 @@
-/** Searches with TraceQL: the search finds traces that may match, and the query then runs over each whole trace. */
+/** Searches with TraceQL. The native search finds candidate traces, and the pipeline then runs on each whole trace. */
 import type { TraceSummary } from '../filter/trace-matcher.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { type AnsweredSet, answerFor } from './answer.ts';
-import { compileStages, type SpanSet } from './run.ts';
-import { placing } from './span-tree.ts';
-import type { Stage, TraceqlQuery } from './syntax.ts';
-import { traceCondition } from './translate.ts';
+import { type ProjectedSpanSet, compileProjection } from './projection.ts';
+import { compileStages, type SpanSet } from './pipeline.ts';
+import { buildSpanTree } from './span-tree.ts';
+import type { Stage, TraceqlQuery } from './ast.ts';
+import { toCandidateCondition } from './translate.ts';
 
-export interface FoundTrace {
+export interface TraceqlResult {
   readonly summary: TraceSummary;
-  readonly sets: readonly AnsweredSet[];
+  readonly sets: readonly ProjectedSpanSet[];
 }
 
-/** How far a search got. null: it is done. */
-export interface Progress {
-  /** Everything that starts later was searched: ns since the Unix epoch. */
+export interface SearchProgress {
+  /**
+   * Everything that starts after this time, in ns since the Unix epoch, was searched. Null if the search is complete.
+   */
   readonly searchedToNs: bigint | null;
 }
 
 export interface TraceqlSearch {
   readonly query: TraceqlQuery;
-  /** Traces with a matching span that starts in this time count. */
+  /** A trace must have a matching span that starts in this range. */
   readonly time: TimeRangeNs;
-  /** Traces, at most. */
+  /** Maximum number of traces. */
   readonly limit: number;
-  /** Spans of each set, at most. */
-  readonly spansMax: number;
+  readonly maxSpansPerSet: number;
 }
 
-/** Those that start last come first. */
+/** Returns traces in descending order of start time. */
 export async function findTraces(
-  { query, time, limit, spansMax }: TraceqlSearch,
+  { query, time, limit, maxSpansPerSet }: TraceqlSearch,
   options: SearchOptions,
-): Promise<Progress & { readonly traces: readonly FoundTrace[] }> {
-  const answer = answerFor(query.spans, spansMax);
-  const answers = new Map<string, { readonly sets: readonly AnsweredSet[]; readonly rankNs: bigint }>();
-  const found = searchTraces(
+): Promise<SearchProgress & { readonly traces: readonly TraceqlResult[] }> {
+  const project = compileProjection(query.spans, maxSpansPerSet);
+  const projections = new Map<string, { readonly sets: readonly ProjectedSpanSet[]; readonly rankNs: bigint }>();
+  const results = searchTraces(
     query.spans,
     { time, limit: query.isMostRecent ? Infinity : limit },
     options,
     function* (traceId, sets, rankNs) {
-      answers.set(traceId, { sets: yield* answer(sets), rankNs });
+      projections.set(traceId, { sets: yield* project(sets), rankNs });
     },
   );
-  const traces: FoundTrace[] = [];
-  const newestFirst = (): FoundTrace[] => traces.sort((a, b) => (a.summary.startNs > b.summary.startNs ? -1 : 1));
+  const traces: TraceqlResult[] = [];
+  const sortNewestFirst = (): TraceqlResult[] =>
+    traces.sort((a, b) => (a.summary.startNs > b.summary.startNs ? -1 : 1));
   for (;;) {
-    const step = await found.next();
-    if (step.done === true) return { traces: newestFirst().slice(0, limit), searchedToNs: step.value.searchedToNs };
-    const { sets, rankNs } = answers.get(step.value.traceId) ?? { sets: [], rankNs: 0n };
-    answers.delete(step.value.traceId);
+    const step = await results.next();
+    if (step.done === true) return { traces: sortNewestFirst().slice(0, limit), searchedToNs: step.value.searchedToNs };
+    const { sets, rankNs } = projections.get(step.value.traceId) ?? { sets: [], rankNs: 0n };
+    projections.delete(step.value.traceId);
     traces.push({ summary: step.value, sets });
-    // No trace starts after its rank, and those that follow rank lower.
-    const last = query.isMostRecent ? newestFirst()[limit - 1] : undefined;
+    // A trace cannot start after its rank, and all later results rank lower.
+    const last = query.isMostRecent ? sortNewestFirst()[limit - 1] : undefined;
     if (last === undefined || rankNs > last.summary.startNs) continue;
-    await found.return({ searchedToNs: null });
+    await results.return({ searchedToNs: null });
     return { traces: traces.slice(0, limit), searchedToNs: null };
   }
 }
 
-/** Calls `take` with what the stages find in each trace, and yields the traces in which they find anything. */
+/** Yields the traces in which the pipeline finds any spans, after passing their spansets to `visit`. */
 export async function* searchTraces(
   stage: Stage,
   { time, limit }: Pick<TraceqlSearch, 'time' | 'limit'>,
   options: SearchOptions,
-  take: (traceId: string, sets: readonly SpanSet[], rankNs: bigint) => Generator<void, void, void>,
-): AsyncGenerator<TraceSummary, Progress, void> {
+  visit: (traceId: string, sets: readonly SpanSet[], rankNs: bigint) => Generator<void, void, void>,
+): AsyncGenerator<TraceSummary, SearchProgress, void> {
   const run = compileStages(stage);
   const { isCut, searchedToNs } = yield* search(
-    { traces: traceCondition(stage), time, limit, after: null },
+    { traces: toCandidateCondition(stage), time, limit, after: null },
     {
       ...options,
       visit: function* (traceId, spans, rankNs) {
-        const sets = yield* run(yield* placing(spans));
+        const sets = yield* run(yield* buildSpanTree(spans));
         if (sets.length === 0) return false;
-        yield* take(traceId, sets, rankNs);
+        yield* visit(traceId, sets, rankNs);
         return true;
       },
     },

@@ -1,6 +1,6 @@
 /**
- * Metrics of TraceQL. If services, names, kinds and statuses decide, and the spans are many, the counts come from the
- * summaries of the index. Otherwise the spans are counted one by one.
+ * Computes TraceQL metrics. If a query over many spans depends only on services, names, kinds and statuses, the counts
+ * come from rollups. Otherwise the spans are scanned.
  */
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
@@ -17,159 +17,175 @@ import { scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { type Subject, valueOf, viewsFor } from './evaluate.ts';
-import { type Progress, searchTraces } from './find-traces.ts';
-import type { Note } from './run.ts';
-import { type Grid, lastOf, MetricSeries } from './series.ts';
-import { readStored } from './stored-span.ts';
-import { type Field, isOfTrace, type Metric, type Stage, type TraceqlQuery } from './syntax.ts';
-import { exactCondition } from './translate.ts';
+import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
+import { type SearchProgress, searchTraces } from './find-traces.ts';
+import type { TypedAttribute } from './pipeline.ts';
+import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
+import { decodeStoredSpan } from './span-decoder.ts';
+import { type Field, isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
+import { toExactCondition } from './translate.ts';
 
-export interface Measured extends Progress {
+export interface MetricResult extends SearchProgress {
   readonly series: MetricSeries;
 }
 
-/** A metric that is counted, and not calculated from others. */
-export interface CountedMetric {
+/** A metric that is computed from spans, rather than calculated from other metrics. */
+export interface BaseMetric {
   readonly spans: Stage;
   readonly metric: Metric;
 }
 
-/** Those of a query, from left to right. */
-export function metricsIn({ spans, metric }: Pick<TraceqlQuery, 'spans' | 'metric'>): CountedMetric[] {
-  if (metric === null || metric.word === 'compare') return [];
-  if (metric.word !== 'calculation') return [{ spans, metric }];
-  return [metric.left, metric.right].flatMap((side) => (typeof side === 'object' ? metricsIn(side) : []));
+/** Returns the base metrics of a query, from left to right. */
+export function listBaseMetrics({ spans, metric }: Pick<TraceqlQuery, 'spans' | 'metric'>): BaseMetric[] {
+  if (metric === null || metric.kind === 'compare') return [];
+  if (metric.kind !== 'calculation') return [{ spans, metric }];
+  return [metric.left, metric.right].flatMap((side) => (typeof side === 'object' ? listBaseMetrics(side) : []));
 }
 
-const spansPerStep = 32;
+const spansPerYield = 32;
 
-/** The same steps for spans that are counted by the minute. Those of `grid` are whole minutes. */
-export function minuteSteps(grid: Grid): TimeSteps {
+/** Converts a grid of whole minutes into steps for rollups. */
+export function toMinuteSteps(grid: SampleGrid): TimeSteps {
   const { stepNs, afterNs } = grid;
-  const endNs = lastOf(grid);
+  const endNs = getLastSampleNs(grid);
   const [fromMs, stepMs] = [Number(afterNs / nsPerMs), Number(stepNs / nsPerMs)];
   return { fromMs, stepMs, count: Number((endNs - afterNs) / stepNs), time: { fromNs: afterNs, toNs: endNs - 1n } };
 }
 
-/** The time in which spans start that count. */
-export const timeOf = (grid: Grid): TimeRangeNs => ({ fromNs: grid.afterNs + 1n, toNs: lastOf(grid) });
+/** Returns the range of start times that the grid covers. */
+export const getGridTimeRange = (grid: SampleGrid): TimeRangeNs => ({
+  fromNs: grid.afterNs + 1n,
+  toNs: getLastSampleNs(grid),
+});
 
-/** Counts the spans one by one, newest first. */
-export async function measureSpans(stage: Stage, metric: Metric, grid: Grid, view: ReadView): Promise<Measured> {
+/** Computes a metric by scanning spans, newest first. */
+export async function measureSpans(
+  stage: Stage,
+  metric: Metric,
+  grid: SampleGrid,
+  view: ReadView,
+): Promise<MetricResult> {
   const aggregator = new MetricAggregator(stage, metric, grid);
-  const time = timeOf(grid);
-  const condition = spanCondition(stage, metric);
+  const time = getGridTimeRange(grid);
+  const condition = getMetricSpanCondition(stage, metric);
   const { searchedToNs } =
     condition === null
-      ? await ofTraces(stage, time, view, aggregator.addSubject)
+      ? await scanTraces(stage, time, view, aggregator.addDecodedSpan)
       : await scanSpans({ condition, time }, view, (scope, bytes, fields) => aggregator.addSpan(scope, bytes, fields));
   return { series: aggregator.result(), searchedToNs };
 }
 
-/** Of each block that is looked into. */
-const sampledOfBlockMax = 256;
+const maxSampledSpansPerBlock = 256;
 
-/** Counts spans that are spread over the time, as many as the time allows. null: there was none to count any. */
+/**
+ * Estimates a metric from an even sample, as large as the deadline allows. `sampled` is null if there was no time for
+ * any.
+ */
 export async function sampleMetric(
   condition: SpanCondition,
   metric: Metric,
-  grid: Grid,
+  grid: SampleGrid,
   options: ReadView,
 ): Promise<{ readonly sampled: { readonly series: MetricSeries; readonly isSample: boolean } | null }> {
   const series = new MetricSeries(metric, grid);
-  const add = adderFor(metric, series);
-  const wanted = { condition, time: timeOf(grid), maxSpans: Infinity, maxSpansPerBlock: sampledOfBlockMax };
+  const add = createSpanAdder(metric, series);
+  const request = {
+    condition,
+    time: getGridTimeRange(grid),
+    maxSpans: Infinity,
+    maxSpansPerBlock: maxSampledSpansPerBlock,
+  };
   let isSample = false;
-  const share = await sampleSpans(wanted, options, (found, standsFor) => {
-    isSample ||= standsFor > 1;
-    add({ span: readStored(found), place: null, event: null, link: null }, standsFor);
+  const share = await sampleSpans(request, options, (slice, weight) => {
+    isSample ||= weight > 1;
+    add({ span: decodeStoredSpan(slice), treeSpan: null, event: null, link: null }, weight);
   });
   if (share === 0) return { sampled: null };
-  series.estimateFrom(share);
+  series.scaleFromSample(share);
   return { sampled: { series, isSample: isSample || share < 1 } };
 }
 
-/** The condition for a span to count; null: the rest of its trace decides, too. */
-export function spanCondition(stage: Stage, { of, by }: Metric): SpanCondition | null {
-  const isOnSpans = ![of, ...by].some((field) => field !== null && isOfTrace(field));
-  return stage.kind === 'filter' && isOnSpans ? exactCondition(stage.of) : null;
+/** Returns the condition that selects the metric's spans, or null if the metric needs whole traces. */
+export function getMetricSpanCondition(stage: Stage, { of, by }: Metric): SpanCondition | null {
+  const isSpanLevel = ![of, ...by].some((field) => field !== null && isTraceLevelField(field));
+  return stage.kind === 'filter' && isSpanLevel ? toExactCondition(stage.of) : null;
 }
 
 const isDuration = ({ kind, name }: Field): boolean => kind === 'intrinsic' && name === 'duration';
 
-async function ofTraces(
+async function scanTraces(
   stage: Stage,
   time: TimeRangeNs,
   options: SearchOptions,
-  add: (subject: Subject) => void,
-): Promise<Progress> {
-  const found = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
+  add: (context: EvalContext) => void,
+): Promise<SearchProgress> {
+  const results = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
     for (const { spans } of sets)
-      for (const [at, place] of spans.entries()) {
-        if (at % spansPerStep === 0) yield;
-        add({ span: readStored(place.found), place, event: null, link: null });
+      for (const [index, treeSpan] of spans.entries()) {
+        if (index % spansPerYield === 0) yield;
+        add({ span: decodeStoredSpan(treeSpan.slice), treeSpan, event: null, link: null });
       }
   });
   for (;;) {
-    const step = await found.next();
+    const step = await results.next();
     if (step.done === true) return step.value;
   }
 }
 
-function adderFor(
+function createSpanAdder(
   { of, by, isExtrapolated }: Metric,
   series: MetricSeries,
-): (subject: Subject, spans?: number) => void {
-  const fields = by.map((field) => ({ field, name: labelOf(field), views: viewsFor([field]) }));
-  const measured = of === null ? null : viewsFor([of]);
-  return (subject, spans = 1) => {
+): (context: EvalContext, spans?: number) => void {
+  const fields = by.map((field) => ({ field, name: formatLabelName(field), expand: createContextExpander([field]) }));
+  const expandMeasured = of === null ? null : createContextExpander([of]);
+  return (context, spans = 1) => {
     let value = 0;
-    if (of !== null && measured !== null) {
-      const [view = subject] = measured(subject);
-      const found = valueOf(of, view);
-      // A span without a number does not count.
-      if (typeof found !== 'bigint' && typeof found !== 'number') return;
-      value = Number(found);
+    if (of !== null && expandMeasured !== null) {
+      const [expanded = context] = expandMeasured(context);
+      const fieldValue = evaluateExpression(of, expanded);
+      // Skip spans without a numeric value.
+      if (typeof fieldValue !== 'bigint' && typeof fieldValue !== 'number') return;
+      value = Number(fieldValue);
     }
-    const labels = fields.map(({ field, name, views }): Note => {
-      const found = views(subject)
-        .map((view) => valueOf(field, view))
-        .find((one) => one !== undefined);
-      return { name, value: found, type: field.type };
+    const labels = fields.map(({ field, name, expand }): TypedAttribute => {
+      const fieldValue = expand(context)
+        .map((expanded) => evaluateExpression(field, expanded))
+        .find((candidate) => candidate !== undefined);
+      return { name, value: fieldValue, type: field.type };
     });
-    const standsFor = isExtrapolated ? spans * adjustedCount(subject.span.traceState) : spans;
-    series.add(subject.span.startTimeUnixNano, value, labels, standsFor);
+    const weight = isExtrapolated ? spans * computeAdjustedCount(context.span.traceState) : spans;
+    series.add(context.span.startTimeUnixNano, value, labels, weight);
   };
 }
 
-const labelOf = (field: Field): string => (field.kind === 'attribute' ? `${field.level}.${field.name}` : field.name);
+const formatLabelName = (field: Field): string =>
+  field.kind === 'attribute' ? `${field.level}.${field.name}` : field.name;
 
 /** Accumulates a metric from spans or, if `usesRollups`, from rollups. Those require a grid of whole minutes. */
 export class MetricAggregator implements Aggregator<MetricSeries> {
   readonly #metric: Metric;
   readonly #series: MetricSeries;
   /** The metric needs only start times and durations, which saves decoding each span. */
-  readonly #isPlain: boolean;
+  readonly #needsOnlyTimes: boolean;
   /** Null if rollups lack what the metric needs. */
   readonly #pruner: Pruner | null;
-  readonly #labels: readonly { readonly field: Field; readonly read: ReturnType<typeof labelValue> }[];
-  readonly addSubject: (subject: Subject) => void;
+  readonly #labels: readonly { readonly field: Field; readonly read: ReturnType<typeof createLabelReader> }[];
+  readonly addDecodedSpan: (context: EvalContext) => void;
   spans = 0;
 
-  constructor(stage: Stage, metric: Metric, grid: Grid) {
-    const { word, of, by, isExtrapolated } = metric;
+  constructor(stage: Stage, metric: Metric, grid: SampleGrid) {
+    const { kind, of, by, isExtrapolated } = metric;
     this.#metric = metric;
     this.#series = new MetricSeries(metric, grid);
-    this.addSubject = adderFor(metric, this.#series);
-    this.#isPlain = !isExtrapolated && by.length === 0 && (of === null || isDuration(of));
-    this.#labels = by.map((field) => ({ field, read: labelValue(field) }));
+    this.addDecodedSpan = createSpanAdder(metric, this.#series);
+    this.#needsOnlyTimes = !isExtrapolated && by.length === 0 && (of === null || isDuration(of));
+    this.#labels = by.map((field) => ({ field, read: createLabelReader(field) }));
     const isCount =
-      word === 'rate' ||
-      word === 'count_over_time' ||
-      (['histogram_over_time', 'quantile_over_time'].includes(word) && of !== null && isDuration(of));
+      kind === 'rate' ||
+      kind === 'count_over_time' ||
+      (['histogram_over_time', 'quantile_over_time'].includes(kind) && of !== null && isDuration(of));
     const isInRollups = isCount && !isExtrapolated && this.#labels.every(({ read }) => read !== null);
-    const condition = isInRollups && stage.kind === 'filter' ? exactCondition(stage.of) : null;
+    const condition = isInRollups && stage.kind === 'filter' ? toExactCondition(stage.of) : null;
     this.#pruner = condition && compilePruner(condition);
   }
 
@@ -180,19 +196,19 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   addRollup(labels: RollupLabels | null, row: Rollup): boolean {
     const { by } = this.#metric;
     // The overflow series can have any operation name.
-    const isNameless = labels?.isOverflow === true;
-    const matches = this.#pruner?.evaluate(isNameless ? { ...labels, isTruncated: true } : labels) ?? null;
+    const isOverflow = labels?.isOverflow === true;
+    const matches = this.#pruner?.evaluate(isOverflow ? { ...labels, isTruncated: true } : labels) ?? null;
     if (matches === false) return true;
     if (matches === null || (labels === null && by.length > 0)) return false;
-    if (isNameless && by.some(({ name }) => name === 'name')) return false;
-    const notes = this.#labels.map(({ field, read }): Note => ({
-      name: labelOf(field),
+    if (isOverflow && by.some(({ name }) => name === 'name')) return false;
+    const seriesLabels = this.#labels.map(({ field, read }): TypedAttribute => ({
+      name: formatLabelName(field),
       value: labels === null ? undefined : read?.(labels),
       type: field.type,
     }));
     this.spans += sumCounts(row.counts);
-    // A step includes its end, so a minute is placed at its last instant.
-    this.#series.addRow(BigInt(row.minute + 1) * nsPerMinute, row, notes);
+    // A step includes its end, so a minute is assigned to the step that contains the minute's end.
+    this.#series.addRow(BigInt(row.minute + 1) * nsPerMinute, row, seriesLabels);
     return true;
   }
 
@@ -203,8 +219,14 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   addSpan(scope: Scope, bytes: Buffer, fields: SpanFields): void {
     const { start, end } = fields;
     this.spans += 1;
-    if (this.#isPlain) this.#series.add(fields.startNs, fields.durationNs, []);
-    else this.addSubject({ span: readStored({ scope, bytes, start, end }), place: null, event: null, link: null });
+    if (this.#needsOnlyTimes) this.#series.add(fields.startNs, fields.durationNs, []);
+    else
+      this.addDecodedSpan({
+        span: decodeStoredSpan({ scope, bytes, start, end }),
+        treeSpan: null,
+        event: null,
+        link: null,
+      });
   }
 
   result(): MetricSeries {
@@ -212,7 +234,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   }
 }
 
-function labelValue(field: Field): ((labels: RollupLabels) => string) | null {
+function createLabelReader(field: Field): ((labels: RollupLabels) => string) | null {
   if (field.kind === 'attribute')
     return field.level === 'resource' && field.name === 'service.name' ? ({ service }) => service : null;
   switch (field.name) {
@@ -227,20 +249,20 @@ function labelValue(field: Field): ((labels: RollupLabels) => string) | null {
   }
 }
 
-/** How many bytes of blocks may hold spans that start in this time. */
-export function bytesIn(time: TimeRangeNs, view: ReadView): number {
+/** Returns the size of the windows that may hold spans starting in `time`. */
+export function estimateScanBytes(time: TimeRangeNs, view: ReadView): number {
   return sumCounts(view.windows(time).map(({ bytes }) => bytes));
 }
 
 /**
- * How many spans a stored span stands for, if a sampler of OpenTelemetry dropped the others. The sampler notes its threshold in
- * the trace state: `ot=th:c` are the first digits of a number of 14, and 3 of 4 spans are dropped.
+ * An OpenTelemetry sampler records its rejection threshold in the trace state, as the leading digits of a 14-digit hex
+ * number. With `ot=th:c`, it drops 3 of 4 spans, so each stored span has an adjusted count of 4.
  */
-const digits = 14;
-const whole = 16 ** digits;
+const thresholdDigits = 14;
+const thresholdScale = 16 ** thresholdDigits;
 
-function adjustedCount(traceState: string): number {
+function computeAdjustedCount(traceState: string): number {
   const [, threshold] = /(?:^|,)\s*ot=(?:[^,]*;)?th:([\da-f]{1,14})(?:[;,\s]|$)/.exec(traceState) ?? [];
   if (threshold === undefined) return 1;
-  return whole / (whole - Number.parseInt(threshold.padEnd(digits, '0'), 16));
+  return thresholdScale / (thresholdScale - Number.parseInt(threshold.padEnd(thresholdDigits, '0'), 16));
 }

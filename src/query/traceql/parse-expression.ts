@@ -1,22 +1,22 @@
-/** Reads what TraceQL says about one span: fields, conditions and calculations. It checks their types. */
+/** Parses and type-checks TraceQL span expressions (fields, conditions and arithmetic) by precedence climbing. */
 import { limits } from '../../common/limits.ts';
 import { PatternError } from '../language/pattern.ts';
-import { calculate } from './arithmetic.ts';
+import { applyArithmetic } from './arithmetic.ts';
 import {
-  aliases,
-  type ArithmeticSign,
-  type CompareSign,
+  intrinsicAliases,
+  type ArithmeticOperator,
+  type CompareOperator,
   type Expression,
   type Field,
   intrinsics,
   type ValueType,
-} from './syntax.ts';
-import { textPattern, weighTextPattern } from './text-pattern.ts';
-import { type Sign, type Token, tokensOf, TraceqlError } from './tokens.ts';
+} from './ast.ts';
+import { compileAnchoredPattern, weighAnchoredPattern } from './anchored-pattern.ts';
+import { type TokenSymbol, type Token, tokenizeTraceql, TraceqlError } from './lexer.ts';
 
-export const compareSigns: readonly string[] = ['=', '!=', '<', '<=', '>', '>='] satisfies CompareSign[];
-/** How strongly a sign binds. */
-const fieldPower: Readonly<Partial<Record<Sign, number>>> = {
+export const compareOperators: readonly string[] = ['=', '!=', '<', '<=', '>', '>='] satisfies CompareOperator[];
+/** Operators with higher precedence bind more tightly. */
+const operatorPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = {
   '&&': 1,
   '||': 1,
   '=': 2,
@@ -34,10 +34,10 @@ const fieldPower: Readonly<Partial<Record<Sign, number>>> = {
   '%': 5,
   '^': 6,
 };
-const minusPower = 3;
-const notPower = 4;
+const minusPrecedence = 3;
+const notPrecedence = 4;
 
-const wordTypes: Readonly<Record<string, ValueType>> = {
+const keywordTypes: Readonly<Record<string, ValueType>> = {
   ok: 'status',
   error: 'status',
   unset: 'status',
@@ -52,116 +52,116 @@ export const integerLimits: ReadonlyMap<string, bigint> = new Map([
   ['minInt', -(2n ** 63n)],
   ['maxInt', 2n ** 63n - 1n],
 ]);
-export const isNumeric = (type: ValueType): boolean => ['int', 'float', 'duration', 'any'].includes(type);
-const isText = (type: ValueType): boolean => type === 'string' || type === 'any';
-export const isCondition = (type: ValueType): boolean => type === 'bool' || type === 'any';
+export const isNumericType = (type: ValueType): boolean => ['int', 'float', 'duration', 'any'].includes(type);
+const isStringType = (type: ValueType): boolean => type === 'string' || type === 'any';
+export const isBooleanType = (type: ValueType): boolean => type === 'bool' || type === 'any';
 
-/** Reads the name of a tag, such as `span.user` or `name`. Throws a TraceqlError. */
-export const parseField = (text: string): Field => new ExpressionParser(text).onlyField();
+/** Parses a tag name, such as `span.user` or `name`. Throws a TraceqlError. */
+export const parseField = (text: string): Field => new ExpressionParser(text).parseSingleField();
 
 export class ExpressionParser {
   readonly #tokens: readonly Token[];
-  #at = 0;
+  #position = 0;
   #depth = 0;
   #patternCharacters = 0;
 
   constructor(text: string) {
-    this.#tokens = tokensOf(text);
+    this.#tokens = tokenizeTraceql(text);
   }
 
-  onlyField(): Field {
-    const field = this.field();
-    this.end();
+  parseSingleField(): Field {
+    const field = this.parseField();
+    this.expectEnd();
     return field;
   }
 
   protected get token(): Token {
-    return this.#tokens[this.#at] as Token;
+    return this.#tokens[this.#position] as Token;
   }
 
-  /** From `token` to the end. */
-  protected get ahead(): readonly Token[] {
-    return this.#tokens.slice(this.#at);
+  /** Starts with the current token. */
+  protected get remainingTokens(): readonly Token[] {
+    return this.#tokens.slice(this.#position);
   }
 
   protected next(): Token {
     const token = this.token;
-    if (token.kind !== 'end') this.#at += 1;
+    if (token.kind !== 'end') this.#position += 1;
     return token;
   }
 
-  protected isSign(sign: Sign): boolean {
-    return this.token.kind === 'sign' && this.token.sign === sign;
+  protected isSymbol(symbol: TokenSymbol): boolean {
+    return this.token.kind === 'symbol' && this.token.symbol === symbol;
   }
 
   protected isWord(word: string): boolean {
     return this.token.kind === 'word' && this.token.word === word;
   }
 
-  protected take(sign: Sign): void {
-    if (!this.isSign(sign)) this.fail(`expected ${sign}, found ${nameOf(this.token)}`);
+  protected expect(symbol: TokenSymbol): void {
+    if (!this.isSymbol(symbol)) this.fail(`expected ${symbol}, found ${formatToken(this.token)}`);
     this.next();
   }
 
-  protected word(): string {
+  protected expectWord(): string {
     const token = this.next();
-    return token.kind === 'word' ? token.word : this.fail(`unexpected ${nameOf(token)}`, token);
+    return token.kind === 'word' ? token.word : this.fail(`unexpected ${formatToken(token)}`, token);
   }
 
-  protected end(): void {
-    if (this.token.kind !== 'end') this.fail(`unexpected ${nameOf(this.token)}`);
+  protected expectEnd(): void {
+    if (this.token.kind !== 'end') this.fail(`unexpected ${formatToken(this.token)}`);
   }
 
-  protected fail(message: string, { at }: Pick<Token, 'at'> = this.token): never {
-    throw new TraceqlError(message, at);
+  protected fail(message: string, { offset }: Pick<Token, 'offset'> = this.token): never {
+    throw new TraceqlError(message, offset);
   }
 
-  protected list<Item>(read: () => Item): Item[] {
-    const items = [read()];
-    while (this.isSign(',')) {
+  protected parseList<Item>(parse: () => Item): Item[] {
+    const items = [parse()];
+    while (this.isSymbol(',')) {
       this.next();
-      items.push(read());
+      items.push(parse());
     }
     return items;
   }
 
-  protected inParentheses<Result>(read: () => Result): Result {
-    this.take('(');
-    const result = this.nested(read);
-    this.take(')');
+  protected parseParenthesized<Result>(parse: () => Result): Result {
+    this.expect('(');
+    const result = this.parseNested(parse);
+    this.expect(')');
     return result;
   }
 
-  protected nested<Result>(read: () => Result): Result {
+  protected parseNested<Result>(parse: () => Result): Result {
     this.#depth += 1;
     if (this.#depth > limits.queryDepthMax)
       this.fail(`brackets can be ${limits.queryDepthMax} deep in each other: leave out some of them`);
-    const result = read();
+    const result = parse();
     this.#depth -= 1;
     return result;
   }
 
-  protected field(): Field {
+  protected parseField(): Field {
     const token = this.token;
-    const operand = this.operand();
+    const operand = this.parseOperand();
     if (operand.kind === 'attribute' || operand.kind === 'intrinsic') return operand;
     return this.fail('expected the name of an attribute, for example span.user', token);
   }
 
-  protected expression(power: number): Expression {
-    let left = this.operand();
+  protected parseExpression(minPrecedence: number): Expression {
+    let left = this.parseOperand();
     for (;;) {
       const token = this.token;
-      const signPower = token.kind === 'sign' ? (fieldPower[token.sign] ?? 0) : 0;
-      if (token.kind !== 'sign' || signPower <= power) return left;
+      const precedence = token.kind === 'symbol' ? (operatorPrecedence[token.symbol] ?? 0) : 0;
+      if (token.kind !== 'symbol' || precedence <= minPrecedence) return left;
       this.next();
-      // `2 ^ 3 ^ 2` is read from the right.
-      const right = this.expression(token.sign === '^' ? signPower - 1 : signPower);
-      left = this.#joined(left, token, right);
+      // `^` is right-associative.
+      const right = this.parseExpression(token.symbol === '^' ? precedence - 1 : precedence);
+      left = this.#buildBinary(left, token, right);
     }
   }
 
-  protected operand(): Expression {
+  protected parseOperand(): Expression {
     const token = this.next();
     switch (token.kind) {
       case 'constant':
@@ -173,30 +173,30 @@ export class ExpressionParser {
           : { kind: 'attribute', level, name, type: 'any' };
       }
       case 'word':
-        return this.named(token.word, token);
-      case 'sign':
-        return this.#signed(token);
+        return this.parseKeyword(token.word, token);
+      case 'symbol':
+        return this.#parseUnary(token);
       default:
         return this.fail('unexpected end of the query', token);
     }
   }
 
-  #signed(token: Extract<Token, { kind: 'sign' }>): Expression {
-    switch (token.sign) {
+  #parseUnary(token: Extract<Token, { kind: 'symbol' }>): Expression {
+    switch (token.symbol) {
       case '(': {
-        const expression = this.nested(() => this.expression(0));
-        this.take(')');
+        const expression = this.parseNested(() => this.parseExpression(0));
+        this.expect(')');
         return expression;
       }
       case '-': {
-        const of = this.nested(() => this.expression(minusPower));
-        if (!isNumeric(of.type)) return this.fail('only a number can be negative', token);
+        const of = this.parseNested(() => this.parseExpression(minusPrecedence));
+        if (!isNumericType(of.type)) return this.fail('only a number can be negative', token);
         if (of.kind === 'constant') return { ...of, value: -(of.value as number) };
         return { kind: 'minus', of, type: of.type };
       }
       case '!': {
-        const of = this.nested(() => this.expression(notPower));
-        return isCondition(of.type) ? { kind: 'not', of, type: 'bool' } : this.fail('! needs a condition', token);
+        const of = this.parseNested(() => this.parseExpression(notPrecedence));
+        return isBooleanType(of.type) ? { kind: 'not', of, type: 'bool' } : this.fail('! needs a condition', token);
       }
       case '{':
         return this.fail(
@@ -204,21 +204,21 @@ export class ExpressionParser {
           token,
         );
       default:
-        return this.fail(`unexpected ${token.sign}`, token);
+        return this.fail(`unexpected ${token.symbol}`, token);
     }
   }
 
-  protected named(word: string, token: Token): Expression {
+  protected parseKeyword(word: string, token: Token): Expression {
     if (word === 'true' || word === 'false') return { kind: 'constant', value: word === 'true', type: 'bool' };
     const limit = integerLimits.get(word);
     if (limit !== undefined) return { kind: 'constant', value: limit, type: 'int' };
     if (word === 'nil') return { kind: 'constant', value: word, type: 'nil' };
-    const type = Object.hasOwn(wordTypes, word) ? wordTypes[word] : undefined;
+    const type = Object.hasOwn(keywordTypes, word) ? keywordTypes[word] : undefined;
     if (type !== undefined) return { kind: 'constant', value: word, type };
-    const name = aliases[word] ?? word;
+    const name = intrinsicAliases[word] ?? word;
     if (Object.hasOwn(intrinsics, name)) {
-      const known = name as keyof typeof intrinsics;
-      return { kind: 'intrinsic', name: known, type: intrinsics[known] };
+      const intrinsicName = name as keyof typeof intrinsics;
+      return { kind: 'intrinsic', name: intrinsicName, type: intrinsics[intrinsicName] };
     }
     return this.fail(
       `unknown name ${word}: write a text in quotes, and an attribute with a dot, for example .${word}`,
@@ -226,87 +226,103 @@ export class ExpressionParser {
     );
   }
 
-  #joined(left: Expression, token: Extract<Token, { kind: 'sign' }>, right: Expression): Expression {
-    const { sign } = token;
-    if (left.type === 'nil' || right.type === 'nil') return this.#comparedWithNil(left, token, right);
-    const areAlike =
+  #buildBinary(left: Expression, token: Extract<Token, { kind: 'symbol' }>, right: Expression): Expression {
+    const { symbol } = token;
+    if (left.type === 'nil' || right.type === 'nil') return this.#buildNilComparison(left, token, right);
+    const areCompatible =
       left.type === right.type ||
       [left, right].some(({ type }) => type === 'any') ||
-      (isNumeric(left.type) && isNumeric(right.type));
-    if (!areAlike) this.fail(`${sign} needs two values of the same type`, token);
-    const bothAre = (fits: (type: ValueType) => boolean): void => {
-      if (!fits(left.type) || !fits(right.type)) this.fail(`${sign} is not for these types`, token);
+      (isNumericType(left.type) && isNumericType(right.type));
+    if (!areCompatible) this.fail(`${symbol} needs two values of the same type`, token);
+    const requireTypes = (isAllowed: (type: ValueType) => boolean): void => {
+      if (!isAllowed(left.type) || !isAllowed(right.type)) this.fail(`${symbol} is not for these types`, token);
     };
-    if (sign === '&&' || sign === '||') {
-      bothAre(isCondition);
-      return { kind: sign === '&&' ? 'and' : 'or', left, right, type: 'bool' };
+    if (symbol === '&&' || symbol === '||') {
+      requireTypes(isBooleanType);
+      return { kind: symbol === '&&' ? 'and' : 'or', left, right, type: 'bool' };
     }
-    if (sign === '=~' || sign === '!~') {
-      bothAre(isText);
-      return this.#match(left, token, right);
+    if (symbol === '=~' || symbol === '!~') {
+      requireTypes(isStringType);
+      return this.#buildMatch(left, token, right);
     }
-    if (compareSigns.includes(sign)) {
-      if (sign !== '=' && sign !== '!=') bothAre((type) => isNumeric(type) || isText(type));
-      return { kind: 'compare', sign: sign as CompareSign, left: left, right: wholeId(left, right), type: 'bool' };
+    if (compareOperators.includes(symbol)) {
+      if (symbol !== '=' && symbol !== '!=') requireTypes((type) => isNumericType(type) || isStringType(type));
+      return {
+        kind: 'compare',
+        operator: symbol as CompareOperator,
+        left,
+        right: padTraceId(left, right),
+        type: 'bool',
+      };
     }
-    bothAre(isNumeric);
-    return this.#calculated(left, sign as ArithmeticSign, right);
+    requireTypes(isNumericType);
+    return this.#buildArithmetic(left, symbol as ArithmeticOperator, right);
   }
 
-  #comparedWithNil(left: Expression, token: Extract<Token, { kind: 'sign' }>, right: Expression): Expression {
+  #buildNilComparison(left: Expression, token: Extract<Token, { kind: 'symbol' }>, right: Expression): Expression {
     const of = left.type === 'nil' ? right : left;
-    if (token.sign !== '=' && token.sign !== '!=') return this.fail(`${token.sign} is not for nil`, token);
-    const isAlwaysThere =
+    if (token.symbol !== '=' && token.symbol !== '!=') return this.fail(`${token.symbol} is not for nil`, token);
+    const alwaysExists =
       of.kind === 'intrinsic' || (of.kind === 'attribute' && of.level === 'resource' && of.name === 'service.name');
-    if (token.sign === '=' && isAlwaysThere) this.fail('this is never nil: every span has it', token);
-    return { kind: token.sign === '=' ? 'missing' : 'exists', of, type: 'bool' };
+    if (token.symbol === '=' && alwaysExists) this.fail('this is never nil: every span has it', token);
+    return { kind: token.symbol === '=' ? 'missing' : 'exists', of, type: 'bool' };
   }
 
-  #match(of: Expression, token: Extract<Token, { kind: 'sign' }>, pattern: Expression): Expression {
+  #buildMatch(of: Expression, token: Extract<Token, { kind: 'symbol' }>, pattern: Expression): Expression {
     if (pattern.kind !== 'constant' || typeof pattern.value !== 'string')
-      return this.fail(`${token.sign} needs a pattern in quotes`, token);
-    this.#patternCharacters += weighTextPattern(pattern.value);
+      return this.fail(`${token.symbol} needs a pattern in quotes`, token);
+    this.#patternCharacters += weighAnchoredPattern(pattern.value);
     if (this.#patternCharacters > limits.patternCharactersMax)
       this.fail(
         `all patterns together have at most ${limits.patternCharactersMax} characters: make them shorter`,
         token,
       );
     try {
-      return { kind: 'match', of, pattern: textPattern(pattern.value), isDenied: token.sign === '!~', type: 'bool' };
+      return {
+        kind: 'match',
+        of,
+        pattern: compileAnchoredPattern(pattern.value),
+        isNegated: token.symbol === '!~',
+        type: 'bool',
+      };
     } catch (error) {
       if (error instanceof PatternError) return this.fail(error.message.replace(/\.$/, ''), token);
       throw error;
     }
   }
 
-  #calculated(left: Expression, sign: ArithmeticSign, right: Expression): Expression {
+  #buildArithmetic(left: Expression, operator: ArithmeticOperator, right: Expression): Expression {
     const type =
-      left.type === 'any' || right.type === 'any' ? 'any' : left.type === right.type ? left.type : widerOf(left, right);
+      left.type === 'any' || right.type === 'any'
+        ? 'any'
+        : left.type === right.type
+          ? left.type
+          : widenType(left, right);
     if (left.kind === 'constant' && right.kind === 'constant') {
-      const value = calculate(left.value, sign, right.value);
+      const value = applyArithmetic(left.value, operator, right.value);
       return value === undefined ? this.fail('this divides by zero') : { kind: 'constant', value, type };
     }
-    return { kind: 'arithmetic', sign, left, right, type };
+    return { kind: 'arithmetic', operator, left, right, type };
   }
 }
 
 /** `10 * 100ms` is a duration. */
-const widerOf = (left: Expression, right: Expression): ValueType =>
+const widenType = (left: Expression, right: Expression): ValueType =>
   left.type === 'duration' || right.type === 'duration' ? 'duration' : 'float';
 
-/** Trace ids are compared with their zeros in front. */
-function wholeId(left: Expression, right: Expression): Expression {
+/** Pads a constant that is compared with a trace ID with leading zeros. */
+function padTraceId(left: Expression, right: Expression): Expression {
   const isId = left.kind === 'intrinsic' && (left.name === 'trace:id' || left.name === 'link:traceID');
   if (!isId || right.kind !== 'constant' || typeof right.value !== 'string') return right;
   return { ...right, value: right.value.padStart(32, '0') };
 }
 
-function nameOf(token: Token): string {
+function formatToken(token: Token): string {
   switch (token.kind) {
     case 'end':
       return 'the end of the query';
-    case 'sign':
-      return token.sign;
+    case 'symbol':
+      return token.symbol;
     case 'word':
       return token.word;
     case 'attribute':

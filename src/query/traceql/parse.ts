@@ -1,168 +1,170 @@
 /**
- * Reads a TraceQL query: stages that choose spans, and what is measured of them. `&&` and `||` have the same strength and are
- * read from the left. What Tempo refuses is refused here, too.
+ * Parses a TraceQL query: the stages that select spans, and the metric that is computed from them. `&&` and `||` have
+ * equal precedence and are left-associative. Queries that Tempo rejects are rejected here too.
  */
 import { limits } from '../../common/limits.ts';
-import { calculate } from './arithmetic.ts';
-import { compareSigns, ExpressionParser, integerLimits, isCondition, isNumeric } from './parse-expression.ts';
+import { applyArithmetic } from './arithmetic.ts';
+import { compareOperators, ExpressionParser, integerLimits, isBooleanType, isNumericType } from './parse-expression.ts';
 import {
-  type ArithmeticSign,
+  type ArithmeticOperator,
   type Calculation,
-  type Choice,
-  type CompareSign,
-  type Comparison,
+  type SeriesFilter,
+  type CompareOperator,
+  type CompareMetric,
   type Expression,
   type Field,
-  fieldsIn,
+  listFields,
   type Metric,
-  metricWords,
-  type Operand,
+  metricFunctions,
+  type MetricOperand,
   type Relation,
   type Stage,
   type TraceqlQuery,
-} from './syntax.ts';
-import { type Sign, type Token, TraceqlError } from './tokens.ts';
+} from './ast.ts';
+import { type TokenSymbol, type Token, TraceqlError } from './lexer.ts';
 
-/** Of each attribute, if `compare()` does not say it. */
-const comparedValues = 10n;
+/** The default number of values per attribute in `compare()`. */
+const defaultCompareValues = 10n;
 
 type Filter = Extract<Stage, { kind: 'filter' }>;
 
-const comparePower = 2;
-const metricPower: Readonly<Partial<Record<Sign, number>>> = { '+': 1, '-': 1, '*': 2, '/': 2 };
-/** Each of them can take as long as a search. */
-const metricsMax = 8;
-const everything: Stage = { kind: 'filter', of: { kind: 'constant', value: true, type: 'bool' } };
-const relationPower = 2;
+const comparePrecedence = 2;
+const metricPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = { '+': 1, '-': 1, '*': 2, '/': 2 };
+/** Each metric can cost as much as a search. */
+const maxMetrics = 8;
+const allSpans: Stage = { kind: 'filter', of: { kind: 'constant', value: true, type: 'bool' } };
+const relationPrecedence = 2;
 
-/** Throws a TraceqlError. An empty query asks for everything. */
+/** Throws a TraceqlError. An empty query selects all spans. */
 export function parseTraceql(text: string): TraceqlQuery {
   if (text.length > limits.queryCharactersMax)
     throw new TraceqlError(`a query has at most ${limits.queryCharactersMax} characters: make it shorter`, text.length);
-  return new Parser(text.trim() === '' ? '{}' : text).query();
+  return new TraceqlParser(text.trim() === '' ? '{}' : text).parseQuery();
 }
 
-class Parser extends ExpressionParser {
-  #metrics = 0;
+class TraceqlParser extends ExpressionParser {
+  #metricCount = 0;
 
-  query(): TraceqlQuery {
-    const asked = this.#isCalculation() ? this.#calculation(0) : this.#pipeline();
-    if (typeof asked !== 'object') return this.fail('a number is no query: add a metric such as ({} | rate())');
-    const { spans } = asked;
-    let { metric } = asked;
+  parseQuery(): TraceqlQuery {
+    const parsed = this.#isCalculation() ? this.#parseCalculation(0) : this.#parsePipeline();
+    if (typeof parsed !== 'object') return this.fail('a number is no query: add a metric such as ({} | rate())');
+    const { spans } = parsed;
+    let { metric } = parsed;
     let isMostRecent = false;
     if (this.isWord('with')) {
       this.next();
-      this.inParentheses(() =>
-        this.list(() => {
+      this.parseParenthesized(() =>
+        this.parseList(() => {
           const token = this.token;
-          const hint = this.word();
-          this.take('=');
-          const value = this.operand();
+          const hint = this.expectWord();
+          this.expect('=');
+          const value = this.parseOperand();
           const isTrue = value.kind === 'constant' && value.value === true;
-          // All other hints only say how Tempo shall search.
+          // Other hints only tune Tempo's execution, and are ignored.
           if (hint === 'most_recent') isMostRecent = isTrue;
           if (hint === 'extrapolate' && isTrue && metric !== null)
-            metric = extrapolated(metric) ?? this.fail('extrapolate is not for compare()', token);
+            metric = withExtrapolation(metric) ?? this.fail('extrapolate is not for compare()', token);
         }),
       );
     }
-    this.end();
+    this.expectEnd();
     return { spans, metric, isMostRecent };
   }
 
-  #pipeline(): { readonly spans: Stage; readonly metric: Metric | Comparison | null } {
-    const stages = [this.#stage()];
-    let metric: Metric | Comparison | null = null;
-    while (this.isSign('|')) {
+  #parsePipeline(): { readonly spans: Stage; readonly metric: Metric | CompareMetric | null } {
+    const stages = [this.#parseStage()];
+    let metric: Metric | CompareMetric | null = null;
+    while (this.isSymbol('|')) {
       this.next();
-      metric = this.#comparison() ?? this.#metric();
+      metric = this.#parseCompare() ?? this.#parseMetric();
       if (metric !== null) break;
-      stages.push(this.#stage());
+      stages.push(this.#parseStage());
     }
     const [first] = stages;
     return { spans: stages.length === 1 && first !== undefined ? first : { kind: 'pipeline', stages }, metric };
   }
 
-  /** Whether a number begins here, or parentheses that have a metric or a number in them. */
+  /** Looks ahead for a number, or for parentheses that contain a metric or a number. */
   #isCalculation(): boolean {
     let depth = 0;
-    const { ahead } = this;
-    for (const [at, token] of ahead.entries()) {
-      const next = ahead[at + 1];
-      if (at === depth && isStartOfNumber(token)) return true;
-      if (token.kind === 'sign') {
-        if (token.sign === '(') depth += 1;
-        if (token.sign === ')') depth -= 1;
-        if (token.sign === '|' && next?.kind === 'word' && metricWords.some((word) => word === next.word)) return true;
+    const { remainingTokens } = this;
+    for (const [index, token] of remainingTokens.entries()) {
+      const next = remainingTokens[index + 1];
+      if (index === depth && isStartOfNumber(token)) return true;
+      if (token.kind === 'symbol') {
+        if (token.symbol === '(') depth += 1;
+        if (token.symbol === ')') depth -= 1;
+        if (token.symbol === '|' && next?.kind === 'word' && metricFunctions.some((word) => word === next.word))
+          return true;
       }
       if (depth === 0) return false;
     }
     return false;
   }
 
-  /** Numbers are added up at once. So a calculation without a metric is a number. */
-  #calculation(power: number): Operand | bigint | number {
-    let left = this.#operandOfMetrics();
+  /** Folds constants, so a calculation without a metric yields a number. */
+  #parseCalculation(minPrecedence: number): MetricOperand | bigint | number {
+    let left = this.#parseMetricOperand();
     for (;;) {
       const token = this.token;
-      const signPower = token.kind === 'sign' ? (metricPower[token.sign] ?? 0) : 0;
-      if (token.kind !== 'sign' || signPower <= power) break;
+      const precedence = token.kind === 'symbol' ? (metricPrecedence[token.symbol] ?? 0) : 0;
+      if (token.kind !== 'symbol' || precedence <= minPrecedence) break;
       this.next();
-      const sign = token.sign as ArithmeticSign;
-      const right = this.#calculation(signPower);
+      const operator = token.symbol as ArithmeticOperator;
+      const right = this.#parseCalculation(precedence);
       if (typeof left !== 'object' && typeof right !== 'object')
-        left = calculate(left, sign, right) ?? this.fail('this divides by zero', token);
-      else left = { spans: everything, metric: { word: 'calculation', sign, left, right, choices: [] } };
+        left = applyArithmetic(left, operator, right) ?? this.fail('this divides by zero', token);
+      else left = { spans: allSpans, metric: { kind: 'calculation', operator, left, right, seriesFilters: [] } };
     }
-    const choices = power === 0 && typeof left === 'object' ? this.#choices() : [];
-    return typeof left !== 'object' || choices.length === 0
+    const seriesFilters = minPrecedence === 0 && typeof left === 'object' ? this.#parseSeriesFilters() : [];
+    return typeof left !== 'object' || seriesFilters.length === 0
       ? left
-      : { ...left, metric: { ...left.metric, choices: [...left.metric.choices, ...choices] } };
+      : { ...left, metric: { ...left.metric, seriesFilters: [...left.metric.seriesFilters, ...seriesFilters] } };
   }
 
-  /** A metric or a calculation in parentheses, or a number. */
-  #operandOfMetrics(): Operand | bigint | number {
+  /** Parses a parenthesized metric or calculation, or a number. */
+  #parseMetricOperand(): MetricOperand | bigint | number {
     const token = this.token;
-    if (!this.isSign('(')) return this.#plainNumber();
-    return this.inParentheses(() => {
-      if (this.#isCalculation()) return this.#calculation(0);
-      this.#metrics += 1;
-      if (this.#metrics > metricsMax) this.fail(`a query can have ${metricsMax} metrics: leave out some of them`);
-      const { spans, metric } = this.#pipeline();
-      if (metric === null || metric.word === 'compare')
+    if (!this.isSymbol('(')) return this.#parseNumberOperand();
+    return this.parseParenthesized(() => {
+      if (this.#isCalculation()) return this.#parseCalculation(0);
+      this.#metricCount += 1;
+      if (this.#metricCount > maxMetrics) this.fail(`a query can have ${maxMetrics} metrics: leave out some of them`);
+      const { spans, metric } = this.#parsePipeline();
+      if (metric === null || metric.kind === 'compare')
         return this.fail('expected a metric in parentheses, for example ({} | rate())', token);
       return { spans, metric };
     });
   }
 
-  #plainNumber(): bigint | number {
+  #parseNumberOperand(): bigint | number {
     const token = this.next();
-    if (token.kind === 'sign' && token.sign === '-') {
-      const of = this.nested(() => this.#operandOfMetrics());
+    if (token.kind === 'symbol' && token.symbol === '-') {
+      const of = this.parseNested(() => this.#parseMetricOperand());
       return typeof of === 'object' ? this.fail('only a number can be negative', token) : -of;
     }
-    const value = token.kind === 'word' ? this.named(token.word, token) : token.kind === 'constant' && token.constant;
+    const value =
+      token.kind === 'word' ? this.parseKeyword(token.word, token) : token.kind === 'constant' && token.constant;
     if (value !== false && value.kind === 'constant' && (value.type === 'int' || value.type === 'float'))
       return value.value as bigint | number;
     return this.fail('expected a metric in parentheses, for example ({} | rate()), or a number without a unit', token);
   }
 
-  /** null if the next stage is not `compare()`. */
-  #comparison(): Comparison | null {
+  /** Returns null if the next stage is not `compare()`. */
+  #parseCompare(): CompareMetric | null {
     const token = this.token;
     if (!this.isWord('compare')) return null;
     this.next();
-    const { selection, numbers } = this.inParentheses(() => {
-      const filter = this.#filter();
+    const { selection, numbers } = this.parseParenthesized(() => {
+      const filter = this.#parseFilter();
       const rest: bigint[] = [];
-      while (this.isSign(',')) {
+      while (this.isSymbol(',')) {
         this.next();
-        rest.push(this.#wholeNumber());
+        rest.push(this.#parseInteger());
       }
       return { selection: filter.of, numbers: rest };
     });
-    const [valuesMax = comparedValues, start = 0n, end = 0n, ...others] = numbers;
+    const [valuesMax = defaultCompareValues, start = 0n, end = 0n, ...others] = numbers;
     if (valuesMax < 1n) this.fail('compare() needs a number of values from 1 on', token);
     if (numbers.length === 2 || others.length > 0)
       this.fail('compare() takes a filter, a number of values, and the start and end of the selection', token);
@@ -170,170 +172,176 @@ class Parser extends ExpressionParser {
     if (!isAnyTime && (start < 1n || end <= start))
       this.fail('the selection must start before it ends, both in nanoseconds since 1970', token);
     return {
-      word: 'compare',
+      kind: 'compare',
       selection,
-      valuesMax: Number(valuesMax),
+      maxValues: Number(valuesMax),
       time: isAnyTime ? null : { fromNs: start, toNs: end - 1n },
     };
   }
 
-  #wholeNumber(): bigint {
+  #parseInteger(): bigint {
     const token = this.token;
-    const value = this.expression(comparePower);
+    const value = this.parseExpression(comparePrecedence);
     if (value.kind === 'constant' && value.type === 'int') return value.value as bigint;
     return this.fail('expected a whole number', token);
   }
 
-  /** null if the next stage is no metric. */
-  #metric(): Metric | null {
+  /** Returns null if the next stage is not a metric. */
+  #parseMetric(): Metric | null {
     const token = this.token;
-    const word = metricWords.find((one) => this.isWord(one));
-    if (word === undefined) return null;
+    const kind = metricFunctions.find((candidate) => this.isWord(candidate));
+    if (kind === undefined) return null;
     this.next();
-    const takesNothing = word === 'rate' || word === 'count_over_time';
-    const { of, quantiles } = this.inParentheses(() => {
-      const field = takesNothing ? null : this.field();
+    const hasNoField = kind === 'rate' || kind === 'count_over_time';
+    const { of, quantiles } = this.parseParenthesized(() => {
+      const field = hasNoField ? null : this.parseField();
       const numbers: number[] = [];
-      while (this.isSign(',')) {
+      while (this.isSymbol(',')) {
         this.next();
-        numbers.push(this.#number());
+        numbers.push(this.#parseNumber());
       }
       return { of: field, quantiles: numbers };
     });
-    if ((word === 'quantile_over_time') !== quantiles.length > 0)
-      this.fail(`${word} ${quantiles.length > 0 ? 'takes no numbers' : 'needs a number from 0 to 1'}`, token);
-    if (quantiles.some((one) => one > 1)) this.fail('a quantile is a number from 0 to 1', token);
+    if ((kind === 'quantile_over_time') !== quantiles.length > 0)
+      this.fail(`${kind} ${quantiles.length > 0 ? 'takes no numbers' : 'needs a number from 0 to 1'}`, token);
+    if (quantiles.some((candidate) => candidate > 1)) this.fail('a quantile is a number from 0 to 1', token);
     let by: Field[] = [];
     if (this.isWord('by')) {
       this.next();
-      by = this.inParentheses(() => this.list(() => this.field()));
+      by = this.parseParenthesized(() => this.parseList(() => this.parseField()));
     }
-    return { word, of, quantiles, by, choices: this.#choices(), isExtrapolated: false };
+    return { kind, of, quantiles, by, seriesFilters: this.#parseSeriesFilters(), isExtrapolated: false };
   }
 
-  #choices(): Choice[] {
-    const choices: Choice[] = [];
+  #parseSeriesFilters(): SeriesFilter[] {
+    const seriesFilters: SeriesFilter[] = [];
     for (;;) {
       const token = this.token;
-      if (token.kind === 'sign' && compareSigns.includes(token.sign)) {
+      if (token.kind === 'symbol' && compareOperators.includes(token.symbol)) {
         this.next();
-        choices.push({ kind: 'compare', sign: token.sign as CompareSign, value: this.#number() });
-      } else if (this.isSign('|')) {
+        seriesFilters.push({ kind: 'compare', operator: token.symbol as CompareOperator, value: this.#parseNumber() });
+      } else if (this.isSymbol('|')) {
         this.next();
-        const kind = this.word();
+        const kind = this.expectWord();
         if (kind !== 'topk' && kind !== 'bottomk') this.fail(`${kind} cannot follow a metric`, token);
-        const count = this.inParentheses(() => this.#number());
+        const count = this.parseParenthesized(() => this.#parseNumber());
         if (!Number.isInteger(count) || count < 1) this.fail(`${kind} needs a number from 1 on`, token);
-        choices.push({ kind, count });
-      } else return choices;
+        seriesFilters.push({ kind, count });
+      } else return seriesFilters;
     }
   }
 
-  /** A number, a duration in seconds. */
-  #number(): number {
+  /** Parses a number, or a duration as a number of seconds. */
+  #parseNumber(): number {
     const token = this.token;
-    const value = this.expression(comparePower);
-    if (value.kind !== 'constant' || !isNumeric(value.type)) return this.fail('expected a number', token);
+    const value = this.parseExpression(comparePrecedence);
+    if (value.kind !== 'constant' || !isNumericType(value.type)) return this.fail('expected a number', token);
     return value.type === 'duration' ? Number(value.value) / 1e9 : Number(value.value);
   }
 
-  #stage(): Stage {
-    if (this.isSign('{') || this.isSign('(')) return this.#spans(0);
+  #parseStage(): Stage {
+    if (this.isSymbol('{') || this.isSymbol('(')) return this.#parseSpansetExpression(0);
     const token = this.token;
-    const word = this.word();
+    const word = this.expectWord();
     switch (word) {
       case 'by':
-        return { kind: 'by', of: this.inParentheses(() => this.#aboutSpans()) };
+        return { kind: 'by', of: this.parseParenthesized(() => this.#parseFieldExpression()) };
       case 'select':
-        return { kind: 'select', fields: this.inParentheses(() => this.list(() => this.field())) };
+        return { kind: 'select', fields: this.parseParenthesized(() => this.parseList(() => this.parseField())) };
       case 'coalesce':
-        this.take('(');
-        this.take(')');
+        this.expect('(');
+        this.expect(')');
         return { kind: 'coalesce' };
       case 'count':
       case 'avg':
       case 'min':
       case 'max':
       case 'sum':
-        return this.#aggregate(word);
+        return this.#parseAggregate(word);
       default:
         return this.fail(`unexpected ${word}`, token);
     }
   }
 
-  #aggregate(word: 'count' | 'avg' | 'min' | 'max' | 'sum'): Stage {
+  #parseAggregate(fn: 'count' | 'avg' | 'min' | 'max' | 'sum'): Stage {
     const token = this.token;
-    const of = this.inParentheses(() => (word === 'count' ? null : this.#aboutSpans()));
-    if (of !== null && !isNumeric(of.type)) this.fail(`${word}() needs a number`, token);
+    const of = this.parseParenthesized(() => (fn === 'count' ? null : this.#parseFieldExpression()));
+    if (of !== null && !isNumericType(of.type)) this.fail(`${fn}() needs a number`, token);
     const compare = this.next();
-    if (compare.kind !== 'sign' || !compareSigns.includes(compare.sign))
-      return this.fail(`compare ${word}() with a number, for example ${word}() > 1`, compare);
+    if (compare.kind !== 'symbol' || !compareOperators.includes(compare.symbol))
+      return this.fail(`compare ${fn}() with a number, for example ${fn}() > 1`, compare);
     const right = this.token;
-    const value = this.expression(comparePower);
-    if (value.kind !== 'constant' || !isNumeric(value.type)) return this.fail('expected a number', right);
-    return { kind: 'aggregate', word, of, sign: compare.sign as CompareSign, value: value.value as bigint | number };
+    const value = this.parseExpression(comparePrecedence);
+    if (value.kind !== 'constant' || !isNumericType(value.type)) return this.fail('expected a number', right);
+    return {
+      kind: 'aggregate',
+      fn,
+      of,
+      operator: compare.symbol as CompareOperator,
+      value: value.value as bigint | number,
+    };
   }
 
-  #aboutSpans(): Expression {
+  #parseFieldExpression(): Expression {
     const token = this.token;
-    const expression = this.expression(0);
-    return fieldsIn(expression).length > 0 ? expression : this.fail('this says nothing about a span', token);
+    const expression = this.parseExpression(0);
+    return listFields(expression).length > 0 ? expression : this.fail('this says nothing about a span', token);
   }
 
-  /** Filters, and signs between them. */
-  #spans(power: number): Stage {
-    let left = this.isSign('(') ? this.#group() : this.#filter();
+  /** Parses filters and the spanset operators between them. */
+  #parseSpansetExpression(minPrecedence: number): Stage {
+    let left = this.isSymbol('(') ? this.#parseGroup() : this.#parseFilter();
     for (;;) {
       const token = this.token;
-      const sign = token.kind === 'sign' ? token.sign : '|';
-      const relation = relationOf(sign);
-      const signPower = relation === null ? (sign === '&&' || sign === '||' ? 1 : 0) : relationPower;
-      if (signPower <= power) return left;
+      const symbol = token.kind === 'symbol' ? token.symbol : '|';
+      const relation = parseRelation(symbol);
+      const precedence = relation === null ? (symbol === '&&' || symbol === '||' ? 1 : 0) : relationPrecedence;
+      if (precedence <= minPrecedence) return left;
       this.next();
-      const right = this.#spans(signPower);
+      const right = this.#parseSpansetExpression(precedence);
       left =
         relation === null
-          ? { kind: sign === '&&' ? 'both' : 'either', left, right }
+          ? { kind: symbol === '&&' ? 'both' : 'either', left, right }
           : { kind: 'related', relation, left, right };
     }
   }
 
-  #group(): Stage {
+  #parseGroup(): Stage {
     const token = this.token;
-    const { spans, metric } = this.inParentheses(() => this.#pipeline());
+    const { spans, metric } = this.parseParenthesized(() => this.#parsePipeline());
     return metric === null ? spans : this.fail('a metric cannot stand among spans', token);
   }
 
-  #filter(): Filter {
-    this.take('{');
+  #parseFilter(): Filter {
+    this.expect('{');
     const token = this.token;
-    const of: Expression = this.isSign('}')
+    const of: Expression = this.isSymbol('}')
       ? { kind: 'constant', value: true, type: 'bool' }
-      : this.nested(() => this.expression(0));
-    this.take('}');
-    return isCondition(of.type) ? { kind: 'filter', of } : this.fail('expected a condition in the braces', token);
+      : this.parseNested(() => this.parseExpression(0));
+    this.expect('}');
+    return isBooleanType(of.type) ? { kind: 'filter', of } : this.fail('expected a condition in the braces', token);
   }
 }
 
-/** null for `compare()`. */
-function extrapolated(metric: Metric | Comparison | Calculation): Metric | Calculation | null {
-  if (metric.word === 'compare') return null;
-  if (metric.word !== 'calculation') return { ...metric, isExtrapolated: true };
-  const sideOf = (side: Calculation['left']): Calculation['left'] =>
-    typeof side === 'object' ? { ...side, metric: extrapolated(side.metric) ?? side.metric } : side;
-  return { ...metric, left: sideOf(metric.left), right: sideOf(metric.right) };
+/** Returns null for `compare()`, which does not support extrapolation. */
+function withExtrapolation(metric: Metric | CompareMetric | Calculation): Metric | Calculation | null {
+  if (metric.kind === 'compare') return null;
+  if (metric.kind !== 'calculation') return { ...metric, isExtrapolated: true };
+  const extrapolateOperand = (side: Calculation['left']): Calculation['left'] =>
+    typeof side === 'object' ? { ...side, metric: withExtrapolation(side.metric) ?? side.metric } : side;
+  return { ...metric, left: extrapolateOperand(metric.left), right: extrapolateOperand(metric.right) };
 }
 
 const isStartOfNumber = (token: Token): boolean =>
   token.kind === 'constant'
-    ? isNumeric(token.constant.type)
-    : token.kind === 'sign'
-      ? token.sign === '-'
+    ? isNumericType(token.constant.type)
+    : token.kind === 'symbol'
+      ? token.symbol === '-'
       : token.kind === 'word' && integerLimits.has(token.word);
 
-function relationOf(sign: Sign): Relation | null {
-  const [, mark, relation] = /^([!&]?)(>>|<<|>|<|~)$/.exec(sign) ?? [];
+function parseRelation(symbol: TokenSymbol): Relation | null {
+  const [, prefix, relation] = /^([!&]?)(>>|<<|>|<|~)$/.exec(symbol) ?? [];
   if (relation === undefined) return null;
-  const answers = mark === '!' ? 'unmatched' : mark === '&' ? 'both' : 'right';
-  return { sign: relation as Relation['sign'], answers };
+  const selects = prefix === '!' ? 'unmatched' : prefix === '&' ? 'both' : 'right';
+  return { operator: relation as Relation['symbol'], selects };
 }

@@ -1,64 +1,64 @@
 /**
- * Which spans are parents, children and siblings of others. All work on the numbers of the tree, so they take about as long
- * as the spans are many, whatever a client asks.
+ * TraceQL's structural operators: parent, child, ancestor, descendant and sibling. They work on nested set numbers, so
+ * any query takes near-linear time in the number of spans.
  */
-import type { SpanPlace } from './span-tree.ts';
-import type { Relation } from './syntax.ts';
+import type { TreeSpan } from './span-tree.ts';
+import type { Relation } from './ast.ts';
 
-/** Whether a span of the right side has a match on the left side. */
-export type Matcher = (span: SpanPlace) => boolean;
+/** Whether a span of the right side is related to any span of the left side. */
+export type RelationPredicate = (span: TreeSpan) => boolean;
 
-const inverse = { '>': '<', '<': '>', '>>': '<<', '<<': '>>', '~': '~' } as const;
+const inverseOperators = { '>': '<', '<': '>', '>>': '<<', '<<': '>>', '~': '~' } as const;
 
-/** `left > right`: the spans of `right` are children of those of `left`. */
-export function related(
-  { sign, answers }: Relation,
-  left: readonly SpanPlace[],
-  right: readonly SpanPlace[],
-): SpanPlace[] {
-  const hasMatch = matcherOf(sign, left);
-  if (answers === 'unmatched') return right.filter((span) => !hasMatch(span));
-  const found = right.filter(hasMatch);
-  if (answers === 'right') return found;
-  return [...new Set([...found, ...left.filter(matcherOf(inverse[sign], right))])];
+/** For example, `left > right` selects the spans of `right` that are children of spans of `left`. */
+export function applyRelation(
+  { operator, selects }: Relation,
+  left: readonly TreeSpan[],
+  right: readonly TreeSpan[],
+): TreeSpan[] {
+  const hasMatch = compileRelation(operator, left);
+  if (selects === 'unmatched') return right.filter((span) => !hasMatch(span));
+  const matched = right.filter(hasMatch);
+  if (selects === 'right') return matched;
+  return [...new Set([...matched, ...left.filter(compileRelation(inverseOperators[operator], right))])];
 }
 
-function matcherOf(sign: Relation['sign'], others: readonly SpanPlace[]): Matcher {
-  // Spans that do not hang on a root have no relatives.
-  const placed = others.filter(({ left }) => left > 0);
-  switch (sign) {
+function compileRelation(operator: Relation['operator'], others: readonly TreeSpan[]): RelationPredicate {
+  // Spans that are not connected to a root have no relatives.
+  const connected = others.filter(({ left }) => left > 0);
+  switch (operator) {
     case '>': {
-      const parents = new Set(placed.map(({ left }) => left));
+      const parents = new Set(connected.map(({ left }) => left));
       return ({ parent }) => parents.has(parent);
     }
     case '<': {
-      const parents = new Set(placed.map(({ parent }) => parent));
+      const parents = new Set(connected.map(({ parent }) => parent));
       return ({ left }) => left > 0 && parents.has(left);
     }
     case '~': {
-      const siblings = new Map<number, Set<SpanPlace>>();
-      for (const span of placed) siblings.set(span.parent, (siblings.get(span.parent) ?? new Set()).add(span));
+      const siblings = new Map<number, Set<TreeSpan>>();
+      for (const span of connected) siblings.set(span.parent, (siblings.get(span.parent) ?? new Set()).add(span));
       return (span) => {
-        const alike = siblings.get(span.parent);
-        return alike !== undefined && alike.size > (alike.has(span) ? 1 : 0);
+        const group = siblings.get(span.parent);
+        return group !== undefined && group.size > (group.has(span) ? 1 : 0);
       };
     }
     case '>>': {
-      const ancestors = Float64Array.from(placed, ({ left }) => left).sort();
-      const rightOf = new Map(placed.map(({ left, right }) => [left, right]));
-      // Two spans are apart, or one holds the other. So the highest end of those that begin before says whether one holds.
+      const ancestors = Float64Array.from(connected, ({ left }) => left).sort();
+      const rightByLeft = new Map(connected.map(({ left, right }) => [left, right]));
+      // Intervals are nested or disjoint, so a span has an ancestor if an interval that starts before it ends after it.
       let highest = 0;
-      const ends = ancestors.map((left) => (highest = Math.max(highest, rightOf.get(left) ?? 0)));
+      const ends = ancestors.map((left) => (highest = Math.max(highest, rightByLeft.get(left) ?? 0)));
       return ({ left }) => left > 0 && (ends[countBelow(ancestors, left) - 1] ?? 0) > left;
     }
     default: {
-      const descendants = Float64Array.from(placed, ({ left }) => left).sort();
+      const descendants = Float64Array.from(connected, ({ left }) => left).sort();
       return ({ left, right }) => countBelow(descendants, right) > countBelow(descendants, left + 1);
     }
   }
 }
 
-/** How many of the numbers are below `limit`. They ascend. */
+/** Counts the numbers below `limit` by binary search. `numbers` must be sorted. */
 function countBelow(numbers: Float64Array, limit: number): number {
   let low = 0;
   let high = numbers.length;

@@ -1,61 +1,63 @@
 /**
- * Time series of a TraceQL metric. The sample at time t counts the spans that start after t - step, and up to t. Durations
- * are in seconds, and are counted in buckets of powers of two of nanoseconds.
+ * The time series of a TraceQL metric. The sample at time t covers the spans that start in (t - step, t]. Durations are
+ * reported in seconds, and counted in buckets whose bounds are powers of two in nanoseconds.
  */
 import { limits } from '../../common/limits.ts';
 import { toCoarseBucket, type Rollup } from '../../store/blocks/rollups.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
-import { compares } from './arithmetic.ts';
-import type { Note } from './run.ts';
-import type { Choice, Metric } from './syntax.ts';
+import { compareScalars } from './arithmetic.ts';
+import type { TypedAttribute } from './pipeline.ts';
+import type { SeriesFilter, Metric } from './ast.ts';
 
-/** The times of the samples. */
-export interface Grid {
-  /** Of the first sample: ns since the Unix epoch. */
+/** The timestamps of the samples. */
+export interface SampleGrid {
+  /** The time of the first sample, in ns since the Unix epoch. */
   readonly firstNs: bigint;
   readonly stepNs: bigint;
   readonly count: number;
-  /** Only spans that start after it count. */
+  /** Only spans that start after this time count. */
   readonly afterNs: bigint;
 }
 
-export const lastOf = ({ firstNs, stepNs, count }: Grid): bigint => firstNs + stepNs * BigInt(count - 1);
+export const getLastSampleNs = ({ firstNs, stepNs, count }: SampleGrid): bigint => firstNs + stepNs * BigInt(count - 1);
 
-export const areSame = (one: Grid, other: Grid): boolean =>
-  one.firstNs === other.firstNs && one.stepNs === other.stepNs;
+export const isSameGrid = (a: SampleGrid, b: SampleGrid): boolean => a.firstNs === b.firstNs && a.stepNs === b.stepNs;
 
-/** The number of the sample that counts spans that start then; null: there is none. */
-export function sampleAt({ firstNs, stepNs, count, afterNs }: Grid, startNs: bigint): number | null {
+/** Returns the index of the sample that covers a start time, or null if none does. */
+export function findSampleIndex({ firstNs, stepNs, count, afterNs }: SampleGrid, startNs: bigint): number | null {
   if (startNs <= afterNs) return null;
-  const at = Number((startNs - firstNs + stepNs - 1n) / stepNs);
-  return at < 0 || at >= count ? null : at;
+  const index = Number((startNs - firstNs + stepNs - 1n) / stepNs);
+  return index < 0 || index >= count ? null : index;
 }
 
 export interface Series {
-  readonly labels: readonly Note[];
+  readonly labels: readonly TypedAttribute[];
   readonly samples: readonly { readonly atNs: bigint; readonly value: number }[];
 }
 
-/** Spans of a series in one step. */
-interface Cell {
+/** The spans of one series in one step. */
+interface StepAccumulator {
   count: number;
   sum: number;
   min: number;
   max: number;
-  /** By number of the bucket: k holds what is in (2^(k-1), 2^k]. */
+  /** Bucket k counts the values in (2^(k-1), 2^k]. */
   readonly buckets: number[];
 }
 
-interface Cells {
-  readonly labels: readonly Note[];
-  readonly cells: (Cell | undefined)[];
+interface SeriesAccumulator {
+  readonly labels: readonly TypedAttribute[];
+  readonly steps: (StepAccumulator | undefined)[];
 }
 
-/** What was counted, to be added to that of others who count for the same metric and grid. */
+/**
+ * A partial aggregate, which a gateway merges with those of other cells for the same metric and grid. Its keys are
+ * serialized.
+ */
 export interface SeriesCounts {
   readonly series: readonly {
-    readonly labels: readonly Note[];
-    /** Of each sample with spans: its number, spans, sum, lowest and highest value, and pairs of a bucket and its spans. */
+    readonly labels: readonly TypedAttribute[];
+    /** One array per non-empty step: [index, count, sum, min, max], followed by pairs of a bucket and its count. */
     readonly cells: readonly (readonly number[])[];
   }[];
   readonly hasMore: boolean;
@@ -63,80 +65,87 @@ export interface SeriesCounts {
 
 const nsPerSecond = 1e9;
 
-const emptyCell = (): Cell => ({ count: 0, sum: 0, min: Infinity, max: -Infinity, buckets: [] });
+const createStepAccumulator = (): StepAccumulator => ({ count: 0, sum: 0, min: Infinity, max: -Infinity, buckets: [] });
 
-function addTo(cell: Cell, bucket: number, value: number, spans: number): void {
-  cell.count += spans;
-  cell.sum += value * spans;
-  cell.min = Math.min(cell.min, value);
-  cell.max = Math.max(cell.max, value);
-  cell.buckets[bucket] = (cell.buckets[bucket] ?? 0) + spans;
+function addToStep(step: StepAccumulator, bucket: number, value: number, spans: number): void {
+  step.count += spans;
+  step.sum += value * spans;
+  step.min = Math.min(step.min, value);
+  step.max = Math.max(step.max, value);
+  step.buckets[bucket] = (step.buckets[bucket] ?? 0) + spans;
 }
 
-function addCounts(cell: Cell, [, count = 0, sum = 0, min = 0, max = 0, ...buckets]: readonly number[]): void {
-  cell.count += count;
-  cell.sum += sum;
-  cell.min = Math.min(cell.min, min);
-  cell.max = Math.max(cell.max, max);
-  for (let at = 0; at < buckets.length; at += 2) {
-    const bucket = buckets[at] as number;
-    cell.buckets[bucket] = (cell.buckets[bucket] ?? 0) + (buckets[at + 1] as number);
+function mergeStep(
+  step: StepAccumulator,
+  [, count = 0, sum = 0, min = 0, max = 0, ...buckets]: readonly number[],
+): void {
+  step.count += count;
+  step.sum += sum;
+  step.min = Math.min(step.min, min);
+  step.max = Math.max(step.max, max);
+  for (let i = 0; i < buckets.length; i += 2) {
+    const bucket = buckets[i] as number;
+    step.buckets[bucket] = (step.buckets[bucket] ?? 0) + (buckets[i + 1] as number);
   }
 }
 
 export class MetricSeries {
   readonly #metric: Metric;
-  readonly #grid: Grid;
-  readonly #series = new Map<string, Cells>();
-  readonly #seriesMax: number;
-  /** There are more series than those in the answer. */
+  readonly #grid: SampleGrid;
+  readonly #series = new Map<string, SeriesAccumulator>();
+  readonly #maxSeries: number;
+  /** Whether some series were dropped. */
   hasMore = false;
 
-  constructor(metric: Metric, grid: Grid) {
+  constructor(metric: Metric, grid: SampleGrid) {
     this.#metric = metric;
     this.#grid = grid;
-    this.#seriesMax = Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / grid.count));
+    this.#maxSeries = Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / grid.count));
   }
 
-  /** Adds a span, or as many as it stands for. `value`: what the metric measures, in ns if it is a duration. */
-  add(startNs: bigint, value: number, by: readonly Note[], spans = 1): void {
-    const cell = this.#cellAt(startNs, by);
-    if (cell !== undefined) addTo(cell, getDurationBucket(Math.ceil(value)), value, spans);
+  /** Adds a span with the weight `spans`. `value` is the measured value, in ns for a duration. */
+  add(startNs: bigint, value: number, by: readonly TypedAttribute[], spans = 1): void {
+    const step = this.#getStep(startNs, by);
+    if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(value)), value, spans);
   }
 
-  /** Makes whole spans of what a share of them was counted for. */
-  estimateFrom(share: number): void {
-    for (const { cells } of this.#series.values())
-      for (const cell of cells) {
-        if (cell === undefined) continue;
-        const whole = Math.max(1, Math.round(cell.count / share));
-        cell.sum *= whole / cell.count;
-        cell.count = whole;
-        for (const bucket of Object.keys(cell.buckets).map(Number))
-          cell.buckets[bucket] = Math.round((cell.buckets[bucket] ?? 0) / share);
+  /** Scales the counts up from a sample that covers `share` of the spans, and rounds them. */
+  scaleFromSample(share: number): void {
+    for (const { steps } of this.#series.values())
+      for (const step of steps) {
+        if (step === undefined) continue;
+        const scaledCount = Math.max(1, Math.round(step.count / share));
+        step.sum *= scaledCount / step.count;
+        step.count = scaledCount;
+        for (const bucket of Object.keys(step.buckets).map(Number))
+          step.buckets[bucket] = Math.round((step.buckets[bucket] ?? 0) / share);
       }
   }
 
-  /** Adds the spans of a row, as if all started at this time. */
-  addRow(startNs: bigint, { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>, by: readonly Note[]): void {
-    const cell = this.#cellAt(startNs, by);
-    if (cell === undefined) return;
-    // A week has millions of buckets, and `entries` would make an object for each.
-    for (let at = 0; at < buckets.length; at += 1) {
-      const bucket = toCoarseBucket(buckets[at] as number);
-      addTo(cell, bucket, 2 ** bucket, counts[at] as number);
+  /** Adds the spans of a rollup row as if all of them started at `startNs`. */
+  addRow(
+    startNs: bigint,
+    { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>,
+    by: readonly TypedAttribute[],
+  ): void {
+    const step = this.#getStep(startNs, by);
+    if (step === undefined) return;
+    // An indexed loop, because `entries` would allocate for each of the millions of buckets in a week.
+    for (let i = 0; i < buckets.length; i += 1) {
+      const bucket = toCoarseBucket(buckets[i] as number);
+      addToStep(step, bucket, 2 ** bucket, counts[i] as number);
     }
   }
 
   get counts(): SeriesCounts {
-    const isByBucket = ['histogram_over_time', 'quantile_over_time'].includes(this.#metric.word);
-    const series = [...this.#series.values()].map(({ labels, cells }) => ({
+    const isByBucket = ['histogram_over_time', 'quantile_over_time'].includes(this.#metric.kind);
+    const series = [...this.#series.values()].map(({ labels, steps }) => ({
       labels,
-      cells: cells.flatMap((cell, at) => {
-        if (cell === undefined) return [];
-        const { count, sum, min, max, buckets } = cell;
+      cells: steps.flatMap((step, index) => {
+        if (step === undefined) return [];
+        const { count, sum, min, max, buckets } = step;
         const pairs = isByBucket ? Object.entries(buckets).flatMap(([bucket, spans]) => [Number(bucket), spans]) : [];
-        return [[at, count, sum, min, max, ...pairs]];
+        return [[index, count, sum, min, max, ...pairs]];
       }),
     }));
     return { series, hasMore: this.hasMore };
@@ -145,143 +154,157 @@ export class MetricSeries {
   addCounts({ series, hasMore }: SeriesCounts): void {
     this.hasMore ||= hasMore;
     for (const { labels, cells } of series) {
-      const known = this.#seriesWith(labels)?.cells;
-      if (known !== undefined) for (const cell of cells) addCounts((known[cell[0] as number] ??= emptyCell()), cell);
+      const steps = this.#getSeries(labels)?.steps;
+      if (steps !== undefined)
+        for (const step of cells) mergeStep((steps[step[0] as number] ??= createStepAccumulator()), step);
     }
   }
 
-  #cellAt(startNs: bigint, by: readonly Note[]): Cell | undefined {
-    const at = sampleAt(this.#grid, startNs);
-    if (at === null) return undefined;
-    const { cells } = this.#seriesWith(by) ?? {};
-    return cells && (cells[at] ??= emptyCell());
+  #getStep(startNs: bigint, by: readonly TypedAttribute[]): StepAccumulator | undefined {
+    const index = findSampleIndex(this.#grid, startNs);
+    if (index === null) return undefined;
+    const { steps } = this.#getSeries(by) ?? {};
+    return steps && (steps[index] ??= createStepAccumulator());
   }
 
-  #seriesWith(labels: readonly Note[]): Cells | undefined {
+  #getSeries(labels: readonly TypedAttribute[]): SeriesAccumulator | undefined {
     const key = labels.map(({ value }) => `${typeof value} ${String(value)}`).join('\0');
     let series = this.#series.get(key);
     if (series === undefined) {
-      if (this.#series.size >= this.#seriesMax) {
+      if (this.#series.size >= this.#maxSeries) {
         this.hasMore = true;
         return undefined;
       }
-      this.#series.set(key, (series = { labels, cells: [] }));
+      this.#series.set(key, (series = { labels, steps: [] }));
     }
     return series;
   }
 
-  /** Without samples before `fromNs`, whose spans were not all counted. */
+  /** Omits the steps that start before `fromNs`, because their counts are incomplete. */
   result(fromNs: bigint | null): Series[] {
-    const { word, by, choices } = this.#metric;
-    // No span at all is a fact, too.
-    if (this.#series.size === 0 && by.length === 0 && (word === 'rate' || word === 'count_over_time'))
-      this.#series.set('', { labels: [], cells: [] });
-    let series = [...this.#series.values()].flatMap((one) => this.#measured(one));
+    const { kind, by, seriesFilters } = this.#metric;
+    // Report zeros rather than no series if nothing matched.
+    if (this.#series.size === 0 && by.length === 0 && (kind === 'rate' || kind === 'count_over_time'))
+      this.#series.set('', { labels: [], steps: [] });
+    let series = [...this.#series.values()].flatMap((accumulator) => this.#finalize(accumulator));
     if (fromNs !== null)
       series = series.map(({ labels, samples }) => ({
         labels,
         samples: samples.filter(({ atNs }) => atNs - this.#grid.stepNs >= fromNs),
       }));
-    for (const choice of choices) series = chosen(series, choice);
+    for (const filter of seriesFilters) series = applySeriesFilter(series, filter);
     return series.filter(({ samples }) => samples.length > 0);
   }
 
-  #measured({ labels, cells }: Cells): Series[] {
-    const { word, of, quantiles } = this.#metric;
+  #finalize({ labels, steps }: SeriesAccumulator): Series[] {
+    const { kind, of, quantiles } = this.#metric;
     const unit = of?.type === 'duration' ? nsPerSecond : 1;
     const stepSeconds = Number(this.#grid.stepNs) / nsPerSecond;
-    switch (word) {
+    switch (kind) {
       case 'rate':
-        return [this.#line(named(labels, word), cells, ({ count }) => count / stepSeconds, 0)];
+        return [this.#buildSeries(withDefaultName(labels, kind), steps, ({ count }) => count / stepSeconds, 0)];
       case 'count_over_time':
-        return [this.#line(named(labels, word), cells, ({ count }) => count, 0)];
+        return [this.#buildSeries(withDefaultName(labels, kind), steps, ({ count }) => count, 0)];
       case 'histogram_over_time': {
         const buckets = new Set(
-          cells.flatMap((cell) => (cell === undefined ? [] : Object.keys(cell.buckets).map(Number))),
+          steps.flatMap((step) => (step === undefined ? [] : Object.keys(step.buckets).map(Number))),
         );
         buckets.delete(0);
         return [...buckets]
-          .toSorted((one, other) => one - other)
+          .toSorted((a, b) => a - b)
           .map((bucket) => {
-            const limit: Note = { name: '__bucket', value: 2 ** bucket / unit, type: 'float' };
-            return this.#line([...labels, limit], cells, (cell) => cell.buckets[bucket] ?? 0, 0);
+            const bucketLabel: TypedAttribute = { name: '__bucket', value: 2 ** bucket / unit, type: 'float' };
+            return this.#buildSeries([...labels, bucketLabel], steps, (step) => step.buckets[bucket] ?? 0, 0);
           });
       }
       case 'quantile_over_time':
         return quantiles.map((quantile) => {
-          const label: Note = { name: 'p', value: quantile, type: 'float' };
-          return this.#line([...labels, label], cells, (cell) => quantileOf(cell.buckets, quantile) / unit, 0);
+          const label: TypedAttribute = { name: 'p', value: quantile, type: 'float' };
+          return this.#buildSeries(
+            [...labels, label],
+            steps,
+            (step) => estimateQuantile(step.buckets, quantile) / unit,
+            0,
+          );
         });
       default: {
         const measure = {
-          min_over_time: ({ min }: Cell) => min / unit,
-          max_over_time: ({ max }: Cell) => max / unit,
-          sum_over_time: ({ sum }: Cell) => sum / unit,
-          avg_over_time: ({ sum, count }: Cell) => sum / count / unit,
-        }[word];
-        return [this.#line(named(labels, word), cells, measure, null)];
+          min_over_time: ({ min }: StepAccumulator) => min / unit,
+          max_over_time: ({ max }: StepAccumulator) => max / unit,
+          sum_over_time: ({ sum }: StepAccumulator) => sum / unit,
+          avg_over_time: ({ sum, count }: StepAccumulator) => sum / count / unit,
+        }[kind];
+        return [this.#buildSeries(withDefaultName(labels, kind), steps, measure, null)];
       }
     }
   }
 
-  /** `empty`: the value of steps without spans; null: they have none. */
-  #line(labels: readonly Note[], cells: Cells['cells'], measure: (cell: Cell) => number, empty: number | null): Series {
+  /** Steps without spans get `emptyValue`, or no sample if it is null. */
+  #buildSeries(
+    labels: readonly TypedAttribute[],
+    steps: SeriesAccumulator['steps'],
+    measure: (step: StepAccumulator) => number,
+    emptyValue: number | null,
+  ): Series {
     const { firstNs, stepNs, count } = this.#grid;
     const samples: { atNs: bigint; value: number }[] = [];
-    for (let at = 0; at < count; at += 1) {
-      const cell = cells[at];
-      const value = cell === undefined ? empty : measure(cell);
-      if (value !== null) samples.push({ atNs: firstNs + stepNs * BigInt(at), value });
+    for (let index = 0; index < count; index += 1) {
+      const step = steps[index];
+      const value = step === undefined ? emptyValue : measure(step);
+      if (value !== null) samples.push({ atNs: firstNs + stepNs * BigInt(index), value });
     }
     return { labels, samples };
   }
 }
 
-const named = (labels: readonly Note[], word: string): readonly Note[] =>
-  labels.length === 0 ? [{ name: '__name__', value: word, type: 'string' }] : labels;
+const withDefaultName = (labels: readonly TypedAttribute[], name: string): readonly TypedAttribute[] =>
+  labels.length === 0 ? [{ name: '__name__', value: name, type: 'string' }] : labels;
 
 /**
- * Whole spans are counted. Inside of a bucket it goes by the logarithm, from the upper limit of the bucket before that has
- * any. Bucket 0 does not count.
+ * Rounds the rank up to a whole span, and interpolates logarithmically from the upper bound of the previous non-empty
+ * bucket. Ignores bucket 0.
  */
-function quantileOf(buckets: readonly number[], quantile: number): number {
+function estimateQuantile(buckets: readonly number[], quantile: number): number {
   const filled = Object.keys(buckets)
     .map(Number)
     .filter((bucket) => bucket > 0);
   const [lowest] = filled;
   if (lowest === undefined) return 0;
-  const countIn = (bucket: number): number => buckets[bucket] ?? 0;
-  let wanted = Math.max(1, Math.ceil(quantile * filled.reduce((sum, bucket) => sum + countIn(bucket), 0)));
+  const getCount = (bucket: number): number => buckets[bucket] ?? 0;
+  let remaining = Math.max(1, Math.ceil(quantile * filled.reduce((sum, bucket) => sum + getCount(bucket), 0)));
   let from = lowest - 1;
   for (const bucket of filled) {
-    if (wanted <= countIn(bucket)) return 2 ** (from + (bucket - from) * (wanted / countIn(bucket)));
-    wanted -= countIn(bucket);
+    if (remaining <= getCount(bucket)) return 2 ** (from + (bucket - from) * (remaining / getCount(bucket)));
+    remaining -= getCount(bucket);
     from = bucket;
   }
   return 2 ** from;
 }
 
-/** Chooses anew at each time, so series can have gaps. */
-export function chosen(series: readonly Series[], choice: Choice): Series[] {
-  if (choice.kind === 'compare')
+/** Filters each step independently, so the resulting series can have gaps. */
+export function applySeriesFilter(series: readonly Series[], filter: SeriesFilter): Series[] {
+  if (filter.kind === 'compare')
     return series.map(({ labels, samples }) => ({
       labels,
-      samples: samples.filter(({ value }) => compares(value, choice.sign, choice.value)),
+      samples: samples.filter(({ value }) => compareScalars(value, filter.operator, filter.value)),
     }));
-  const sign = choice.kind === 'topk' ? -1 : 1;
-  const byTime = new Map<bigint, { readonly of: Series; readonly value: number; readonly title: string }[]>();
-  for (const of of series) {
-    const title = of.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
-    for (const { atNs, value } of of.samples) {
+  const sign = filter.kind === 'topk' ? -1 : 1;
+  const byTime = new Map<bigint, { readonly item: Series; readonly value: number; readonly title: string }[]>();
+  for (const item of series) {
+    const title = item.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
+    for (const { atNs, value } of item.samples) {
       const others = byTime.get(atNs);
-      if (others === undefined) byTime.set(atNs, [{ of, value, title }]);
-      else others.push({ of, value, title });
+      if (others === undefined) byTime.set(atNs, [{ item, value, title }]);
+      else others.push({ item, value, title });
     }
   }
-  const kept = new Map<bigint, ReadonlySet<Series>>();
-  for (const [atNs, all] of byTime) {
-    const best = all.toSorted((a, b) => sign * (a.value - b.value) || (a.title < b.title ? sign : -sign));
-    kept.set(atNs, new Set(best.slice(0, choice.count).map(({ of }) => of)));
+  const retained = new Map<bigint, ReadonlySet<Series>>();
+  for (const [atNs, entries] of byTime) {
+    const best = entries.toSorted((a, b) => sign * (a.value - b.value) || (a.title < b.title ? sign : -sign));
+    retained.set(atNs, new Set(best.slice(0, filter.count).map(({ item }) => item)));
   }
-  return series.map((of) => ({ labels: of.labels, samples: of.samples.filter(({ atNs }) => kept.get(atNs)?.has(of)) }));
+  return series.map((item) => ({
+    labels: item.labels,
+    samples: item.samples.filter(({ atNs }) => retained.get(atNs)?.has(item)),
+  }));
 }

@@ -1,60 +1,60 @@
 /**
- * The spans of a trace as TraceQL sees them: as a tree, whose spans have numbers. A span that is below another one has its
- * numbers between those of the other.
+ * Arranges the spans of a trace in a tree, numbered by the nested set model: the `left` and `right` numbers of a
+ * descendant lie between those of its ancestor.
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 
-export interface TraceFacts {
+export interface TraceIntrinsics {
   readonly startNs: bigint;
-  /** From the first start to the last end. */
+  /** The time from the earliest start to the latest end. */
   readonly durationNs: bigint;
-  /** Of the earliest span without a parent; '' if there is none. */
+  /** The name of the earliest root span, or '' if there is none. */
   readonly rootName: string;
   readonly rootService: string;
 }
 
-/** A span and its place in the tree. The numbers are 0 if it does not hang on a root. */
-export interface SpanPlace {
-  readonly found: SpanSlice;
+/** A span with its position in the tree. The numbers are 0 if it is not connected to a root. */
+export interface TreeSpan {
+  readonly slice: SpanSlice;
   readonly startNs: bigint;
   readonly endNs: bigint;
-  readonly trace: TraceFacts;
+  readonly trace: TraceIntrinsics;
   left: number;
   right: number;
-  /** `left` of its parent; -1 for a root. */
+  /** The `left` number of the parent, or -1 for a root. */
   parent: number;
   children: number;
 }
 
-interface Node {
-  readonly place: SpanPlace;
+interface TreeNode {
+  readonly treeSpan: TreeSpan;
   readonly id: string;
   readonly parentId: string;
   readonly kind: number;
-  readonly below: Node[];
+  readonly children: TreeNode[];
 }
 
-const spansPerStep = 128;
-const server = 2;
-const client = 3;
+const spansPerYield = 128;
+const serverKind = 2;
+const clientKind = 3;
 
-/** A job that can pause. `spans` are all spans of the trace. */
-export function* placing(spans: readonly SpanSlice[]): Generator<void, SpanPlace[], void> {
+/** `spans` must be all spans of the trace. */
+export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, TreeSpan[], void> {
   const fields = new SpanFields();
   const trace = { startNs: 0n, durationNs: 0n, rootName: '', rootService: '' };
   let endNs = 0n;
-  let root: Node | null = null;
-  const nodes: Node[] = [];
-  const byId = new Map<string, Node[]>();
-  for (const [at, found] of spans.entries()) {
-    if (at % spansPerStep === 0) yield;
-    const { bytes, start, end } = found;
+  let root: TreeNode | null = null;
+  const nodes: TreeNode[] = [];
+  const byId = new Map<string, TreeNode[]>();
+  for (const [index, slice] of spans.entries()) {
+    if (index % spansPerYield === 0) yield;
+    const { bytes, start, end } = slice;
     fields.read(bytes, start, end);
-    const place = {
-      found,
+    const treeSpan = {
+      slice,
       trace,
       startNs: fields.startNs,
       endNs: fields.endNs > fields.startNs ? fields.endNs : fields.startNs,
@@ -63,69 +63,74 @@ export function* placing(spans: readonly SpanSlice[]): Generator<void, SpanPlace
       parent: 0,
       children: 0,
     };
-    if (at === 0 || place.startNs < trace.startNs) trace.startNs = place.startNs;
-    if (place.endNs > endNs) endNs = place.endNs;
+    if (index === 0 || treeSpan.startNs < trace.startNs) trace.startNs = treeSpan.startNs;
+    if (treeSpan.endNs > endNs) endNs = treeSpan.endNs;
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
     const id = bytes.toString('latin1', spanIdOffset, spanIdOffset + 8);
     const parentId = fields.isRoot(bytes)
       ? ''
       : bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
-    const node = { place, id, parentId, kind, below: [] };
+    const node = { treeSpan, id, parentId, kind, children: [] };
     nodes.push(node);
-    const alike = byId.get(id);
-    if (alike === undefined) byId.set(id, [node]);
-    else alike.push(node);
-    if (parentId !== '' || (root !== null && root.place.startNs <= place.startNs)) continue;
+    const sameId = byId.get(id);
+    if (sameId === undefined) byId.set(id, [node]);
+    else sameId.push(node);
+    if (parentId !== '' || (root !== null && root.treeSpan.startNs <= treeSpan.startNs)) continue;
     root = node;
     trace.rootName = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
   }
   trace.durationNs = endNs - trace.startNs;
   if (root !== null) {
-    trace.rootService = Buffer.from(readServiceName(root.place.found.scope.resourceBytes)).toString();
-    for (const [at, node] of nodes.entries()) {
-      if (at % spansPerStep === 0) yield;
-      if (node.parentId !== '') parentOf(node, byId.get(node.parentId) ?? [])?.below.push(node);
+    trace.rootService = Buffer.from(readServiceName(root.treeSpan.slice.scope.resourceBytes)).toString();
+    for (const [index, node] of nodes.entries()) {
+      if (index % spansPerYield === 0) yield;
+      if (node.parentId !== '') chooseParent(node, byId.get(node.parentId) ?? [])?.children.push(node);
     }
-    yield* numbering(nodes.filter(({ parentId }) => parentId === ''));
+    yield* assignNestedSet(nodes.filter(({ parentId }) => parentId === ''));
   }
-  return nodes.map(({ place }) => place);
+  return nodes.map(({ treeSpan }) => treeSpan);
 }
 
-/** Zipkin gives both sides of a call the same id. The server is then the parent of all but itself. */
-function parentOf(node: Node, parents: readonly Node[]): Node | undefined {
+/**
+ * Zipkin gives both sides of a call the same ID. The client is then the parent of the server, and the server of all
+ * others.
+ */
+function chooseParent(node: TreeNode, parents: readonly TreeNode[]): TreeNode | undefined {
   const [only] = parents;
-  return parents.length === 1 ? only : parents.find(({ kind }) => kind === (node.kind === server ? client : server));
+  return parents.length === 1
+    ? only
+    : parents.find(({ kind }) => kind === (node.kind === serverKind ? clientKind : serverKind));
 }
 
-/** Numbers the trees below these spans. Children are in the order of their start, and then of their id. */
-function* numbering(roots: Node[]): Generator<void, void, void> {
-  let number = 1;
-  const open: { readonly node: Node; readonly left: Node[] }[] = [];
-  const enter = (node: Node, parent: number): void => {
-    node.place.left = number;
-    node.place.parent = parent;
-    node.place.children = node.below.length;
-    number += 1;
-    open.push({ node, left: node.below.sort(later) });
+/** Numbers the trees in depth-first order. Children are ordered by start time, then by ID. */
+function* assignNestedSet(roots: TreeNode[]): Generator<void, void, void> {
+  let counter = 1;
+  const stack: { readonly node: TreeNode; readonly unvisited: TreeNode[] }[] = [];
+  const enter = (node: TreeNode, parent: number): void => {
+    node.treeSpan.left = counter;
+    node.treeSpan.parent = parent;
+    node.treeSpan.children = node.children.length;
+    counter += 1;
+    stack.push({ node, unvisited: node.children.sort(compareLatestFirst) });
   };
-  for (const root of roots.sort((one, other) => later(other, one))) {
+  for (const root of roots.sort((a, b) => compareLatestFirst(b, a))) {
     enter(root, -1);
-    for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
-      if (number % spansPerStep === 0) yield;
-      const next = top.left.pop();
+    for (let top = stack.at(-1); top !== undefined; top = stack.at(-1)) {
+      if (counter % spansPerYield === 0) yield;
+      const next = top.unvisited.pop();
       if (next !== undefined) {
-        enter(next, top.node.place.left);
+        enter(next, top.node.treeSpan.left);
         continue;
       }
-      top.node.place.right = number;
-      number += 1;
-      open.pop();
+      top.node.treeSpan.right = counter;
+      counter += 1;
+      stack.pop();
     }
   }
 }
 
-function later(one: Node, other: Node): number {
-  const [a, b] = [one.place.startNs, other.place.startNs];
-  if (a !== b) return a < b ? 1 : -1;
-  return one.id < other.id ? 1 : -1;
+function compareLatestFirst(a: TreeNode, b: TreeNode): number {
+  const [startA, startB] = [a.treeSpan.startNs, b.treeSpan.startNs];
+  if (startA !== startB) return startA < startB ? 1 : -1;
+  return a.id < b.id ? 1 : -1;
 }

@@ -1,4 +1,4 @@
-/** The names of attributes, and where they stand: for people who type a query. */
+/** Lists attribute names by level, for autocompletion. */
 import { nsPerMs } from '../../common/units.ts';
 import type { Attributes, DecodedSpan } from '../../otlp/read-trace.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
@@ -8,34 +8,37 @@ import type { ReadView } from '../read-view.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { createAttributeNameReader } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { readStored } from './stored-span.ts';
+import { decodeStoredSpan } from './span-decoder.ts';
 
 const tagLevels = ['event', 'instrumentation', 'link', 'resource', 'span'] as const;
 export type TagLevel = (typeof tagLevels)[number];
 
-/** Batches of blocks that are opened for the names in them, and then for names that these did not have. */
-const newestBatches = 5;
-const furtherBatches = 20;
-/** Spans of the same service, name and status nearly always have the same attributes. */
-const alikeMax = 4;
-/** Up to this many spans are all read, so that the names of a small store are complete. */
-const unsampledSpansMax = 2_000;
-/** Names that are looked for one by one. */
-const soughtMax = 200;
+/** The batches of blocks that are scanned for any names, and then for specific names that the first scan missed. */
+const maxInitialBatches = 5;
+const maxTargetedBatches = 20;
+/** Spans with the same service, name and status nearly always have the same attributes. */
+const maxSimilarSpans = 4;
+/** Up to this many spans are all decoded, so that the list for a small store is complete. */
+const maxUnsampledSpans = 2_000;
+/** Maximum number of names that the second scan searches for. */
+const maxTargetedNames = 200;
 
-/** The names on spans that meet the condition. Without one: all names, and those of very few spans as names on spans. */
-export async function tagNames(
+/**
+ * Lists the names on the spans that meet the condition. Without a condition, lists all names in the index, and reports
+ * those that the scans did not encounter at the `span` level.
+ */
+export async function listTagNames(
   condition: SpanCondition | null,
   time: TimeRangeNs,
   view: ReadView,
   onPartial: (reason: 'sample' | 'time') => void,
 ): Promise<ReadonlyMap<TagLevel, ReadonlySet<string>>> {
   const names = new Map(tagLevels.map((level) => [level, new Set<string>()]));
-  /** Returns whether it has read every span. */
-  const look = async (
-    of: SpanCondition,
+  /** Resolves with true if every span was read. */
+  const scanNames = async (
+    spanCondition: SpanCondition,
     range: TimeRangeNs,
-    batchesMax: number,
+    maxBatches: number,
     isDone: () => boolean,
   ): Promise<boolean> => {
     const seen = new Map<Scope, Map<string, number>>();
@@ -43,49 +46,53 @@ export async function tagNames(
     let spans = 0;
     let isSample = false;
     const { searchedToNs } = await scanSpans(
-      { condition: of, time: range },
+      { condition: spanCondition, time: range },
       view,
       (scope, bytes, fields) => {
-        let ofScope = seen.get(scope);
-        if (ofScope === undefined) seen.set(scope, (ofScope = new Map<string, number>()));
-        const kind = `${fields.statusCode} ${decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength)}`;
-        const alike = ofScope.get(kind) ?? 0;
-        ofScope.set(kind, alike + 1);
+        let countsInScope = seen.get(scope);
+        if (countsInScope === undefined) seen.set(scope, (countsInScope = new Map<string, number>()));
+        const signature = `${fields.statusCode} ${decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength)}`;
+        const similar = countsInScope.get(signature) ?? 0;
+        countsInScope.set(signature, similar + 1);
         spans += 1;
-        if (alike < alikeMax || spans <= unsampledSpansMax)
-          note(readStored({ scope, bytes, start: fields.start, end: fields.end }), names);
+        if (similar < maxSimilarSpans || spans <= maxUnsampledSpans)
+          collectNames(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), names);
         else isSample = true;
       },
       () => {
         batches += 1;
-        return batches >= batchesMax || isDone();
+        return batches >= maxBatches || isDone();
       },
     );
-    return !isSample && searchedToNs === null && batches < batchesMax;
+    return !isSample && searchedToNs === null && batches < maxBatches;
   };
   if (condition !== null) {
-    if (!(await look(condition, time, furtherBatches, () => false))) onPartial('sample');
+    if (!(await scanNames(condition, time, maxTargetedBatches, () => false))) onPartial('sample');
     return names;
   }
-  const range = rangeOfWindows(time, view);
-  const isComplete = await look(everySpan, range, newestBatches, () => false);
+  const range = extendToWindows(time, view);
+  const isComplete = await scanNames(everySpan, range, maxInitialBatches, () => false);
   const readNames = createAttributeNameReader(view);
   if (readNames === null) {
     if (!isComplete) onPartial('sample');
     return names;
   }
-  const isKnown = (name: string): boolean => [...names.values()].some((known) => known.has(name));
-  const left = (await allNames(time, view, readNames, isComplete ? null : onPartial)).filter((name) => !isKnown(name));
-  const sought = left
-    .slice(0, soughtMax)
+  const isKnown = (name: string): boolean => [...names.values()].some((levelNames) => levelNames.has(name));
+  const unseen = (await listIndexedNames(time, view, readNames, isComplete ? null : onPartial)).filter(
+    (name) => !isKnown(name),
+  );
+  const targets = unseen
+    .slice(0, maxTargetedNames)
     .map((key): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } }));
-  if (sought.length > 0)
-    await look({ kind: 'or', of: sought }, range, furtherBatches, () => left.slice(0, soughtMax).every(isKnown));
-  for (const name of left) if (!isKnown(name)) names.get('span')?.add(name);
+  if (targets.length > 0)
+    await scanNames({ kind: 'or', of: targets }, range, maxTargetedBatches, () =>
+      unseen.slice(0, maxTargetedNames).every(isKnown),
+    );
+  for (const name of unseen) if (!isKnown(name)) names.get('span')?.add(name);
   return names;
 }
 
-function note(
+function collectNames(
   { attributes, resource, scope, events, links }: DecodedSpan,
   names: ReadonlyMap<TagLevel, Set<string>>,
 ): void {
@@ -99,26 +106,26 @@ function note(
   for (const link of links) add('link', link.attributes);
 }
 
-async function allNames(
+async function listIndexedNames(
   time: TimeRangeNs,
   view: ReadView,
   readNames: NonNullable<ReturnType<typeof createAttributeNameReader>>,
   onPartial: ((reason: 'sample' | 'time') => void) | null,
 ): Promise<string[]> {
-  const found = new Set<string>();
+  const names = new Set<string>();
   for (const window of view.windows(time).toReversed()) {
     if (view.clock.monotonicMs() >= view.untilMs) {
       onPartial?.('time');
-      return [...found];
+      return [...names];
     }
     if (await window.hasDeletedSpans()) onPartial?.('sample');
-    else for (const name of (await readNames(window))?.names ?? []) found.add(name);
+    else for (const name of (await readNames(window))?.names ?? []) names.add(name);
   }
-  return [...found];
+  return [...names];
 }
 
-/** The time of the index windows that have spans in `time`. */
-function rangeOfWindows(time: TimeRangeNs, view: ReadView): TimeRangeNs {
+/** Extends `time` to cover all windows that have spans in it. */
+function extendToWindows(time: TimeRangeNs, view: ReadView): TimeRangeNs {
   const ranges = view
     .windows(time)
     .flatMap(({ times }) => [times.near, times.far])

@@ -1,4 +1,4 @@
-/** The values that a field has on spans: for people who type a query. */
+/** Lists the values of a field, for autocompletion. */
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
@@ -7,24 +7,24 @@ import { scanSpans } from '../scan/span-scan.ts';
 import { readLabels } from '../scan/summaries.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { type Subject, valueOf, viewsFor } from './evaluate.ts';
+import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
-import { readStored } from './stored-span.ts';
-import { type Field, isOfTrace, type Scalar, type Stage } from './syntax.ts';
+import { decodeStoredSpan } from './span-decoder.ts';
+import { type Field, isTraceLevelField, type Scalar, type Stage } from './ast.ts';
 
-export interface TagValues {
+export interface TagValuesRequest {
   readonly field: Field;
-  /** Only values on spans that meet it count. */
+  /** Only values on spans that meet this condition are listed. */
   readonly condition: SpanCondition;
   readonly time: TimeRangeNs;
-  /** Values, at most. */
+  /** Maximum number of values. */
   readonly limit: number;
   /** Called if values may be missing. */
   readonly onPartial?: (reason: 'limit' | 'sample' | 'time') => void;
 }
 
-/** Nobody types them. */
-const unlisted: readonly string[] = [
+/** Durations and IDs are useless as suggestions. */
+const unlistedIntrinsics: readonly string[] = [
   'duration',
   'traceDuration',
   'event:timeSinceStart',
@@ -34,70 +34,70 @@ const unlisted: readonly string[] = [
   'link:traceID',
   'link:spanID',
 ];
-/** Batches of blocks that are opened. */
-const batchesMax = 25;
+/** Maximum number of batches of blocks to scan. */
+const maxBatches = 25;
 const everyTrace: Stage = { kind: 'filter', of: { kind: 'constant', value: true, type: 'bool' } };
 
-/** In no order. If the values are many, some may be missing: those of the newest spans come first. */
-export async function tagValues(wanted: TagValues, options: SearchOptions): Promise<Scalar[]> {
-  const { field, condition, time, limit, onPartial } = wanted;
+/** The result is unordered. If it is incomplete, it has the values of the newest spans. */
+export async function listTagValues(request: TagValuesRequest, options: SearchOptions): Promise<Scalar[]> {
+  const { field, condition, time, limit, onPartial } = request;
   if (field.name === 'status' && field.kind === 'intrinsic') return [...statuses];
   if (field.name === 'kind' && field.kind === 'intrinsic') return [...spanKinds];
-  if (field.kind === 'intrinsic' && unlisted.includes(field.name)) return [];
-  const names = await fromLabels(wanted, options);
+  if (field.kind === 'intrinsic' && unlistedIntrinsics.includes(field.name)) return [];
+  const names = await listValuesFromLabels(request, options);
   if ((names?.length ?? 0) > limit) onPartial?.('limit');
   if (names !== null) return names.slice(0, limit);
-  const found = new Map<string, Scalar>();
-  const views = viewsFor([field]);
-  const add = (subject: Subject): void => {
-    for (const view of views(subject)) {
-      const value = valueOf(field, view) ?? [];
-      for (const one of typeof value === 'object' ? value : [value])
-        if (found.size < limit) found.set(`${typeof one} ${String(one)}`, one);
+  const values = new Map<string, Scalar>();
+  const expand = createContextExpander([field]);
+  const add = (context: EvalContext): void => {
+    for (const expanded of expand(context)) {
+      const value = evaluateExpression(field, expanded) ?? [];
+      for (const element of typeof value === 'object' ? value : [value])
+        if (values.size < limit) values.set(`${typeof element} ${String(element)}`, element);
     }
   };
-  if (isOfTrace(field)) {
+  if (isTraceLevelField(field)) {
     const traces = searchTraces(everyTrace, { time, limit: Infinity }, options, function* (_, sets) {
       for (const { spans } of sets)
-        for (const place of spans) {
+        for (const treeSpan of spans) {
           yield;
-          add({ span: readStored(place.found), place, event: null, link: null });
+          add({ span: decodeStoredSpan(treeSpan.slice), treeSpan, event: null, link: null });
         }
     });
     let step = await traces.next();
-    while (step.done !== true && found.size < limit) step = await traces.next();
+    while (step.done !== true && values.size < limit) step = await traces.next();
     if (step.done !== true) onPartial?.('limit');
     else if (step.value.searchedToNs !== null) onPartial?.('time');
     await traces.return({ searchedToNs: null });
-    return [...found.values()];
+    return [...values.values()];
   }
   let batches = 0;
   const { searchedToNs } = await scanSpans(
-    { condition: { kind: 'and', of: [condition, ...exists(field)] }, time },
+    { condition: { kind: 'and', of: [condition, ...requireAttribute(field)] }, time },
     options,
     (scope, bytes, { start, end }) =>
-      add({ span: readStored({ scope, bytes, start, end }), place: null, event: null, link: null }),
+      add({ span: decodeStoredSpan({ scope, bytes, start, end }), treeSpan: null, event: null, link: null }),
     () => {
       batches += 1;
-      return batches >= batchesMax || found.size >= limit;
+      return batches >= maxBatches || values.size >= limit;
     },
   );
   if (searchedToNs !== null) onPartial?.('time');
-  else if (found.size >= limit) onPartial?.('limit');
-  else if (batches >= batchesMax) onPartial?.('sample');
-  return [...found.values()];
+  else if (values.size >= limit) onPartial?.('limit');
+  else if (batches >= maxBatches) onPartial?.('sample');
+  return [...values.values()];
 }
 
-const exists = ({ kind, name }: Field): SpanCondition[] =>
+const requireAttribute = ({ kind, name }: Field): SpanCondition[] =>
   kind === 'attribute' && name !== 'service.name' ? [{ kind: 'attribute', key: name, test: { kind: 'exists' } }] : [];
 
-/** Names of services and spans, from the summaries of the index; null if these cannot tell. */
-async function fromLabels(
-  { field, condition, time, onPartial }: TagValues,
+/** Reads service or span names from the window summaries. Returns null if the summaries cannot provide the result. */
+async function listValuesFromLabels(
+  { field, condition, time, onPartial }: TagValuesRequest,
   options: SearchOptions,
 ): Promise<string[] | null> {
-  const nameOf = labelFor(field);
-  if (nameOf === null) return null;
+  const readName = createLabelReader(field);
+  if (readName === null) return null;
   const { evaluate } = compilePruner(condition);
   const names = new Set<string>();
   for (const window of options.windows(time).toReversed()) {
@@ -109,7 +109,7 @@ async function fromLabels(
     for (const labels of await readLabels(options, window)) {
       const isMet = evaluate(labels);
       if (isMet === null) return null;
-      const name = isMet ? nameOf(labels) : null;
+      const name = isMet ? readName(labels) : null;
       if (name !== null) names.add(name);
       else if (isMet) onPartial?.('limit');
     }
@@ -117,8 +117,11 @@ async function fromLabels(
   return [...names];
 }
 
-/** The labels of spans of any operation have no name. */
-function labelFor(field: Field): ((labels: SeriesLabels) => string | null) | null {
+/**
+ * Returns null if the field is not a label. The reader returns null for the overflow series, which has no operation
+ * name.
+ */
+function createLabelReader(field: Field): ((labels: SeriesLabels) => string | null) | null {
   if (field.kind === 'intrinsic')
     return field.name === 'name'
       ? ({ operation, isTruncated }) => (isTruncated && operation === '' ? null : operation)

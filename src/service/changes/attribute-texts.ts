@@ -1,5 +1,5 @@
 /** Attributes that may tell calls apart: short texts, numbers and truth values. */
-import { formatAttributeValue } from '../../query/aggregate/attribute-values.ts';
+import { formatCanonicalValue } from '../../query/aggregate/attribute-values.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 
 /** Longer values are no names. */
@@ -17,6 +17,6 @@ export function addText(texts: Map<string, string>, bytes: Buffer, start: number
   // Nearly all are texts. Before the text are two tags, each with a length.
   const value = isText
     ? bytes.toString('utf8', keyEnd + 4, end)
-    : formatAttributeValue(type, bytes.subarray(start, end));
+    : formatCanonicalValue(type, bytes.subarray(start, end));
   texts.set(bytes.toString('utf8', start + 2, keyEnd), value);
 }

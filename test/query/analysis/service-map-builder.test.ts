@@ -23,8 +23,8 @@ function mapOf(
   joined: CallGraph = { nodes: [], edges: [] },
 ): ReturnType<typeof buildServiceMap> {
   const lines = findDependencies(series).map((line) => {
-    const answerers = (answers[line.series.to ?? ''] ?? []).map((one) => ({ ...nobody, ...one }));
-    return { ...line, answerers };
+    const callees = (answers[line.series.to ?? ''] ?? []).map((one) => ({ ...nobody, ...one }));
+    return { ...line, callees };
   });
   return buildServiceMap(series, lines, joined, everything);
 }

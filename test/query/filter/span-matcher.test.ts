@@ -10,7 +10,7 @@ import { SubstringFinder } from '../../../src/query/filter/substring-finder.ts';
 import type { SpanCondition, StringTest, ValueTest } from '../../../src/query/language/query.ts';
 import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
-import { traceCondition } from '../../../src/query/traceql/translate.ts';
+import { toCandidateCondition } from '../../../src/query/traceql/translate.ts';
 import { generateExport } from '../../fuzz/generate-export.ts';
 import { encodeStoredSpan } from '../../fuzz/stored-spans.ts';
 import { exportOf, spanFields } from '../../otlp/bytes.ts';
@@ -307,7 +307,7 @@ test('a search for links passes over spans without the id in their bytes', () =>
   const linked = (id: string): Uint8Array =>
     spanFields(messageField(13, [bytesField(1, Buffer.from(traceId, 'hex')), bytesField(2, Buffer.from(id, 'hex'))]));
   const { spans } = parseTraceql(`{ link:traceID = "${traceId}" && link:spanID = "${spanId}" }`);
-  const wanted = traceCondition(spans);
+  const wanted = toCandidateCondition(spans);
   if (wanted.kind !== 'some') throw new Error('it is about one span');
   expect(compileSpanCondition(wanted.spans).needle?.toString('hex')).toBe(traceId);
   expect(found(exportOf(linked(spanId), linked(other), spanFields()), wanted.spans)).toEqual([true, false, false]);

@@ -4,9 +4,9 @@ import { byService, countCalls } from '../../../src/query/aggregate/call-rates.t
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
-import { MetricAggregator, minuteSteps } from '../../../src/query/traceql/metrics.ts';
+import { MetricAggregator, toMinuteSteps } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
-import type { Metric } from '../../../src/query/traceql/syntax.ts';
+import type { Metric } from '../../../src/query/traceql/ast.ts';
 import { isDeep } from '../../support/depth.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { readable } from '../readable-windows.ts';
@@ -27,7 +27,7 @@ async function measured(
   const grid = { firstNs: afterNs + stepNs, stepNs, count, afterNs };
   const { spans, metric } = parseTraceql('{} | count_over_time()');
   const aggregator = new MetricAggregator(spans, metric as Metric, grid);
-  const steps = minuteSteps(grid);
+  const steps = toMinuteSteps(grid);
   const request = { condition: everySpan.spans, time: steps.time, steps };
   await addRollups(createTestView(windows, platform), windows, request, aggregator);
   return (

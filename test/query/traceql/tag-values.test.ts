@@ -4,7 +4,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { tagValues } from '../../../src/query/traceql/tag-values.ts';
+import { listTagValues } from '../../../src/query/traceql/tag-values.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
@@ -23,7 +23,7 @@ test('the "others" of a block with too many operations have no name to choose', 
   summary.add(asIndex(1), new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0));
   const window = { times: summary, summary: async () => summary, hasDeletedSpans: async () => false };
   const options = { ...createTestView([]), windows: () => [window as unknown as ScanWindow] };
-  const values = await tagValues(
+  const values = await listTagValues(
     {
       field: { kind: 'intrinsic', name: 'name', type: 'string' },
       condition: { kind: 'and', of: [] },

@@ -1,75 +1,78 @@
 /**
- * A TraceQL query as a tree. `parse.ts` makes it from text.
+ * The AST of a TraceQL query, which parse.ts builds from a string.
  *
- * An expression is about one span. A stage takes sets of spans of one trace, and gives sets of spans.
+ * An expression is evaluated on one span. A stage transforms the spansets of one trace into new spansets.
  */
 import type { Pattern } from '../language/pattern.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 
-/** Where an attribute stands. '': on the span, or if the span has none, on its resource. */
-export type Level = '' | 'span' | 'resource' | 'event' | 'link' | 'instrumentation';
+/** The scope of an attribute. An unscoped attribute ('') is looked up on the span first, and then on its resource. */
+export type AttributeLevel = '' | 'span' | 'resource' | 'event' | 'link' | 'instrumentation';
 
-/** `any`: what an attribute has. Statuses and kinds are words such as `error`. */
+/** Attributes have the type `any`. Statuses and kinds are keywords such as `error`. */
 export type ValueType = 'string' | 'int' | 'float' | 'bool' | 'duration' | 'status' | 'kind' | 'nil' | 'any';
 
-/** Integers and durations (ns) are bigint, doubles number; undefined: there is none. */
+/** Integers and durations (in ns) are bigints, and doubles are numbers. A missing `Value` is undefined. */
 export type Scalar = string | bigint | number | boolean;
 export type Value = Scalar | readonly Scalar[] | undefined;
 
 export type Attribute = {
   readonly kind: 'attribute';
-  readonly level: Level;
+  readonly level: AttributeLevel;
   readonly name: string;
   readonly type: 'any';
 };
 export type Intrinsic = { readonly kind: 'intrinsic'; readonly name: IntrinsicName; readonly type: ValueType };
-/** What a span or its trace has under a name. */
+/** A named value of a span or its trace. */
 export type Field = Attribute | Intrinsic;
 export type Constant = { readonly kind: 'constant'; readonly value: Scalar; readonly type: ValueType };
 
-export type CompareSign = '=' | '!=' | '<' | '<=' | '>' | '>=';
-export type ArithmeticSign = '+' | '-' | '*' | '/' | '%' | '^';
+export type CompareOperator = '=' | '!=' | '<' | '<=' | '>' | '>=';
+export type ArithmeticOperator = '+' | '-' | '*' | '/' | '%' | '^';
 
 export type Expression =
   | Field
   | Constant
-  /** `x != nil`, and `x = nil`. */
+  /** `exists` is `x != nil`, and `missing` is `x = nil`. */
   | { readonly kind: 'exists' | 'missing' | 'not' | 'minus'; readonly of: Expression; readonly type: ValueType }
   | {
       readonly kind: 'compare';
-      readonly sign: CompareSign;
+      readonly operator: CompareOperator;
       readonly left: Expression;
       readonly right: Expression;
       readonly type: 'bool';
     }
-  /** The pattern fits the whole text; or it does not, if `isDenied`. */
+  /** `=~`, or `!~` if `isNegated`. The pattern must match the whole string. */
   | {
       readonly kind: 'match';
       readonly of: Expression;
-      readonly pattern: TextPattern;
-      readonly isDenied: boolean;
+      readonly pattern: AnchoredPattern;
+      readonly isNegated: boolean;
       readonly type: 'bool';
     }
   | { readonly kind: 'and' | 'or'; readonly left: Expression; readonly right: Expression; readonly type: 'bool' }
   | {
       readonly kind: 'arithmetic';
-      readonly sign: ArithmeticSign;
+      readonly operator: ArithmeticOperator;
       readonly left: Expression;
       readonly right: Expression;
       readonly type: ValueType;
     };
 
-export interface TextPattern {
-  /** The only texts that the pattern fits; null: there are too many to name. */
-  readonly texts: ReadonlySet<string> | null;
+export interface AnchoredPattern {
+  /** All strings that the pattern matches, or null if it is not a plain list of literals. */
+  readonly literals: ReadonlySet<string> | null;
   readonly source: string;
   readonly compiled: Pattern;
 }
 
-/** `!` before it: those of the right side without a match. `&`: those of both sides. */
+/**
+ * A structural operator. It selects the matching spans of the right side, with the prefix `!` the unmatched ones, and
+ * with the prefix `&` the matching spans of both sides.
+ */
 export interface Relation {
-  readonly sign: '>' | '<' | '>>' | '<<' | '~';
-  readonly answers: 'right' | 'unmatched' | 'both';
+  readonly operator: '>' | '<' | '>>' | '<<' | '~';
+  readonly selects: 'right' | 'unmatched' | 'both';
 }
 
 export type Stage =
@@ -79,18 +82,18 @@ export type Stage =
   | { readonly kind: 'pipeline'; readonly stages: readonly Stage[] }
   | { readonly kind: 'by'; readonly of: Expression }
   | { readonly kind: 'select'; readonly fields: readonly Field[] }
-  /** Makes one set of all. */
+  /** Merges all spansets into one. */
   | { readonly kind: 'coalesce' }
   | {
       readonly kind: 'aggregate';
-      readonly word: 'count' | 'avg' | 'min' | 'max' | 'sum';
-      /** null for `count`. */
+      readonly fn: 'count' | 'avg' | 'min' | 'max' | 'sum';
+      /** Null for `count`. */
       readonly of: Expression | null;
-      readonly sign: CompareSign;
+      readonly operator: CompareOperator;
       readonly value: bigint | number;
     };
 
-export const metricWords = [
+export const metricFunctions = [
   'rate',
   'count_over_time',
   'min_over_time',
@@ -102,56 +105,56 @@ export const metricWords = [
 ] as const;
 
 export interface Metric {
-  readonly word: (typeof metricWords)[number];
-  /** null for `rate` and `count_over_time`. */
+  readonly kind: (typeof metricFunctions)[number];
+  /** Null for `rate` and `count_over_time`. */
   readonly of: Field | null;
-  /** Of `quantile_over_time`: from 0 to 1. */
+  /** The arguments of `quantile_over_time`, from 0 to 1. */
   readonly quantiles: readonly number[];
   readonly by: readonly Field[];
-  /** What is done with the series, one after the other. */
-  readonly choices: readonly Choice[];
-  /** `with(extrapolate=true)`: spans that a sampler dropped count, too. */
+  /** Applied to the resulting series in order. */
+  readonly seriesFilters: readonly SeriesFilter[];
+  /** `with(extrapolate=true)`: also estimates the spans that a sampler dropped. */
   readonly isExtrapolated: boolean;
 }
 
-/** Two metrics, each in parentheses, or a metric and a number, and a sign between them. */
+/** Arithmetic on two parenthesized metrics, or on a metric and a number. */
 export interface Calculation {
-  readonly word: 'calculation';
-  readonly sign: ArithmeticSign;
-  readonly left: Operand | bigint | number;
-  readonly right: Operand | bigint | number;
-  readonly choices: readonly Choice[];
+  readonly kind: 'calculation';
+  readonly operator: ArithmeticOperator;
+  readonly left: MetricOperand | bigint | number;
+  readonly right: MetricOperand | bigint | number;
+  readonly seriesFilters: readonly SeriesFilter[];
 }
 
-export interface Operand {
+export interface MetricOperand {
   readonly spans: Stage;
   readonly metric: Metric | Calculation;
 }
 
-/** `compare()`: what is different about the selected spans. */
-export interface Comparison {
-  readonly word: 'compare';
+/** `compare()`: contrasts the attributes of the selected spans with those of all others. */
+export interface CompareMetric {
+  readonly kind: 'compare';
   readonly selection: Expression;
-  /** Values of each attribute in the answer, at most. */
-  readonly valuesMax: number;
-  /** Only spans that start in this time are selected; null: all can be. */
+  /** Maximum number of values per attribute in the response. */
+  readonly maxValues: number;
+  /** Restricts the selection to spans that start in this range, unless null. */
   readonly time: TimeRangeNs | null;
 }
 
-export type Choice =
-  /** The series with the highest or lowest values, at each step. */
+export type SeriesFilter =
+  /** Keeps the series with the highest or lowest values at each step. */
   | { readonly kind: 'topk' | 'bottomk'; readonly count: number }
-  | { readonly kind: 'compare'; readonly sign: CompareSign; readonly value: number };
+  | { readonly kind: 'compare'; readonly operator: CompareOperator; readonly value: number };
 
 export interface TraceqlQuery {
-  /** Of a calculation: all, because each of its metrics has its own. */
+  /** Selects all spans in a calculation, where each metric has its own stage. */
   readonly spans: Stage;
-  readonly metric: Metric | Comparison | Calculation | null;
+  readonly metric: Metric | CompareMetric | Calculation | null;
   /** `with(most_recent=true)` */
   readonly isMostRecent: boolean;
 }
 
-/** By name: the type of its values. */
+/** The type of each intrinsic field. */
 export const intrinsics = {
   duration: 'duration',
   name: 'string',
@@ -177,8 +180,7 @@ export const intrinsics = {
 } as const satisfies Readonly<Record<string, ValueType>>;
 export type IntrinsicName = keyof typeof intrinsics;
 
-/** Other names of the same. */
-export const aliases: Readonly<Record<string, IntrinsicName>> = {
+export const intrinsicAliases: Readonly<Record<string, IntrinsicName>> = {
   'span:name': 'name',
   'span:duration': 'duration',
   'span:status': 'status',
@@ -189,7 +191,7 @@ export const aliases: Readonly<Record<string, IntrinsicName>> = {
   'trace:rootService': 'rootServiceName',
 };
 
-const ofWholeTrace: ReadonlySet<string> = new Set([
+const traceLevelIntrinsics: ReadonlySet<string> = new Set([
   'rootName',
   'rootServiceName',
   'traceDuration',
@@ -199,17 +201,18 @@ const ofWholeTrace: ReadonlySet<string> = new Set([
   'nestedSetParent',
 ] satisfies IntrinsicName[]);
 
-/** Whether only the whole trace tells the value. */
-export const isOfTrace = (field: Field): boolean => field.kind === 'intrinsic' && ofWholeTrace.has(field.name);
+/** Whether evaluating the field requires the whole trace. */
+export const isTraceLevelField = (field: Field): boolean =>
+  field.kind === 'intrinsic' && traceLevelIntrinsics.has(field.name);
 
-/** The event or link that a field is about; null: the span itself. */
-export function eventOrLinkOf({ kind, name, ...field }: Field): 'event' | 'link' | null {
+/** Returns whether a field belongs to an event or a link, or null if it belongs to neither. */
+export function getEventOrLinkLevel({ kind, name, ...field }: Field): 'event' | 'link' | null {
   const level = kind === 'attribute' ? (field as Attribute).level : name.split(':')[0];
   return level === 'event' || level === 'link' ? level : null;
 }
 
-/** All fields that an expression names, from left to right. */
-export function fieldsIn(expression: Expression): Field[] {
+/** Returns all fields in an expression, from left to right. */
+export function listFields(expression: Expression): Field[] {
   switch (expression.kind) {
     case 'attribute':
     case 'intrinsic':
@@ -221,27 +224,30 @@ export function fieldsIn(expression: Expression): Field[] {
     case 'not':
     case 'minus':
     case 'match':
-      return fieldsIn(expression.of);
+      return listFields(expression.of);
     default:
-      return [...fieldsIn(expression.left), ...fieldsIn(expression.right)];
+      return [...listFields(expression.left), ...listFields(expression.right)];
   }
 }
 
-export interface Compared {
+export interface FieldComparison {
   readonly field: Field;
-  readonly sign: CompareSign;
+  readonly operator: CompareOperator;
   readonly value: Scalar;
 }
 
-const mirrored = { '=': '=', '!=': '!=', '<': '>', '<=': '>=', '>': '<', '>=': '<=' } as const;
+const mirroredOperators = { '=': '=', '!=': '!=', '<': '>', '<=': '>=', '>': '<', '>=': '<=' } as const;
 
-/** A field on one side, and a constant on the other; null: the expression is something else. */
-export function comparedIn(expression: Expression): Compared | null {
+/**
+ * Normalizes a comparison between a field and a constant, so that the field is on the left. Returns null for any other
+ * expression.
+ */
+export function asFieldComparison(expression: Expression): FieldComparison | null {
   if (expression.kind !== 'compare') return null;
-  const { left, right, sign } = expression;
+  const { left, right, operator } = expression;
   if ((left.kind === 'attribute' || left.kind === 'intrinsic') && right.kind === 'constant')
-    return { field: left, sign, value: right.value };
+    return { field: left, operator, value: right.value };
   if ((right.kind === 'attribute' || right.kind === 'intrinsic') && left.kind === 'constant')
-    return { field: right, sign: mirrored[sign], value: left.value };
+    return { field: right, operator: mirroredOperators[operator], value: left.value };
   return null;
 }

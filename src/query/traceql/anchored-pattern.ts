@@ -1,0 +1,34 @@
+/** TraceQL patterns, which must match the whole string. */
+import { compilePattern, weighPattern } from '../language/pattern.ts';
+import type { AnchoredPattern } from './ast.ts';
+
+export const weighAnchoredPattern = (source: string): number =>
+  parseLiterals(source) === null ? weighPattern(`^(?:${source})$`) : 0;
+
+/** Throws a PatternError if the pattern is invalid or too large. */
+export function compileAnchoredPattern(source: string): AnchoredPattern {
+  const literals = parseLiterals(source);
+  // A list of literals is matched by set lookup, so it is exempt from the size limit for patterns.
+  const compiled = compilePattern(literals === null ? `^(?:${source})$` : '^$');
+  return { literals: literals === null ? null : new Set(literals), source, compiled };
+}
+
+/**
+ * Returns the literals of a plain list, or null. Grafana writes several names as `a|b` or `(a|b)`, with special
+ * characters escaped, and a multi-value variable as `{a,b}`.
+ */
+function parseLiterals(source: string): string[] | null {
+  const [, values] = /^\{([^{},]+(?:,[^{},]+)+)\}$/.exec(source) ?? [];
+  if (values !== undefined) return [source, ...values.split(',')];
+  const literals: string[] = [];
+  for (const part of source.replace(/^\(([^()?]*)\)$/, '$1').split('|')) {
+    if (!/^(?:[^\\.+*?()[\]{}^$]|\\[^\w\s])*$/u.test(part)) return null;
+    literals.push(part.replaceAll(/\\(.)/gu, '$1'));
+  }
+  return literals;
+}
+
+/** Only a prefix of a very long string is tested (see pattern.ts). */
+export function matchesAnchoredPattern({ literals, compiled }: AnchoredPattern, text: string): boolean {
+  return literals === null ? compiled.test(text.slice(0, compiled.maxBytes)) : literals.has(text);
+}

@@ -1,0 +1,156 @@
+/** Splits a TraceQL query into words, constants, attributes and symbols. */
+import { durationUnits } from '../language/keywords.ts';
+import type { Constant, AttributeLevel } from './ast.ts';
+
+/** The query is invalid or unsupported. */
+export class TraceqlError extends Error {
+  override readonly name = 'TraceqlError';
+
+  /** The position of the error, in characters from the start of the query. */
+  readonly offset: number;
+
+  constructor(message: string, offset: number) {
+    super(`${message} at character ${offset + 1}`);
+    this.offset = offset;
+  }
+}
+
+const symbols = [
+  ...['&>>', '&<<', '!>>', '!<<', '&&', '||', '=~', '!~', '!=', '>=', '<=', '>>', '<<', '!>', '!<', '&>', '&<', '&~'],
+  ...['=', '>', '<', '~', '!', '+', '-', '*', '/', '%', '^', '|', '(', ')', '{', '}', ','],
+] as const;
+export type TokenSymbol = (typeof symbols)[number];
+
+export type Token = { readonly offset: number } & (
+  | { readonly kind: 'end' }
+  | { readonly kind: 'symbol'; readonly symbol: TokenSymbol }
+  | { readonly kind: 'word'; readonly word: string }
+  | { readonly kind: 'attribute'; readonly level: AttributeLevel | 'parent'; readonly name: string }
+  | { readonly kind: 'constant'; readonly constant: Constant }
+);
+
+const quotedSource = String.raw`"(?:\\[^]|[^"\\])*"`;
+const stringPattern = new RegExp(`${quotedSource}|\`[^\`]*\``, 'y');
+const durationPattern = /(?:\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h|d|w|y))+(?![\p{L}\d])/uy;
+const floatPattern = /(?:\d+\.\d*|\.\d+)(?:e[+-]?\d+)?|\d+e[+-]?\d+/y;
+const integerPattern = /\d+/y;
+/** Only whitespace and some operators end a key, so `span.a*2` has the key `a*2`. */
+const attributePattern = new RegExp(
+  `(span|resource|event|link|instrumentation|parent)?\\.((?:${quotedSource}|[^\\s"{}()=~!<>&|^,])+)`,
+  'y',
+);
+const wordPattern = /[\p{L}_][\p{L}\d_]*(?::[\p{L}_]+)?/uy;
+/** Includes comments, which Grafana's editor inserts. */
+const whitespacePattern = /(?:\s|\/\/[^\n]*|\/\*[^]*?\*\/)*/y;
+
+const yearNs = 365 * 86_400 * 1e9;
+
+/** Returns the duration in ns. The input must be one or more numbers, each with a unit. */
+export function parseTraceqlDuration(raw: string): bigint {
+  let ns = 0;
+  for (const [, number, unit = ''] of raw.matchAll(/([\d.]+)([a-zµ]+)/g))
+    ns += Number(number) * (Number(durationUnits.get(unit)) || yearNs);
+  return BigInt(Math.round(ns));
+}
+
+/** Throws a TraceqlError. */
+export function tokenizeTraceql(query: string): Token[] {
+  const tokens: Token[] = [];
+  const read = (pattern: RegExp): RegExpExecArray | null => {
+    pattern.lastIndex = offset;
+    return pattern.exec(query);
+  };
+  let offset = 0;
+  for (;;) {
+    offset += read(whitespacePattern)?.[0].length ?? 0;
+    if (offset >= query.length) return [...tokens, { kind: 'end', offset }];
+    const [token, length] = readToken(query, offset, read);
+    tokens.push(token);
+    offset += length;
+  }
+}
+
+function readToken(
+  query: string,
+  offset: number,
+  read: (pattern: RegExp) => RegExpExecArray | null,
+): [Token, length: number] {
+  const constant = (type: Constant['type'], value: Constant['value'], [matched]: RegExpExecArray): [Token, number] => [
+    { kind: 'constant', constant: { kind: 'constant', type, value }, offset },
+    matched.length,
+  ];
+  let match = read(stringPattern);
+  if (match !== null) {
+    const [raw] = match;
+    if (raw.startsWith('"') && raw.includes('\n'))
+      throw new TraceqlError(
+        'a line break in a text must be written as \\n, or the text must stand in backticks',
+        offset,
+      );
+    return constant('string', unquoteString(raw, offset), match);
+  }
+  match = read(durationPattern);
+  if (match !== null) return constant('duration', parseTraceqlDuration(match[0]), match);
+  match = read(floatPattern);
+  if (match !== null) return constant('float', Number(match[0]), match);
+  match = read(integerPattern);
+  if (match !== null) return constant('int', BigInt(match[0]), match);
+  match = read(attributePattern);
+  if (match !== null) {
+    const [{ length }, level = '', name = ''] = match;
+    const fullName = name.replaceAll(new RegExp(quotedSource, 'g'), (part) => unquoteString(part, offset));
+    return [{ kind: 'attribute', level: level as AttributeLevel | 'parent', name: fullName, offset }, length];
+  }
+  match = read(wordPattern);
+  if (match !== null) return [{ kind: 'word', word: match[0], offset }, match[0].length];
+  const symbol = symbols.find((candidate) => query.startsWith(candidate, offset));
+  if (symbol === undefined) {
+    const first = query.charAt(offset);
+    const isUnterminated = first === '"' || first === '`';
+    throw new TraceqlError(
+      isUnterminated ? `a text needs a second ${first} at its end` : `unexpected ${JSON.stringify(first)}`,
+      offset,
+    );
+  }
+  return [{ kind: 'symbol', symbol, offset }, symbol.length];
+}
+
+const escapes: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  '\\': '\\',
+  '"': '"',
+  '/': '/',
+};
+/** Matches a run of UTF-8 byte escapes, a code point escape or a single-letter escape. */
+const escapePattern = /((?:\\x[\da-fA-F]{2}|\\[0-3][0-7]{2})+)|\\u([\da-fA-F]{4})|\\U([\da-fA-F]{8})|\\([^]?)/g;
+
+/** Follows the rules of Go string literals, as Tempo's clients do. Also accepts JSON's `\/` and surrogate halves. */
+export function unquoteString(raw: string, offset: number): string {
+  const inside = raw.slice(1, -1);
+  if (raw.startsWith('`')) return inside;
+  return inside.replaceAll(
+    escapePattern,
+    (sequence, bytes?: string, short?: string, long?: string, letter: string = '') => {
+      if (bytes !== undefined) return Buffer.from(parseByteEscapes(bytes)).toString();
+      const code = Number.parseInt(short ?? long ?? '', 16);
+      if (short !== undefined) return String.fromCharCode(code);
+      const character = code <= 0x10_ff_ff ? String.fromCodePoint(code) : escapes[letter];
+      if (character !== undefined) return character;
+      // Grafana's regex format escapes punctuation for the pattern, but not for the quotes around it.
+      if (/[.*+?^$|()[\]{}-]/.test(letter)) return sequence;
+      throw new TraceqlError(`${sequence} has no meaning in a text in quotes: write a backslash as \\\\`, offset);
+    },
+  );
+}
+
+const parseByteEscapes = (raw: string): number[] =>
+  raw
+    .slice(1)
+    .split('\\')
+    .map((digits) => (digits.startsWith('x') ? Number.parseInt(digits.slice(1), 16) : Number.parseInt(digits, 8)));

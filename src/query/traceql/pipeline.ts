@@ -1,0 +1,224 @@
+/** Runs the stages of a TraceQL query over the spans of one trace. */
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import { compileSpanCondition } from '../filter/span-matcher.ts';
+import { applyArithmetic, compareScalars } from './arithmetic.ts';
+import { compileExpressionPredicate, evaluateExpression } from './evaluate.ts';
+import { applyRelation } from './relations.ts';
+import type { TreeSpan } from './span-tree.ts';
+import { decodeStoredSpan } from './span-decoder.ts';
+import type { Expression, Scalar, Stage, Value, ValueType } from './ast.ts';
+import { translateTraceqlExpression } from './translate.ts';
+
+/**
+ * An attribute of a spanset or a span in the results, or a label of a series. Its keys are sent between cells and
+ * gateways.
+ */
+export interface TypedAttribute {
+  /** For example, `count()`. */
+  readonly name: string;
+  readonly value: Value;
+  readonly type: ValueType;
+}
+
+export interface SpanSet {
+  readonly spans: readonly TreeSpan[];
+  readonly attributes: readonly TypedAttribute[];
+}
+
+type Job<Result> = Generator<void, Result, void>;
+/** A stage never returns an empty spanset. */
+type CompiledStage = (sets: readonly SpanSet[]) => Job<readonly SpanSet[]>;
+
+const spansPerYield = 32;
+
+/** Throws a PatternError if the query has an invalid or oversized pattern. */
+export function compileStages(stage: Stage): (trace: readonly TreeSpan[]) => Job<readonly SpanSet[]> {
+  const run = compile(stage);
+  return (trace) => run([{ spans: trace, attributes: [] }]);
+}
+
+function compile(stage: Stage): CompiledStage {
+  switch (stage.kind) {
+    case 'filter':
+      return compileFilter(stage.of);
+    case 'pipeline': {
+      const runs = stage.stages.map(compile);
+      return function* (sets) {
+        let current = sets;
+        for (const run of runs) current = yield* run(current);
+        return current;
+      };
+    }
+    case 'both':
+    case 'either':
+    case 'related':
+      return compileJoin(stage);
+    case 'by':
+      return (sets) => groupSets(sets, stage.of);
+    case 'aggregate':
+      return (sets) => filterByAggregate(sets, stage);
+    case 'coalesce':
+      return function* (sets) {
+        yield;
+        return sets.length === 0 ? [] : [{ spans: collectSpans(sets), attributes: [] }];
+      };
+    default:
+      return function* (sets) {
+        yield;
+        return sets;
+      };
+  }
+}
+
+const collectSpans = (sets: readonly SpanSet[]): TreeSpan[] => [...new Set(sets.flatMap(({ spans }) => spans))];
+
+function compileFilter(expression: Expression): CompiledStage {
+  const { condition, isExact } = translateTraceqlExpression(expression);
+  const matcher = compileSpanCondition(condition);
+  const check = isExact ? null : compileExpressionPredicate(expression);
+  const fields = new SpanFields();
+  const matches = (treeSpan: TreeSpan): boolean => {
+    const { scope, bytes, start, end } = treeSpan.slice;
+    const scopeMatcher = matcher.forScope(scope);
+    if (scopeMatcher.verdict === 'none') return false;
+    fields.read(bytes, start, end);
+    return scopeMatcher.matches(bytes, fields) && (check === null || check(decodeStoredSpan(treeSpan.slice), treeSpan));
+  };
+  return function* (sets) {
+    const filtered: SpanSet[] = [];
+    for (const { spans, attributes } of sets) {
+      const matching: TreeSpan[] = [];
+      for (const [index, span] of spans.entries()) {
+        if (index % spansPerYield === 0) yield;
+        if (matches(span)) matching.push(span);
+      }
+      if (matching.length > 0) filtered.push({ spans: matching, attributes });
+    }
+    return filtered;
+  };
+}
+
+function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related' }>): CompiledStage {
+  const [left, right] = [compile(stage.left), compile(stage.right)];
+  return function* (sets) {
+    const joined: SpanSet[] = [];
+    for (const set of sets) {
+      const leftSpans = collectSpans(yield* left([set]));
+      const rightSpans = collectSpans(yield* right([set]));
+      const isMissing = stage.kind === 'both' && (leftSpans.length === 0 || rightSpans.length === 0);
+      const spans =
+        stage.kind === 'related'
+          ? applyRelation(stage.relation, leftSpans, rightSpans)
+          : isMissing
+            ? []
+            : [...new Set([...leftSpans, ...rightSpans])];
+      if (spans.length > 0) joined.push({ spans, attributes: set.attributes });
+      yield;
+    }
+    return joined;
+  };
+}
+
+function* groupSets(sets: readonly SpanSet[], of: Expression): Job<SpanSet[]> {
+  const groups: SpanSet[] = [];
+  const name = `by(${formatExpression(of)})`;
+  for (const { spans, attributes } of sets) {
+    const byValue = new Map<string, { readonly value: Value; readonly spans: TreeSpan[] }>();
+    for (const [index, span] of spans.entries()) {
+      if (index % spansPerYield === 0) yield;
+      const value = evaluateOnSpan(of, span) ?? 'nil';
+      const key = `${typeof value} ${String(value)}`;
+      const group = byValue.get(key);
+      if (group === undefined) byValue.set(key, { value, spans: [span] });
+      else group.spans.push(span);
+    }
+    for (const group of byValue.values())
+      groups.push({ spans: group.spans, attributes: [...attributes, { name, value: group.value, type: of.type }] });
+  }
+  return groups;
+}
+
+function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { kind: 'aggregate' }>): Job<SpanSet[]> {
+  const { fn, of, operator, value: threshold } = stage;
+  const passing: SpanSet[] = [];
+  for (const set of sets) {
+    const accumulator = new NumberAccumulator();
+    for (const [index, span] of set.spans.entries()) {
+      if (index % spansPerYield === 0) yield;
+      if (of !== null) accumulator.add(evaluateOnSpan(of, span));
+    }
+    const value = of === null ? BigInt(set.spans.length) : accumulator.result(fn, of.type === 'duration');
+    if (value === undefined || !compareScalars(value, operator, threshold)) continue;
+    const name = `${fn}(${of === null ? '' : formatExpression(of)})`;
+    passing.push({ spans: set.spans, attributes: [...set.attributes, { name, value, type: of?.type ?? 'int' }] });
+  }
+  return passing;
+}
+
+/** Aggregates numbers and ignores all other values. */
+class NumberAccumulator {
+  #count = 0;
+  #sum: bigint | number = 0n;
+  #min: bigint | number | undefined;
+  #max: bigint | number | undefined;
+
+  add(value: Value): void {
+    if (typeof value !== 'bigint' && typeof value !== 'number') return;
+    this.#count += 1;
+    this.#sum = applyArithmetic(this.#sum, '+', value) ?? this.#sum;
+    if (this.#min === undefined || value < this.#min) this.#min = value;
+    if (this.#max === undefined || value > this.#max) this.#max = value;
+  }
+
+  /** Returns undefined if no number was added. The mean of durations is truncated to whole nanoseconds. */
+  result(fn: 'count' | 'avg' | 'min' | 'max' | 'sum', isDuration: boolean): Scalar | undefined {
+    if (this.#count === 0) return undefined;
+    switch (fn) {
+      case 'min':
+        return this.#min;
+      case 'max':
+        return this.#max;
+      case 'sum':
+        return this.#sum;
+      case 'avg':
+        return isDuration && typeof this.#sum === 'bigint'
+          ? this.#sum / BigInt(this.#count)
+          : Number(this.#sum) / this.#count;
+      default:
+        return BigInt(this.#count);
+    }
+  }
+}
+
+function evaluateOnSpan(expression: Expression, treeSpan: TreeSpan): Value {
+  const span: DecodedSpan = decodeStoredSpan(treeSpan.slice);
+  const [event = null] = span.events;
+  const [link = null] = span.links;
+  return evaluateExpression(expression, { span, treeSpan, event, link });
+}
+
+/** Formats an expression for the name of an attribute in the response. */
+function formatExpression(expression: Expression): string {
+  switch (expression.kind) {
+    case 'attribute':
+      return `${expression.level}.${expression.name}`;
+    case 'intrinsic':
+      return expression.name;
+    case 'constant':
+      return String(expression.value);
+    case 'arithmetic':
+    case 'compare':
+      return `${formatExpression(expression.left)} ${expression.operator} ${formatExpression(expression.right)}`;
+    case 'and':
+    case 'or':
+      return `${formatExpression(expression.left)} ${expression.kind === 'and' ? '&&' : '||'} ${formatExpression(expression.right)}`;
+    case 'match':
+      return `${formatExpression(expression.of)} ${expression.isNegated ? '!~' : '=~'} \`${expression.pattern.source}\``;
+    case 'exists':
+    case 'missing':
+      return `${formatExpression(expression.of)} ${expression.kind === 'exists' ? '!=' : '='} nil`;
+    default:
+      return `${expression.kind === 'not' ? '!' : '-'}${formatExpression(expression.of)}`;
+  }
+}

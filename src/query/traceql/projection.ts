@@ -1,0 +1,143 @@
+/**
+ * Projects the spansets that a query found into the response. A span carries each attribute that the query refers to.
+ * An attribute in a comparison is included only if that comparison holds for the span.
+ */
+import { hasAttribute, testScalar, createContextExpander, evaluateExpression, type EvalContext } from './evaluate.ts';
+import type { SpanSet, TypedAttribute } from './pipeline.ts';
+import type { TreeSpan } from './span-tree.ts';
+import { decodeStoredSpan } from './span-decoder.ts';
+import { type Expression, type Field, listFields, type Stage, type Value } from './ast.ts';
+
+export interface ProjectedSpan {
+  /** 16 hex digits. */
+  readonly spanId: string;
+  /** Null unless the query refers to the name. */
+  readonly name: string | null;
+  readonly startNs: bigint;
+  readonly durationNs: bigint;
+  readonly attributes: readonly TypedAttribute[];
+}
+
+export interface ProjectedSpanSet {
+  /** The earliest spans of the set. */
+  readonly spans: readonly ProjectedSpan[];
+  /** The total number of spans in the set. */
+  readonly matched: number;
+  readonly attributes: readonly TypedAttribute[];
+}
+
+interface FieldReference {
+  readonly field: Field;
+  /** The comparison in which the field occurs, if any. */
+  readonly comparison: Expression | null;
+}
+
+/** The response has dedicated fields for these intrinsics. */
+const dedicatedFields = ['duration', 'traceDuration', 'rootName', 'rootServiceName', 'trace:id', 'span:id'];
+const spansPerYield = 64;
+
+export function compileProjection(
+  stage: Stage,
+  maxSpansPerSet: number,
+): (sets: readonly SpanSet[]) => Generator<void, ProjectedSpanSet[], void> {
+  const references = listStageReferences(stage).filter(
+    ({ field }) => field.kind === 'attribute' || !dedicatedFields.includes(field.name),
+  );
+  const projected = references.map(({ field, comparison }) => ({
+    field,
+    comparison,
+    name: field.name,
+    expand: createContextExpander(comparison === null ? [field] : listFields(comparison)),
+  }));
+  const projectSpan = (treeSpan: TreeSpan): ProjectedSpan => {
+    const span = decodeStoredSpan(treeSpan.slice);
+    const context: EvalContext = { span, treeSpan, event: null, link: null };
+    const attributes = new Map<string, TypedAttribute>();
+    for (const { field, comparison, name, expand } of projected)
+      for (const expanded of expand(context)) {
+        const value = evaluateExpression(field, expanded);
+        if (value === undefined || (comparison !== null && evaluateExpression(comparison, expanded) !== true)) continue;
+        const key = `${resolveLevel(field, expanded)} ${name}`;
+        if (attributes.has(key)) continue;
+        attributes.set(key, {
+          name,
+          value: comparison === null ? value : selectMatchingElement(value, comparison),
+          type: field.type,
+        });
+      }
+    const hasName = attributes.delete(' name');
+    return {
+      spanId: span.spanId,
+      name: hasName ? span.name : null,
+      startNs: treeSpan.startNs,
+      durationNs: treeSpan.endNs - treeSpan.startNs,
+      attributes: [...attributes.values()],
+    };
+  };
+  return function* (sets) {
+    const results: ProjectedSpanSet[] = [];
+    for (const { spans, attributes } of sets) {
+      const first = yield* selectEarliest(spans, maxSpansPerSet);
+      results.push({ spans: first.map(projectSpan), matched: spans.length, attributes });
+      yield;
+    }
+    return results;
+  };
+}
+
+/** Returns the level at which the value was found, or '' for an intrinsic. */
+function resolveLevel(field: Field, { span }: EvalContext): string {
+  if (field.kind !== 'attribute') return '';
+  return field.level === '' && hasAttribute(span, field.name) ? 'span' : field.level || 'resource';
+}
+
+/** For an array, returns the first element for which the comparison holds. */
+function selectMatchingElement(value: Value, comparison: Expression): Value {
+  return typeof value === 'object' ? value.find((element) => testScalar(comparison, element)) : value;
+}
+
+function* selectEarliest(spans: readonly TreeSpan[], count: number): Generator<void, TreeSpan[], void> {
+  const first: TreeSpan[] = [];
+  for (const [index, span] of spans.entries()) {
+    if (index % spansPerYield === 0) yield;
+    const last = first.at(-1);
+    if (first.length >= count && last !== undefined && last.startNs <= span.startNs) continue;
+    const position = first.findIndex(({ startNs }) => startNs > span.startNs);
+    first.splice(position < 0 ? first.length : position, 0, span);
+    if (first.length > count) first.pop();
+  }
+  return first;
+}
+
+function listStageReferences(stage: Stage): FieldReference[] {
+  switch (stage.kind) {
+    case 'filter':
+    case 'by':
+      return listExpressionReferences(stage.of);
+    case 'aggregate':
+      return stage.of === null ? [] : listExpressionReferences(stage.of);
+    case 'select':
+      return stage.fields.map((field) => ({ field, comparison: null }));
+    case 'pipeline':
+      return stage.stages.flatMap(listStageReferences);
+    case 'coalesce':
+      return [];
+    default:
+      return [...listStageReferences(stage.left), ...listStageReferences(stage.right)];
+  }
+}
+
+const isField = ({ kind }: Expression): boolean => kind === 'attribute' || kind === 'intrinsic';
+
+function listExpressionReferences(expression: Expression): FieldReference[] {
+  const isComparison =
+    (expression.kind === 'match' && isField(expression.of)) ||
+    (expression.kind === 'compare' &&
+      ((isField(expression.left) && expression.right.kind === 'constant') ||
+        (isField(expression.right) && expression.left.kind === 'constant')));
+  if (isComparison) return listFields(expression).map((field) => ({ field, comparison: expression }));
+  if (expression.kind === 'and' || expression.kind === 'or')
+    return [...listExpressionReferences(expression.left), ...listExpressionReferences(expression.right)];
+  if (expression.kind === 'not') return listExpressionReferences(expression.of);
+  return listFields(expression).map((field) => ({ field, comparison: null }));
+}

@@ -1,0 +1,46 @@
+/** Decodes stored spans completely, for TraceQL conditions that have no native equivalent and for responses. */
+import { readScope, readSpan, type DecodedSpan } from '../../otlp/read-trace.ts';
+import { WireReader } from '../../otlp/wire.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+
+const decodedScopes = new WeakMap<Scope, ReturnType<typeof readScope>>();
+
+/** The protobuf message is bytes[start, end). */
+export interface EncodedSpan {
+  readonly scope: Scope;
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** A one-entry cache: the filter and the projection often decode the same span in succession. */
+let lastDecoded: { readonly bytes: Uint8Array; readonly start: number; readonly span: DecodedSpan } | null = null;
+
+export function decodeStoredSpan({ scope, bytes, start, end }: EncodedSpan): DecodedSpan {
+  if (lastDecoded !== null && lastDecoded.bytes === bytes && lastDecoded.start === start) return lastDecoded.span;
+  lastDecoded = { bytes, start, span: readSpan(decodeScopeCached(scope), bytes, start, end) };
+  return lastDecoded.span;
+}
+
+function decodeScopeCached(scope: Scope): ReturnType<typeof readScope> {
+  let decoded = decodedScopes.get(scope);
+  if (decoded === undefined) decodedScopes.set(scope, (decoded = readScope(scope)));
+  return decoded;
+}
+
+/** Names, numbers and error messages are shorter than this. */
+const maxShortFieldBytes = 16 * 1024;
+
+/** Like `decodeStoredSpan`, but skips long attributes and events, such as prompts, which dominate the decoding time. */
+export function decodeShortFields(stored: EncodedSpan): DecodedSpan {
+  const { scope, bytes, start, end } = stored;
+  if (end - start <= maxShortFieldBytes) return decodeStoredSpan(stored);
+  const reader = new WireReader(bytes, start, end);
+  const shortFields: Uint8Array[] = [];
+  for (let from = start; from < end; from = reader.offset) {
+    reader.skip(reader.readTag());
+    if (reader.offset - from <= maxShortFieldBytes) shortFields.push(bytes.subarray(from, reader.offset));
+  }
+  const trimmed = Buffer.concat(shortFields);
+  return readSpan(decodeScopeCached(scope), trimmed, 0, trimmed.length);
+}
