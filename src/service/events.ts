@@ -28,7 +28,7 @@ import {
   readTraceCounts,
   type VisibleEventFilter,
 } from './block-event.ts';
-import { changeEvent, changeIn } from './changes/change-event.ts';
+import { createChangeEvent, decodeChange } from './changes/change-event.ts';
 
 export interface EventPage {
   readonly events: readonly BlockEvent[];
@@ -117,7 +117,7 @@ export class EventReader {
       .filter(({ kind, index }) => kind === 'block' || (kind === 'notice' && filter.withChanges && index > erasedTo))
       .map(async (entry) => {
         const { index } = entry;
-        if (entry.kind === 'notice') return changeEvent(changeIn(entry), filter, identify(index));
+        if (entry.kind === 'notice') return createChangeEvent(decodeChange(entry), filter, identify(index));
         const block = new BlockReader(entry.payload, codec);
         if (isUnfiltered)
           return unfilteredEvents.getOrLoad(index, block, () =>

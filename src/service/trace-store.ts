@@ -19,8 +19,8 @@ import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
 import type { Limiter } from '../platform/semaphore.ts';
 import { isArchiveCursor, addArchivedSpans } from './archive-lookup.ts';
-import { Changes } from './changes/service.ts';
-import { ToldChanges } from './changes/told-changes.ts';
+import { ChangeService } from './changes/change-service.ts';
+import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { Deletions } from './deletion/deletions.ts';
 import { EventReader, Events } from './events.ts';
@@ -78,7 +78,7 @@ export type TraceService = Pick<
 /** The dependencies of the read-only routes. */
 export interface QueryService extends Pick<TraceService, 'id' | 'ready'> {
   readonly getScopedReads: (services: Services) => TraceReads;
-  readonly changes: Pick<Changes, 'read'>;
+  readonly changes: Pick<ChangeService, 'read'>;
 }
 
 export class TraceStore {
@@ -89,8 +89,8 @@ export class TraceStore {
   readonly statistics: Statistics;
   readonly events: Events;
   /** Detects recent changes in errors, latency and call volume. */
-  readonly changes: Changes;
-  readonly changePublisher: ToldChanges;
+  readonly changes: ChangeService;
+  readonly changePublisher: ChangePublisher;
   readonly archive: Archive;
   readonly deletions: Deletions;
   /** Null if this node has no archive. */
@@ -135,13 +135,13 @@ export class TraceStore {
     this.searches = searches;
     this.statistics = statistics;
     this.events = events;
-    this.changes = new Changes({
+    this.changes = new ChangeService({
       parts: node.parts,
       events,
-      pace: throttle,
-      countersFor: (visibility) => this.#createReads(visibility),
+      throttle,
+      createReads: (visibility) => this.#createReads(visibility),
     });
-    this.changePublisher = new ToldChanges(node, this.events, this.changes);
+    this.changePublisher = new ChangePublisher(node, this.events, this.changes);
     this.cluster = new ClusterAdmin(node, this.#ingest);
   }
 

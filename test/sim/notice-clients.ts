@@ -2,7 +2,7 @@
  * Tells changes in a simulated cluster, as its nodes do once a minute with `--watch-changes`, and compares the log and the events
  * with what was told (invariant Q7). The changes are made up: each has a service of its own.
  */
-import { minutesKept } from '../../src/service/changes/call-table.ts';
+import { retainedMinutes } from '../../src/service/changes/call-table.ts';
 import { QuorateError } from '../../src/common/errors.ts';
 import type { DetectedChange } from '../../src/common/api-types.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
@@ -58,7 +58,7 @@ export class NoticeClients {
     if (kind !== 'notice') return;
     const { service } = JSON.parse(Buffer.from(payload).toString()) as DetectedChange;
     // What was told longer ago than the page looks back is forgotten: the clocks of a cluster can jump by days.
-    const sinceMs = timeMs - minutesKept * minuteMs;
+    const sinceMs = timeMs - retainedMinutes * minuteMs;
     for (const [before, old] of this.#notices)
       if (old.service === service && before > this.#trimmed && old.timeMs > sinceMs)
         this.#options.broken(`Q7: entries ${before} and ${index} both tell ${service}`);
@@ -76,7 +76,7 @@ export class NoticeClients {
     const found = Array.from({ length: 1 + Math.floor(scheduler.nowMs / changeEveryMs) }, (_, at) => changeOf(at));
     try {
       if ((await store.changes.read(null)).isReading) return;
-      for await (const event of store.changePublisher.tell(found)) if (process.alive) this.#tells(id, event.id);
+      for await (const event of store.changePublisher.publish(found)) if (process.alive) this.#tells(id, event.id);
     } catch (error) {
       // It tries again in a minute.
       const isUsual = error instanceof QuorateError || error instanceof NotInLogError;

@@ -997,7 +997,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'told-again',
     name: 'a leader knows only those notices that its watcher has read by now',
     from: 'invariant Q7',
-    file: 'src/service/changes/service.ts',
+    file: 'src/service/changes/change-service.ts',
     find: 'for (let { place } = watched; place < now;) {',
     replace: 'for (let { place } = watched; place < 0;) {',
     caughtBy: ['Q7'],

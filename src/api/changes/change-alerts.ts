@@ -6,13 +6,13 @@ import { toError } from '../../common/errors.ts';
 import type { DetectedChange } from '../../common/api-types.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Changes } from '../../service/changes/service.ts';
-import type { ToldChanges } from '../../service/changes/told-changes.ts';
+import type { ChangeService } from '../../service/changes/change-service.ts';
+import type { ChangePublisher } from '../../service/changes/change-publisher.ts';
 import type { Meters } from '../metrics/meters.ts';
 
 export interface ChangeAlertsOptions {
-  readonly changes: Pick<Changes, 'read'>;
-  readonly notifier: Pick<ToldChanges, 'tell'>;
+  readonly changes: Pick<ChangeService, 'read'>;
+  readonly notifier: Pick<ChangePublisher, 'publish'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly meters: Pick<Meters, 'gauges' | 'counter'>;
@@ -74,7 +74,7 @@ export class ChangeAlerts {
 
   async #publish(changes: readonly DetectedChange[]): Promise<void> {
     const { notifier, webhook } = this.#options;
-    for await (const { json } of notifier.tell(changes)) {
+    for await (const { json } of notifier.publish(changes)) {
       this.#publishedCount += 1;
       webhook?.send(json);
     }

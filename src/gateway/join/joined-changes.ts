@@ -1,7 +1,7 @@
 /** What changed in several cells. Each finds its own changes, and a change of several cells is one line. */
 import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
-import { byEnd } from '../../service/changes/service.ts';
+import { compareOngoingFirst } from '../../service/changes/change-service.ts';
 import { countChange } from '../../service/changes/count-change.ts';
 import { isSameChange } from '../../service/changes/same-change.ts';
 import type { QueryService } from '../../service/trace-store.ts';
@@ -16,10 +16,10 @@ export const joinedChanges = (options: JoinOptions): QueryService['changes'] => 
     const reads = new JoinedReads(options, services);
     const changes: DetectedChange[] = [];
     for (const change of distinct(answers.flatMap((answer) => answer.changes))) {
-      const [such, all] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
+      const [affected, all] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
       const time = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
       // The other cells have such spans, too.
-      changes.push({ ...change, ...(await countChange({ such, all, time }, reads)) });
+      changes.push({ ...change, ...(await countChange({ affected, all, time }, reads)) });
     }
     const looked = answers.flatMap((answer) => answer.looked ?? []);
     return {
@@ -42,5 +42,5 @@ function distinct(changes: readonly DetectedChange[]): DetectedChange[] {
   const found: DetectedChange[] = [];
   for (const change of changes.toSorted((one, other) => other.spans - one.spans))
     if (!found.some((known) => isSameChange(known, change))) found.push(change);
-  return found.toSorted(byEnd);
+  return found.toSorted(compareOngoingFirst);
 }

@@ -1,53 +1,63 @@
 /**
- * What else tells the calls of a change from others: a version and its pods, a platform and the service that only it asks. Only
- * people know which of them is the cause, so they need them side by side.
+ * Finds other attributes and callers that explain a change equally well, such as a version and its pods, or a platform
+ * and the service that only it calls. The data cannot identify which one is the cause, so they are presented together.
  */
 import type { ChangeAlternative } from '../../common/api-types.ts';
-import { between, type CallChange } from './call-changes.ts';
-import type { ChangeLine } from './one-line-each.ts';
+import { sumRange, type CallChange } from './change-detection.ts';
+import type { ChangeGroup } from './change-groups.ts';
 
-const alternativesMax = 3;
+const maxAlternatives = 3;
 /**
- * It must be about nearly the same calls. Of a version that fails, each pod has some, and the version explains all of them. And what
- * has many other calls, too, explains nothing.
+ * An alternative must cover nearly the same calls. One pod of a failing version has only some of the failures, and an
+ * attribute that also has many unaffected calls explains nothing.
  */
-const nearly = 0.8;
+const minOverlap = 0.8;
 
-/** Those with the most such calls first. */
-export function alternativesTo({ first, others }: ChangeLine): ChangeAlternative[] {
-  const { kind, operation, attribute } = first;
+/** Returns those with the most affected calls first. */
+export function findAlternatives({ primary, related }: ChangeGroup): ChangeAlternative[] {
+  const { kind, operation, attribute } = primary;
   if (kind === 'calls') return [];
-  /** In the time of the line, so that they can be compared. */
-  const countsOf = ({ sums }: CallChange) => {
-    const such = between(sums[kind], first.begin, first.end);
-    const calls = between(sums.calls, first.begin, first.end);
-    return { such, calls, share: such / Math.max(1, calls) };
+  /** Counts within the range of the primary change, so that the results are comparable. */
+  const countInRange = ({ sums }: CallChange) => {
+    const matching = sumRange(sums[kind], primary.start, primary.end);
+    const calls = sumRange(sums.calls, primary.start, primary.end);
+    return { matching, calls, rate: matching / Math.max(1, calls) };
   };
-  const all = countsOf(first);
-  /** If all calls of the operation changed, a caller that also makes other calls is news, and the only one is not. */
-  const isTelling = ({ calls, share }: ReturnType<typeof countsOf>, isCaller: boolean): boolean =>
+  const primaryCounts = countInRange(primary);
+  /**
+   * If all calls of the operation changed, a caller is informative only if it has substantially more calls or a higher
+   * rate.
+   */
+  const isInformative = ({ calls, rate }: ReturnType<typeof countInRange>, isCaller: boolean): boolean =>
     isCaller && attribute === null
-      ? calls * nearly > all.calls || share * nearly > all.share
-      : share >= nearly * all.share;
-  const found = others
+      ? calls * minOverlap > primaryCounts.calls || rate * minOverlap > primaryCounts.rate
+      : rate >= minOverlap * primaryCounts.rate;
+  const candidates = related
     .filter((other) => other.kind === kind)
     .flatMap((other) => {
       const isCaller = other.operation.callee === operation.service && other.attribute === null;
       const isSameCall = other.operation === operation && other.attribute !== null && other.attribute !== attribute;
-      return isCaller || isSameCall ? [{ other, isCaller, ...countsOf(other) }] : [];
+      return isCaller || isSameCall ? [{ other, isCaller, ...countInRange(other) }] : [];
     })
-    .filter((one) => one.such >= nearly * all.such && isTelling(one, one.isCaller))
-    .toSorted((one, next) => next.such - one.such);
-  // Of those with the same calls, such as a pod and its host, one is enough.
-  const distinct = new Map(found.toReversed().map((one) => [`${one.such} ${one.calls} ${one.isCaller}`, one]));
+    .filter(
+      (candidate) =>
+        candidate.matching >= minOverlap * primaryCounts.matching && isInformative(candidate, candidate.isCaller),
+    )
+    .toSorted((a, b) => b.matching - a.matching);
+  // Keep one of several alternatives with identical counts, such as a pod and its host.
+  const distinct = new Map(
+    candidates
+      .toReversed()
+      .map((candidate) => [`${candidate.matching} ${candidate.calls} ${candidate.isCaller}`, candidate]),
+  );
   return [...distinct.values()]
     .toReversed()
-    .slice(0, alternativesMax)
-    .map(({ other, isCaller, such, calls }) => ({
+    .slice(0, maxAlternatives)
+    .map(({ other, isCaller, matching, calls }) => ({
       caller: isCaller ? other.operation.service : null,
       attribute: other.attribute === null ? null : { key: other.attribute.key, value: other.attribute.value },
-      spans: such,
+      spans: matching,
       of: calls,
-      tookMs: other.tookMs,
+      tookMs: other.durationMs,
     }));
 }

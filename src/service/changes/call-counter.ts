@@ -1,117 +1,130 @@
 /**
- * Counts the calls of whole traces. A request fails or is slow only if none of the calls that it made was, so a fault counts where
- * it began, and not in every caller. Calls take the attributes of the request that made them, so a slow query has a tenant.
+ * Adds the calls of complete traces to the call table. A span counts as failed or slow only if none of its outgoing
+ * calls was, so a problem is attributed to its origin rather than to every caller. Outgoing calls inherit the
+ * attributes of their request, so that a slow query can be attributed to a tenant.
  */
 import { minuteMs } from '../../common/units.ts';
 import { CallTable, type CountedCall, type Operation } from './call-table.ts';
-import { PlaceKeys } from './place-keys.ts';
-import { RequestKeys } from './request-keys.ts';
-import { type CallAttribute, isCall, isRequest, type WatchedSpan } from './watched-span.ts';
+import { ResourceKeySelector } from './resource-keys.ts';
+import { RequestKeySelector } from './request-keys.ts';
+import { type CallAttribute, isOutgoingCall, isRequest, type WatchedSpan } from './watched-span.ts';
 
-/** Services that are remembered as callers, and of each the ones that it calls. Names of services can be made of ids. */
-const calleesMax = 1_000;
-/** Parents can form a circle by mistake. */
-const depthMax = 64;
+/** Bounds both the number of callers and the callees of each, because service names can contain IDs. */
+const maxCallGraphSize = 1_000;
+/** Invalid parent links can form a cycle. */
+const maxDepth = 64;
 
-const failedBelow = 1;
-const slowBelow = 2;
+const failedDescendantFlag = 1;
+const slowDescendantFlag = 2;
 
 export class CallCounter {
   readonly table = new CallTable();
-  /** Which services call which others, by the caller. */
+  /** The call graph: the services that each service calls. */
   readonly callees = new Map<string, Set<string>>();
-  readonly #requestKeys = new RequestKeys();
-  readonly #placeKeys = new PlaceKeys();
+  readonly #requestKeys = new RequestKeySelector();
+  readonly #resourceKeys = new ResourceKeySelector();
 
-  /** `nowMs`: the time of the log. */
+  /** `nowMs` is the time of the current log entry. */
   add(trace: readonly WatchedSpan[], nowMs: number): void {
     const nowMinute = Math.floor(nowMs / minuteMs);
     this.table.reach(nowMinute);
     this.#requestKeys.add(trace, nowMinute);
-    const operations = trace.map((span) => this.#operationOf(span));
-    const isSlow = trace.map(({ tookMs }, at) => tookMs > (operations[at]?.usual.limitMs ?? Infinity));
-    const below = this.#faultsBelow(trace, isSlow);
-    for (const [at, span] of trace.entries()) {
-      const operation = operations[at];
+    const operations = trace.map((span) => this.#getOperation(span));
+    const isSlow = trace.map(
+      ({ durationMs }, index) => durationMs > (operations[index]?.baseline.slowThresholdMs ?? Infinity),
+    );
+    const descendantFlags = this.#computeDescendantFlags(trace, isSlow);
+    for (const [index, span] of trace.entries()) {
+      const operation = operations[index];
       if (operation == null) continue;
       const minute = Math.floor(span.startMs / minuteMs);
-      operation.usual.add(span.tookMs, minute);
-      this.#noteCaller(trace, span, operations);
+      operation.baseline.add(span.durationMs, minute);
+      this.#recordCaller(trace, span, operations);
       const call = {
         minute,
-        tookMs: span.tookMs,
-        hasFailed: span.hasFailed && ((below[at] as number) & failedBelow) === 0,
-        isSlow: isSlow[at] === true && ((below[at] as number) & slowBelow) === 0,
+        durationMs: span.durationMs,
+        hasFailed: span.hasFailed && ((descendantFlags[index] as number) & failedDescendantFlag) === 0,
+        isSlow: isSlow[index] === true && ((descendantFlags[index] as number) & slowDescendantFlag) === 0,
       };
       this.#count(
         operation,
-        [...this.#placeKeys.valuesOf(span.place, nowMinute), ...this.#attributesOf(trace, at)],
+        [...this.#resourceKeys.getAttributes(span.resource, nowMinute), ...this.#getRequestAttributes(trace, index)],
         call,
       );
     }
   }
 
   #count(operation: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
-    if (operation.whole !== null) this.table.add(operation.whole, attributes, call);
+    if (operation.serviceTotal !== null) this.table.add(operation.serviceTotal, attributes, call);
     this.table.add(operation, attributes, call);
   }
 
-  /** null: the span does not count. */
-  #operationOf(span: WatchedSpan): Operation | null {
-    const isAsked = isRequest(span);
-    if ((!isAsked && !isCall(span)) || !this.table.counts(Math.floor(span.startMs / minuteMs))) return null;
-    const { place, name, kind, to } = span;
-    return this.table.operation({ service: place.service, name, kind, to: isAsked ? null : to, isRequest: isAsked });
+  /** Returns null if the span is neither a request nor an outgoing call, or is outside the table's time range. */
+  #getOperation(span: WatchedSpan): Operation | null {
+    const isRequestSpan = isRequest(span);
+    if ((!isRequestSpan && !isOutgoingCall(span)) || !this.table.covers(Math.floor(span.startMs / minuteMs)))
+      return null;
+    const { resource, name, kind, peer } = span;
+    return this.table.getOperation({
+      service: resource.service,
+      name,
+      kind,
+      peer: isRequestSpan ? null : peer,
+      isRequest: isRequestSpan,
+    });
   }
 
-  /** For each span: whether a call that it made, directly or not, has failed or was slow. */
-  #faultsBelow(trace: readonly WatchedSpan[], isSlow: readonly boolean[]): Uint8Array {
-    const below = new Uint8Array(trace.length);
-    for (const [at, span] of trace.entries()) {
-      const fault = (span.hasFailed ? failedBelow : 0) | (isSlow[at] === true ? slowBelow : 0);
-      if (fault === 0 || !isCall(span)) continue;
-      for (const above of spansAbove(trace, at)) below[above] = (below[above] as number) | fault;
+  /** Returns for each span whether an outgoing call among its descendants in the same service failed or was slow. */
+  #computeDescendantFlags(trace: readonly WatchedSpan[], isSlow: readonly boolean[]): Uint8Array {
+    const descendantFlags = new Uint8Array(trace.length);
+    for (const [index, span] of trace.entries()) {
+      const flags = (span.hasFailed ? failedDescendantFlag : 0) | (isSlow[index] === true ? slowDescendantFlag : 0);
+      if (flags === 0 || !isOutgoingCall(span)) continue;
+      for (const ancestor of iterateAncestors(trace, index))
+        descendantFlags[ancestor] = (descendantFlags[ancestor] as number) | flags;
     }
-    return below;
+    return descendantFlags;
   }
 
-  /** Those of the request that a span belongs to. */
-  #attributesOf(trace: readonly WatchedSpan[], at: number): readonly CallAttribute[] {
-    const request = [at, ...spansAbove(trace, at)].find((one) => isRequest(trace[one] as WatchedSpan));
-    return request === undefined ? [] : this.#requestKeys.valuesOf((trace[request] as WatchedSpan).attributes);
+  /** Returns the grouping attributes of the request that contains the span. */
+  #getRequestAttributes(trace: readonly WatchedSpan[], index: number): readonly CallAttribute[] {
+    const request = [index, ...iterateAncestors(trace, index)].find((candidate) =>
+      isRequest(trace[candidate] as WatchedSpan),
+    );
+    return request === undefined ? [] : this.#requestKeys.getAttributes((trace[request] as WatchedSpan).attributes);
   }
 
-  #noteCaller(trace: readonly WatchedSpan[], span: WatchedSpan, operations: readonly (Operation | null)[]): void {
-    const above = trace[span.parent];
-    const { service } = span.place;
-    if (above === undefined || above.place.service === service || !isRequest(span)) return;
-    this.#noteCallee(above.place.service, service);
+  #recordCaller(trace: readonly WatchedSpan[], span: WatchedSpan, operations: readonly (Operation | null)[]): void {
+    const ancestor = trace[span.parent];
+    const { service } = span.resource;
+    if (ancestor === undefined || ancestor.resource.service === service || !isRequest(span)) return;
+    this.#recordCallee(ancestor.resource.service, service);
     const caller = operations[span.parent];
     if (caller?.isRequest === false) caller.callee = service;
   }
 
-  /** Once there are too many, all are forgotten: those that still call each other are soon known again. */
-  #noteCallee(caller: string, callee: string): void {
-    const known = this.callees.get(caller);
-    if (known?.has(callee) === true) return;
-    if (known !== undefined && known.size < calleesMax) {
-      known.add(callee);
+  /** On overflow, the entries are discarded. Edges that are still active are soon recorded again. */
+  #recordCallee(caller: string, callee: string): void {
+    const callees = this.callees.get(caller);
+    if (callees?.has(callee) === true) return;
+    if (callees !== undefined && callees.size < maxCallGraphSize) {
+      callees.add(callee);
       return;
     }
-    if (this.callees.size >= calleesMax) this.callees.clear();
+    if (this.callees.size >= maxCallGraphSize) this.callees.clear();
     this.callees.set(caller, new Set([callee]));
   }
 }
 
-/** The spans of the same service that a span is a part of, the nearest first. */
-function* spansAbove(trace: readonly WatchedSpan[], at: number): Generator<number, void, void> {
-  const first = trace[at] as WatchedSpan;
+/** Yields the indexes of a span's ancestors in the same service, nearest first, up to the enclosing request. */
+function* iterateAncestors(trace: readonly WatchedSpan[], index: number): Generator<number, void, void> {
+  const first = trace[index] as WatchedSpan;
   let span = first;
-  for (let depth = 0; depth < depthMax && !isRequest(span); depth += 1) {
+  for (let depth = 0; depth < maxDepth && !isRequest(span); depth += 1) {
     const { parent } = span;
-    const above = trace[parent];
-    if (above === undefined || above.place.service !== first.place.service) return;
+    const ancestor = trace[parent];
+    if (ancestor === undefined || ancestor.resource.service !== first.resource.service) return;
     yield parent;
-    span = above;
+    span = ancestor;
   }
 }

@@ -1,57 +1,57 @@
 /**
- * How many calls each operation had in each of the last minutes, how many of them failed or were slow, and how long they took:
- * all of them, and those with one value of a key. The memory never grows: once it is full, the rows with the fewest calls go.
+ * Per-minute counts of calls, failures and slow calls, and sums of log durations, in a ring buffer. Each operation has
+ * one row for all its calls and one for each attribute value. Memory is fixed: when the table is full, the rows with
+ * the fewest calls are evicted.
  */
 import { limits } from '../../common/limits.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { Attribute, CallAttribute } from './watched-span.ts';
 
-/** Three hours, and some minutes before them to compare with. */
-export const minutesKept = 184;
+/** Three hours, plus a few earlier minutes as a baseline. */
+export const retainedMinutes = 184;
 const bytesPerMinute = 10;
-/** Of the objects that a row needs, about. */
-const rowBytes = minutesKept * bytesPerMinute + 128;
-/** For the operations, the keys, and the traces that are not complete. */
-const otherBytes = 1024 * 1024;
-const rowsMax = Math.floor((limits.watchedCallsBytesMax - otherBytes) / rowBytes);
-const countMax = 65_535;
+/** Includes an estimate for the objects of a row. */
+const rowBytes = retainedMinutes * bytesPerMinute + 128;
+/** Reserved for operations, attribute keys and incomplete traces. */
+const overheadBytes = 1024 * 1024;
+const maxRows = Math.floor((limits.watchedCallsBytesMax - overheadBytes) / rowBytes);
+const maxCount = 65_535;
 /**
- * The first calls of an operation are not told apart by attributes. Otherwise names that are made of ids would fill the table with
- * rows that are never used.
+ * The first calls of an operation are not broken down by attribute. Otherwise span names that contain IDs would fill
+ * the table with rows that are never used again.
  */
-export const callsNotTold = 20;
-/** So many rows go at a time. */
-const droppedShare = 1 / 8;
+export const callsBeforeBreakdown = 20;
+/** The fraction of rows evicted at a time. */
+const evictionFraction = 1 / 8;
 
-/** Calls of one service that have the same name, kind and address. */
+/** The calls of one service that have the same name, kind and peer address. */
 export interface Operation {
-  /** Its place in the table. */
+  /** The key in `CallTable.operations`. */
   readonly id: string;
   readonly service: string;
-  /** null: all that the service is asked for. */
+  /** Null for the total of all requests to the service. */
   readonly name: string | null;
   readonly kind: number;
-  /** Of a call to others. */
-  readonly to: Attribute | null;
-  /** What others ask of the service, and not what it asks of others. */
+  /** The target of an outgoing call. */
+  readonly peer: Attribute | null;
+  /** True for requests that the service handles, and false for its outgoing calls. */
   readonly isRequest: boolean;
-  readonly usual: UsualDuration;
-  /** The service that answers these calls, if it sends spans, too. */
+  readonly baseline: LatencyBaseline;
+  /** The service that handles these calls, if it is instrumented too. */
   callee: string | null;
-  /** All that the service is asked for, if this is a part of it. */
-  readonly whole: Operation | null;
-  /** By the id of the attribute; '' stands for all calls. */
-  readonly rows: Map<string, Row>;
+  /** The total of all requests to the service, if this operation contributes to it. */
+  readonly serviceTotal: Operation | null;
+  /** Keyed by attribute ID. The key '' holds all calls. */
+  readonly rows: Map<string, SeriesRow>;
   calls: number;
-  /** Others had more calls. */
-  isDropped: boolean;
+  isEvicted: boolean;
 }
 
-/** What tells operations apart. */
-export type OperationLabels = Pick<Operation, 'service' | 'name' | 'kind' | 'to' | 'isRequest'>;
+/** The identity of an operation. */
+export type OperationLabels = Pick<Operation, 'service' | 'name' | 'kind' | 'peer' | 'isRequest'>;
 
-export interface Row {
+export interface SeriesRow {
   readonly attribute: CallAttribute | null;
   readonly slot: number;
 }
@@ -60,204 +60,216 @@ export interface CountedCall {
   readonly minute: number;
   readonly hasFailed: boolean;
   readonly isSlow: boolean;
-  readonly tookMs: number;
+  readonly durationMs: number;
 }
 
-/** `x[b] - x[a]` is the sum of the minutes from a to b, without b. */
-export interface Sums {
+/** Cumulative sums over minutes: `x[b] - x[a]` is the total for the minutes [a, b). */
+export interface PrefixSums {
   readonly calls: Float64Array;
   readonly failed: Float64Array;
   readonly slow: Float64Array;
-  /** Of log2 of the durations in ms. */
-  readonly log: Float64Array;
+  /** Sums of log2(duration in ms), for geometric means. */
+  readonly logDuration: Float64Array;
 }
 
 const columns = 3;
 
 export class CallTable {
   readonly operations = new Map<string, Operation>();
-  /** By minute, column and slot, so that an old minute is cleared at once. */
-  readonly #counts = new Uint16Array(minutesKept * columns * rowsMax);
-  readonly #logs = new Float32Array(minutesKept * rowsMax);
-  readonly #free = Array.from({ length: rowsMax }, (_, slot) => rowsMax - 1 - slot);
-  /** The last minute that may have calls, since the Unix epoch. */
-  #last = -1;
+  /** Indexed by minute, then column, then slot, so that an expired minute is one contiguous range to clear. */
+  readonly #counts = new Uint16Array(retainedMinutes * columns * maxRows);
+  readonly #logDurations = new Float32Array(retainedMinutes * maxRows);
+  readonly #freeSlots = Array.from({ length: maxRows }, (_, slot) => maxRows - 1 - slot);
+  /** The last minute that may have calls, counted from the Unix epoch. */
+  #lastMinute = -1;
 
-  /** The first minute in which these services have calls; after all others if they have none. */
-  firstMinute(visibility: Visibility): number {
-    const all = [...this.operations.values()].filter(({ service }) => visibility.allowsService(service));
-    const slots = all.flatMap(({ rows }) => rows.get('')?.slot ?? []);
-    for (let minute = Math.max(0, this.#last - minutesKept + 1); minute <= this.#last; minute += 1) {
-      const at = (minute % minutesKept) * columns * rowsMax;
-      if (slots.some((slot) => this.#counts[at + slot] !== 0)) return minute;
+  /** Returns the first minute in which a visible service has calls, or the minute after the last if there is none. */
+  findFirstMinute(visibility: Visibility): number {
+    const visibleOperations = [...this.operations.values()].filter(({ service }) => visibility.allowsService(service));
+    const slots = visibleOperations.flatMap(({ rows }) => rows.get('')?.slot ?? []);
+    for (let minute = Math.max(0, this.#lastMinute - retainedMinutes + 1); minute <= this.#lastMinute; minute += 1) {
+      const index = (minute % retainedMinutes) * columns * maxRows;
+      if (slots.some((slot) => this.#counts[index + slot] !== 0)) return minute;
     }
-    return this.#last + 1;
+    return this.#lastMinute + 1;
   }
 
-  /** Forgets what is too old at this minute. */
+  /** Advances the ring buffer, clearing the minutes that expire. */
   reach(minute: number): void {
-    if (minute <= this.#last) return;
-    for (let next = Math.max(this.#last + 1, minute - minutesKept + 1); next <= minute; next += 1) {
-      const at = next % minutesKept;
-      this.#counts.fill(0, at * columns * rowsMax, (at + 1) * columns * rowsMax);
-      this.#logs.fill(0, at * rowsMax, (at + 1) * rowsMax);
+    if (minute <= this.#lastMinute) return;
+    for (let next = Math.max(this.#lastMinute + 1, minute - retainedMinutes + 1); next <= minute; next += 1) {
+      const index = next % retainedMinutes;
+      this.#counts.fill(0, index * columns * maxRows, (index + 1) * columns * maxRows);
+      this.#logDurations.fill(0, index * maxRows, (index + 1) * maxRows);
     }
-    this.#last = minute;
+    this.#lastMinute = minute;
   }
 
-  /** Clocks may be wrong, and spans late. */
-  counts(minute: number): boolean {
-    return minute <= this.#last && minute > this.#last - minutesKept;
+  /** Whether the minute is within the ring buffer. Spans can arrive late or come from a wrong clock. */
+  covers(minute: number): boolean {
+    return minute <= this.#lastMinute && minute > this.#lastMinute - retainedMinutes;
   }
 
-  operation(wanted: OperationLabels): Operation {
-    const { service, name, kind, to, isRequest } = wanted;
-    const id = `${service}\0${kind}\0${name ?? '\0'}\0${to?.value ?? ''}`;
-    const known = this.operations.get(id);
-    if (known !== undefined) return known;
-    const isPart = isRequest && name !== null;
-    const whole = isPart ? this.operation({ service, name: null, kind: 0, to: null, isRequest }) : null;
-    const rest = { usual: new UsualDuration(), callee: null, whole, rows: new Map(), calls: 0, isDropped: false };
-    const operation: Operation = { ...wanted, id, ...rest };
+  getOperation(labels: OperationLabels): Operation {
+    const { service, name, kind, peer, isRequest } = labels;
+    const id = `${service}\0${kind}\0${name ?? '\0'}\0${peer?.value ?? ''}`;
+    const existing = this.operations.get(id);
+    if (existing !== undefined) return existing;
+    const isNamedRequest = isRequest && name !== null;
+    const serviceTotal = isNamedRequest
+      ? this.getOperation({ service, name: null, kind: 0, peer: null, isRequest })
+      : null;
+    const initialState = {
+      baseline: new LatencyBaseline(),
+      callee: null,
+      serviceTotal,
+      rows: new Map(),
+      calls: 0,
+      isEvicted: false,
+    };
+    const operation: Operation = { ...labels, id, ...initialState };
     this.operations.set(id, operation);
     return operation;
   }
 
-  /** A call also counts for each of its attributes. */
-  add(given: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
-    invariant(this.counts(call.minute), 'the minute is counted');
-    // It may have been dropped since the caller got it.
-    const operation = given.isDropped ? this.operation(given) : given;
+  /** Counts the call in the operation's total row, and in the row of each attribute. */
+  add(original: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
+    invariant(this.covers(call.minute), 'the minute is counted');
+    // The operation may have been evicted since the caller obtained it.
+    const operation = original.isEvicted ? this.getOperation(original) : original;
     operation.calls += 1;
-    this.#add(this.#row(operation, null), call);
-    if (operation.calls > callsNotTold)
-      for (const attribute of attributes) this.#add(this.#row(operation, attribute), call);
+    this.#addToRow(this.#getRow(operation, null), call);
+    if (operation.calls > callsBeforeBreakdown)
+      for (const attribute of attributes) this.#addToRow(this.#getRow(operation, attribute), call);
   }
 
-  #add({ slot }: Row, { minute, hasFailed, isSlow, tookMs }: CountedCall): void {
-    const at = (minute % minutesKept) * columns * rowsMax + slot;
-    const calls = this.#counts[at] as number;
-    if (calls === countMax) return;
-    this.#counts[at] = calls + 1;
-    if (hasFailed) this.#counts[at + rowsMax] = (this.#counts[at + rowsMax] as number) + 1;
-    if (isSlow) this.#counts[at + 2 * rowsMax] = (this.#counts[at + 2 * rowsMax] as number) + 1;
-    const log = (minute % minutesKept) * rowsMax + slot;
-    this.#logs[log] = (this.#logs[log] as number) + Math.log2(Math.max(tookMs, shortestMs));
+  #addToRow({ slot }: SeriesRow, { minute, hasFailed, isSlow, durationMs }: CountedCall): void {
+    const index = (minute % retainedMinutes) * columns * maxRows + slot;
+    const calls = this.#counts[index] as number;
+    if (calls === maxCount) return;
+    this.#counts[index] = calls + 1;
+    if (hasFailed) this.#counts[index + maxRows] = (this.#counts[index + maxRows] as number) + 1;
+    if (isSlow) this.#counts[index + 2 * maxRows] = (this.#counts[index + 2 * maxRows] as number) + 1;
+    const logIndex = (minute % retainedMinutes) * maxRows + slot;
+    this.#logDurations[logIndex] =
+      (this.#logDurations[logIndex] as number) + Math.log2(Math.max(durationMs, minDurationMs));
   }
 
-  #row(operation: Operation, attribute: CallAttribute | null): Row {
-    if (operation.isDropped) return this.#row(this.operation(operation), attribute);
+  #getRow(operation: Operation, attribute: CallAttribute | null): SeriesRow {
+    if (operation.isEvicted) return this.#getRow(this.getOperation(operation), attribute);
     const id = attribute === null ? '' : attribute.id;
-    const known = operation.rows.get(id);
-    if (known !== undefined) return known;
-    if (this.#free.length === 0) {
-      this.#dropSmallest();
-      return this.#row(operation, attribute);
+    const existing = operation.rows.get(id);
+    if (existing !== undefined) return existing;
+    if (this.#freeSlots.length === 0) {
+      this.#evictSmallestRows();
+      return this.#getRow(operation, attribute);
     }
-    const slot = this.#free.pop();
+    const slot = this.#freeSlots.pop();
     invariant(slot !== undefined, 'there is room for a row');
     const row = { attribute, slot };
     operation.rows.set(id, row);
     return row;
   }
 
-  #dropSmallest(): void {
+  #evictSmallestRows(): void {
     const rows = [...this.operations.values()].flatMap((operation) =>
-      [...operation.rows].map(([key, row]) => ({ operation, key, row, calls: this.#callsOf(row) })),
+      [...operation.rows].map(([key, row]) => ({ operation, key, row, calls: this.#countCalls(row) })),
     );
-    // The row of all calls of an operation goes last.
-    rows.sort((one, other) => one.calls - other.calls || (one.key === '' ? 1 : 0) - (other.key === '' ? 1 : 0));
-    for (const { operation, key, row } of rows.slice(0, Math.ceil(rowsMax * droppedShare))) {
+    // On a tie, evict an operation's total row last.
+    rows.sort((a, b) => a.calls - b.calls || (a.key === '' ? 1 : 0) - (b.key === '' ? 1 : 0));
+    for (const { operation, key, row } of rows.slice(0, Math.ceil(maxRows * evictionFraction))) {
       operation.rows.delete(key);
-      this.#clear(row);
-      this.#free.push(row.slot);
+      this.#clearRow(row);
+      this.#freeSlots.push(row.slot);
     }
-    for (const operation of this.operations.values()) if (!operation.rows.has('')) this.#forget(operation);
+    for (const operation of this.operations.values()) if (!operation.rows.has('')) this.#evictOperation(operation);
   }
 
-  #forget(operation: Operation): void {
+  #evictOperation(operation: Operation): void {
     for (const row of operation.rows.values()) {
-      this.#clear(row);
-      this.#free.push(row.slot);
+      this.#clearRow(row);
+      this.#freeSlots.push(row.slot);
     }
     operation.rows.clear();
-    operation.isDropped = true;
+    operation.isEvicted = true;
     this.operations.delete(operation.id);
   }
 
-  #clear({ slot }: Row): void {
-    for (let at = 0; at < minutesKept * columns; at += 1) this.#counts[at * rowsMax + slot] = 0;
-    for (let at = 0; at < minutesKept; at += 1) this.#logs[at * rowsMax + slot] = 0;
+  #clearRow({ slot }: SeriesRow): void {
+    for (let index = 0; index < retainedMinutes * columns; index += 1) this.#counts[index * maxRows + slot] = 0;
+    for (let index = 0; index < retainedMinutes; index += 1) this.#logDurations[index * maxRows + slot] = 0;
   }
 
-  #callsOf({ slot }: Row): number {
+  #countCalls({ slot }: SeriesRow): number {
     let calls = 0;
-    for (let at = 0; at < minutesKept; at += 1) calls += this.#counts[at * columns * rowsMax + slot] as number;
+    for (let index = 0; index < retainedMinutes; index += 1)
+      calls += this.#counts[index * columns * maxRows + slot] as number;
     return calls;
   }
 
-  /** Of the minutes from `from` to `to`, without `to`. They are written over `into`. */
-  sums({ slot }: Row, from: number, to: number, into = emptySums(to - from)): Sums {
-    const { calls, failed, slow, log } = into;
+  /** Computes the sums for the minutes [from, to), overwriting `target`. */
+  computePrefixSums({ slot }: SeriesRow, from: number, to: number, target = createPrefixSums(to - from)): PrefixSums {
+    const { calls, failed, slow, logDuration } = target;
     for (let step = 0; step < to - from; step += 1) {
-      const minute = (from + step) % minutesKept;
-      const at = minute * columns * rowsMax + slot;
-      calls[step + 1] = (calls[step] as number) + (this.#counts[at] as number);
-      failed[step + 1] = (failed[step] as number) + (this.#counts[at + rowsMax] as number);
-      slow[step + 1] = (slow[step] as number) + (this.#counts[at + 2 * rowsMax] as number);
-      log[step + 1] = (log[step] as number) + (this.#logs[minute * rowsMax + slot] as number);
+      const minute = (from + step) % retainedMinutes;
+      const index = minute * columns * maxRows + slot;
+      calls[step + 1] = (calls[step] as number) + (this.#counts[index] as number);
+      failed[step + 1] = (failed[step] as number) + (this.#counts[index + maxRows] as number);
+      slow[step + 1] = (slow[step] as number) + (this.#counts[index + 2 * maxRows] as number);
+      logDuration[step + 1] = (logDuration[step] as number) + (this.#logDurations[minute * maxRows + slot] as number);
     }
-    return into;
+    return target;
   }
 }
 
-export function emptySums(minutes: number): Sums {
-  const [calls, failed, slow, log] = Array.from({ length: 4 }, () => new Float64Array(minutes + 1));
-  return { calls, failed, slow, log } as Sums;
+export function createPrefixSums(minutes: number): PrefixSums {
+  const [calls, failed, slow, logDuration] = Array.from({ length: 4 }, () => new Float64Array(minutes + 1));
+  return { calls, failed, slow, logDuration } as PrefixSums;
 }
 
-export const copyOf = ({ calls, failed, slow, log }: Sums): Sums => ({
+export const copyPrefixSums = ({ calls, failed, slow, logDuration }: PrefixSums): PrefixSums => ({
   calls: calls.slice(),
   failed: failed.slice(),
   slow: slow.slice(),
-  log: log.slice(),
+  logDuration: logDuration.slice(),
 });
 
-const shortestMs = 0.001;
+const minDurationMs = 0.001;
+
+const slowQuantile = 0.95;
+const intervalMinutes = 5;
+/** An interval is extended until it has this many samples. */
+const minSamples = 20;
+/** Further calls in an interval are ignored. */
+const maxSamples = 512;
+/** Three hours. */
+const retainedIntervals = 36;
 
 /**
- * The duration that 95 % of the calls of an operation usually do not exceed: the median of that limit over parts of the time, so
- * that some slow minutes do not change it.
+ * Estimates the normal p95 latency of an operation, as the median of the p95 values of five-minute intervals. The
+ * median keeps a few slow minutes from raising the baseline.
  */
-const share = 0.95;
-const partMinutes = 5;
-/** A part has at least as many calls, or lasts longer. */
-const callsMin = 20;
-/** Of a part, the first ones count. */
-const callsMax = 512;
-/** Three hours. */
-const partsKept = 36;
+class LatencyBaseline {
+  /** A call that takes longer is slow. Infinite until there are enough samples. */
+  slowThresholdMs = Infinity;
+  readonly #quantiles: number[] = [];
+  #samples: number[] = [];
+  #interval = 0;
 
-class UsualDuration {
-  /** Until there have been enough calls, none is slow. */
-  limitMs = Infinity;
-  readonly #limits: number[] = [];
-  #open: number[] = [];
-  #part = 0;
-
-  add(tookMs: number, minute: number): void {
-    const part = Math.floor(minute / partMinutes);
-    if (this.#open.length >= callsMin && (part !== this.#part || this.#limits.length === 0)) this.#close();
-    this.#part = part;
-    if (this.#open.length < callsMax) this.#open.push(tookMs);
+  add(durationMs: number, minute: number): void {
+    const interval = Math.floor(minute / intervalMinutes);
+    if (this.#samples.length >= minSamples && (interval !== this.#interval || this.#quantiles.length === 0))
+      this.#closeInterval();
+    this.#interval = interval;
+    if (this.#samples.length < maxSamples) this.#samples.push(durationMs);
   }
 
-  #close(): void {
-    const calls = this.#open.sort((a, b) => a - b);
-    this.#limits.push(calls[Math.floor(share * calls.length)] as number);
-    if (this.#limits.length > partsKept) this.#limits.shift();
-    this.#open = [];
-    const thresholds = this.#limits.toSorted((a, b) => a - b);
-    this.limitMs = thresholds[Math.floor((thresholds.length - 1) / 2)] as number;
+  #closeInterval(): void {
+    const calls = this.#samples.sort((a, b) => a - b);
+    this.#quantiles.push(calls[Math.floor(slowQuantile * calls.length)] as number);
+    if (this.#quantiles.length > retainedIntervals) this.#quantiles.shift();
+    this.#samples = [];
+    const thresholds = this.#quantiles.toSorted((a, b) => a - b);
+    this.slowThresholdMs = thresholds[Math.floor((thresholds.length - 1) / 2)] as number;
   }
 }

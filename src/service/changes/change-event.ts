@@ -1,19 +1,19 @@
 /**
- * A change as an event. The leader puts each new change into the log, so its event has a place there like those of blocks: all nodes
- * have it, and each listener gets it once.
+ * Change events. The leader appends each new change to the log as a `notice` entry, so its event has a log index like
+ * that of a block: every node has it, and each subscriber receives it once.
  */
 import { formatChange } from '../../common/format-change.ts';
 import type { DetectedChange } from '../../common/api-types.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { BlockEvent, EventIdentity, VisibleEventFilter } from '../block-event.ts';
 
-export const noticeOf = (change: DetectedChange): Uint8Array => Buffer.from(JSON.stringify(change));
+export const encodeChange = (change: DetectedChange): Uint8Array => Buffer.from(JSON.stringify(change));
 
-export const changeIn = ({ payload }: Pick<Entry, 'payload'>): DetectedChange =>
+export const decodeChange = ({ payload }: Pick<Entry, 'payload'>): DetectedChange =>
   JSON.parse(Buffer.from(payload).toString()) as DetectedChange;
 
-/** null: the filter leaves it out. */
-export function changeEvent(
+/** Returns null if the filter excludes the change. */
+export function createChangeEvent(
   change: DetectedChange,
   { visibility, onlyErrors }: VisibleEventFilter,
   { id, source }: EventIdentity,
@@ -27,7 +27,7 @@ export function changeEvent(
     // oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.
     time: new Date(change.sinceMs[0]).toISOString(),
     datacontenttype: 'application/json',
-    // Chat programs show it.
+    // Chat webhooks display this field.
     text: formatChange(change),
     data: change,
   };

@@ -1,4 +1,4 @@
-/** Counts what the queries of a change find, so that its numbers agree with the lists that they link to. */
+/** Counts the results of a change's queries, so that its numbers agree with the searches that it links to. */
 import type { DetectedChange, CountAccuracy } from '../../common/api-types.ts';
 import { minuteMs } from '../../common/units.ts';
 import { sumCounts } from '../../query/counts.ts';
@@ -9,57 +9,58 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../searches.ts';
 import type { Statistics } from '../statistics.ts';
 
-/** Counts what a client may see. */
-export interface Counters {
+/** The reads of one client, limited to the services that it may see. */
+export interface ChangeCountDeps {
   readonly searches: Pick<Searches, 'histogram'>;
   readonly statistics: Pick<Statistics, 'histogram'>;
 }
 
-export interface CountedChange {
-  readonly such: TraceCondition;
+export interface ChangeCountRequest {
+  readonly affected: TraceCondition;
   readonly all: TraceCondition;
   readonly time: TimeRangeNs;
 }
 
 export async function countChange(
-  { such, all, time }: CountedChange,
-  counters: Counters,
+  { affected, all, time }: ChangeCountRequest,
+  deps: ChangeCountDeps,
 ): Promise<Pick<DetectedChange, 'spans' | 'of' | 'counted'>> {
-  const found = await countSpans(such, time, counters);
-  const of = await countSpans(all, time, counters);
+  const affectedCount = await countSpans(affected, time, deps);
+  const totalCount = await countSpans(all, time, deps);
   return {
-    spans: found.spans,
-    of: Math.max(found.spans, of.spans),
-    counted: found.counted === 'all' ? of.counted : found.counted,
+    spans: affectedCount.spans,
+    of: Math.max(affectedCount.spans, totalCount.spans),
+    counted: affectedCount.counted === 'all' ? totalCount.counted : affectedCount.counted,
   };
 }
 
 async function countSpans(
   query: TraceCondition,
   time: TimeRangeNs,
-  { searches, statistics }: Counters,
+  { searches, statistics }: ChangeCountDeps,
 ): Promise<{ readonly spans: number; readonly counted: CountAccuracy }> {
-  // A busy node runs out of time after the newest spans. It is asked again for the others, as long as it gets further.
-  const ofSpans = async (
+  // A busy node times out after counting the newest spans. Retry with the remaining range as long as there is progress.
+  const countBySpanCondition = async (
     spans: TraceCondition,
   ): Promise<{ readonly spans: number; readonly counted: CountAccuracy }> => {
     let sum = 0;
     for (let { toNs } = time; ;) {
       const { result } = await statistics.histogram(null, createStepsWithin({ ...time, toNs }, minuteMs), spans);
       const { counts, counted, fromMs, searchedTo } = result;
-      const left = searchedTo === null ? 0 : Math.ceil((Number(BigInt(searchedTo) / 1_000_000n) - fromMs) / minuteMs);
-      const isStuck = left >= counts.length;
-      sum += sumCounts(isStuck ? counts : counts.slice(Math.max(0, left)));
-      if (left <= 0 || isStuck) return { spans: sum, counted };
-      toNs = BigInt(fromMs + left * minuteMs) * 1_000_000n - 1n;
+      const remainingSteps =
+        searchedTo === null ? 0 : Math.ceil((Number(BigInt(searchedTo) / 1_000_000n) - fromMs) / minuteMs);
+      const isStuck = remainingSteps >= counts.length;
+      sum += sumCounts(isStuck ? counts : counts.slice(Math.max(0, remainingSteps)));
+      if (remainingSteps <= 0 || isStuck) return { spans: sum, counted };
+      toNs = BigInt(fromMs + remainingSteps * minuteMs) * 1_000_000n - 1n;
     }
   };
-  if (hasOnlySpanConditions(query)) return ofSpans(query);
+  if (hasOnlySpanConditions(query)) return countBySpanCondition(query);
   const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
   const { counted, sample } = await searches.histogram(query, steps, null);
   const spans = sumCounts(counted.counts);
   if (sample.isAll) return { spans, counted: 'all' };
-  // No more than these, whatever the rest of their traces is like.
-  const most = await ofSpans({ kind: 'some', spans: getPrimarySpanCondition(query) });
-  return { spans, counted: { atLeast: spans, atMost: Math.max(spans, most.spans) } };
+  // Ignoring the trace-level conditions gives an upper bound.
+  const upperBound = await countBySpanCondition({ kind: 'some', spans: getPrimarySpanCondition(query) });
+  return { spans, counted: { atLeast: spans, atMost: Math.max(spans, upperBound.spans) } };
 }

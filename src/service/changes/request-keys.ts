@@ -1,104 +1,109 @@
 /**
- * Which attributes say whom a request is for, such as `tenant.id`. They are found, and not configured: all requests of a trace that
- * have the attribute agree on its value, and it has some values, but not many. Names of threads and clients do not pass.
+ * Automatically selects the request attributes that identify whom a request is for, such as `tenant.id`. A key
+ * qualifies if its value is the same on all requests of a trace that have it, and its cardinality is low. Thread names
+ * and client addresses do not qualify.
  */
 import { type CallAttribute, isRequest, type WatchedSpan } from './watched-span.ts';
 
-interface SeenKey {
-  /** A request had the same key as an earlier one of its trace, and how often its value was another one. */
-  repeated: number;
-  different: number;
+interface KeyStats {
+  /** How often the key recurred on a later request of the same trace, and how often its value then differed. */
+  repeats: number;
+  mismatches: number;
   readonly values: Set<string>;
 }
 
-const repeatedMin = 50;
-const differentMax = 0.02;
-const valuesMin = 2;
-const valuesMax = 100;
-const keysMax = 256;
-/** Rows of many operations share an attribute. */
-const sharedMax = 1_024;
-/** A choice is made from so many traces, once in an hour. */
-const tracesMax = 2_000;
-/** The first choice is looked at again after so many. */
-const tracesPerLook = 50;
-/** They say how a request ended, and so they would explain each failure. */
-const outcomes =
+const minRepeats = 50;
+const maxMismatchRate = 0.02;
+const minCardinality = 2;
+const maxCardinality = 100;
+const maxKeys = 256;
+/** Attributes are interned, because the rows of many operations share them. */
+const maxInternedAttributes = 1_024;
+/** Keys are selected once an hour, from this many traces. */
+const tracesPerSelection = 2_000;
+/** During the first sample, the selection is refreshed after this many traces. */
+const initialSelectionInterval = 50;
+/** These attributes record the outcome of a request, so they would trivially explain every failure. */
+const outcomeKeyPattern =
   /^(?:http\.(?:response\.)?status_code|error(?:\..*)?|exception\..*|otel\.status.*|rpc\..*status_code)$/;
 
-export class RequestKeys {
-  #chosen: readonly string[] = [];
-  /** By key and value. */
-  #shared = new Map<string, Map<string, CallAttribute>>();
-  #sharedCount = 0;
-  #seen = new Map<string, SeenKey>();
-  #traces = 0;
+export class RequestKeySelector {
+  #selectedKeys: readonly string[] = [];
+  /** Keyed by attribute key, then by value. */
+  #interned = new Map<string, Map<string, CallAttribute>>();
+  #internedCount = 0;
+  #stats = new Map<string, KeyStats>();
+  #traceCount = 0;
   #hour = 0;
-  #isFirst = true;
+  #isFirstSelection = true;
 
   add(trace: readonly WatchedSpan[], minute: number): void {
     const hour = Math.floor(minute / 60);
-    if (hour === this.#hour && this.#traces === tracesMax) return;
-    if (hour !== this.#hour && this.#traces === tracesMax) this.#traces = 0;
+    if (hour === this.#hour && this.#traceCount === tracesPerSelection) return;
+    if (hour !== this.#hour && this.#traceCount === tracesPerSelection) this.#traceCount = 0;
     this.#hour = hour;
-    this.#traces += 1;
-    const inTrace = new Map<string, string>();
+    this.#traceCount += 1;
+    const traceValues = new Map<string, string>();
     for (const span of trace)
-      if (isRequest(span)) for (const [key, value] of span.attributes) this.#note(key, value, inTrace);
-    if (this.#traces === tracesMax || (this.#isFirst && this.#traces % tracesPerLook === 0)) this.#choose();
+      if (isRequest(span)) for (const [key, value] of span.attributes) this.#observe(key, value, traceValues);
+    if (
+      this.#traceCount === tracesPerSelection ||
+      (this.#isFirstSelection && this.#traceCount % initialSelectionInterval === 0)
+    )
+      this.#selectKeys();
   }
 
-  /** What the attributes of a request say about whom it is for. */
-  valuesOf(attributes: ReadonlyMap<string, string>): readonly CallAttribute[] {
+  /** Returns the attributes of a request that have a selected key. */
+  getAttributes(attributes: ReadonlyMap<string, string>): readonly CallAttribute[] {
     const values: CallAttribute[] = [];
-    for (const key of this.#chosen) {
+    for (const key of this.#selectedKeys) {
       const value = attributes.get(key);
-      if (value !== undefined) values.push(this.#shared.get(key)?.get(value) ?? this.#share(key, value));
+      if (value !== undefined) values.push(this.#interned.get(key)?.get(value) ?? this.#intern(key, value));
     }
     return values;
   }
 
-  #share(key: string, value: string): CallAttribute {
-    // Ids may come as values at any time.
-    if (this.#sharedCount === sharedMax) {
-      this.#shared = new Map();
-      this.#sharedCount = 0;
+  #intern(key: string, value: string): CallAttribute {
+    // A selected key can start to carry unbounded values, such as IDs, at any time.
+    if (this.#internedCount === maxInternedAttributes) {
+      this.#interned = new Map();
+      this.#internedCount = 0;
     }
-    const attribute = { id: `${key}=${value}`, key, value, isOfPlace: false };
-    const ofKey = this.#shared.get(key) ?? new Map<string, CallAttribute>();
-    this.#shared.set(key, ofKey.set(value, attribute));
-    this.#sharedCount += 1;
+    const attribute = { id: `${key}=${value}`, key, value, isResourceAttribute: false };
+    const byValue = this.#interned.get(key) ?? new Map<string, CallAttribute>();
+    this.#interned.set(key, byValue.set(value, attribute));
+    this.#internedCount += 1;
     return attribute;
   }
 
-  #note(key: string, value: string, inTrace: Map<string, string>): void {
-    let seen = this.#seen.get(key);
-    if (seen === undefined) {
-      if (this.#seen.size === keysMax || outcomes.test(key)) return;
-      seen = { repeated: 0, different: 0, values: new Set() };
-      this.#seen.set(key, seen);
+  #observe(key: string, value: string, traceValues: Map<string, string>): void {
+    let stats = this.#stats.get(key);
+    if (stats === undefined) {
+      if (this.#stats.size === maxKeys || outcomeKeyPattern.test(key)) return;
+      stats = { repeats: 0, mismatches: 0, values: new Set() };
+      this.#stats.set(key, stats);
     }
-    if (seen.values.size <= valuesMax) seen.values.add(value);
-    const before = inTrace.get(key);
-    if (before === undefined) {
-      inTrace.set(key, value);
+    if (stats.values.size <= maxCardinality) stats.values.add(value);
+    const previous = traceValues.get(key);
+    if (previous === undefined) {
+      traceValues.set(key, value);
       return;
     }
-    seen.repeated += 1;
-    if (before !== value) seen.different += 1;
+    stats.repeats += 1;
+    if (previous !== value) stats.mismatches += 1;
   }
 
-  #choose(): void {
-    this.#isFirst &&= this.#traces < tracesMax;
-    this.#chosen = [...this.#seen]
+  #selectKeys(): void {
+    this.#isFirstSelection &&= this.#traceCount < tracesPerSelection;
+    this.#selectedKeys = [...this.#stats]
       .filter(
-        ([, { repeated, different, values }]) =>
-          repeated > repeatedMin &&
-          different <= differentMax * repeated &&
-          values.size >= valuesMin &&
-          values.size <= valuesMax,
+        ([, { repeats, mismatches, values }]) =>
+          repeats > minRepeats &&
+          mismatches <= maxMismatchRate * repeats &&
+          values.size >= minCardinality &&
+          values.size <= maxCardinality,
       )
       .map(([key]) => key);
-    if (this.#traces === tracesMax) this.#seen = new Map();
+    if (this.#traceCount === tracesPerSelection) this.#stats = new Map();
   }
 }

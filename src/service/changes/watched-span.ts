@@ -1,7 +1,7 @@
-/** What is kept of a span until it is counted. */
+/** The fields of a span that change detection needs. */
 
-/** A resource: the service, and its other attributes by key. All of its spans share the object. */
-export interface Place {
+/** A service name and the other resource attributes. All spans of a resource share this object. */
+export interface WatchedResource {
   readonly service: string;
   readonly attributes: ReadonlyMap<string, string>;
 }
@@ -11,27 +11,31 @@ export interface Attribute {
   readonly value: string;
 }
 
-/** What tells calls of an operation apart. */
+/** An attribute by which the calls of an operation are broken down. */
 export interface CallAttribute extends Attribute {
   /** `key=value` */
   readonly id: string;
-  /** It is one of the resource, and not of the request. */
-  readonly isOfPlace: boolean;
+  /** True for an attribute of the resource, and false for one of the request span. */
+  readonly isResourceAttribute: boolean;
 }
 
 export interface WatchedSpan {
-  readonly place: Place;
+  readonly resource: WatchedResource;
   readonly name: string;
-  /** SpanKind of OTLP. */
+  /** The OTLP SpanKind. */
   readonly kind: number;
-  /** What a call went to, and the attribute that says so; null: no attribute does, or it is no call. */
-  readonly to: Attribute | null;
+  /**
+   * The attribute that names the target of an outgoing call. Null for other spans, or if there is no such attribute.
+   */
+  readonly peer: Attribute | null;
   readonly startMs: number;
-  readonly tookMs: number;
+  readonly durationMs: number;
   readonly hasFailed: boolean;
-  /** Only of requests. */
+  /** Empty except on requests. */
   readonly attributes: ReadonlyMap<string, string>;
-  /** Its place among the spans of the trace; -1: it has no parent; `unknown`: it did not come with the others. */
+  /**
+   * The index of the parent within the trace, `noParent` for a root, or `unknownParent` if the parent was not received.
+   */
   readonly parent: number;
 }
 
@@ -40,14 +44,12 @@ export const unknownParent = -2;
 
 const kinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
 
-/** A call that a span makes, and not one that it serves. */
-export const isCall = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
+export const isOutgoingCall = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
   kind === kinds.client || kind === kinds.producer;
 
-/** The other side of a call. */
-export const isServed = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
+export const isIncomingCall = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
   kind === kinds.server || kind === kinds.consumer;
 
-/** What a service is asked to do: also a job that nobody has asked for. */
+/** Whether the span is an entry point of its service: an incoming call, or a root span such as a background job. */
 export const isRequest = (span: Pick<WatchedSpan, 'kind' | 'parent'>): boolean =>
-  isServed(span) || (span.parent === noParent && !isCall(span));
+  isIncomingCall(span) || (span.parent === noParent && !isOutgoingCall(span));

@@ -1,6 +1,6 @@
 /**
- * Reads the new blocks of the log in the background, and counts their calls. It works only while somebody wants to know what
- * changed. Nothing is stored: when it begins, it reads the last three hours again.
+ * Follows the log in the background and counts the calls in new blocks. The watcher runs only while clients request
+ * changes. Its state is not persisted: on each start, it rereads the last three hours.
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -13,177 +13,185 @@ import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { CallCounter } from './call-counter.ts';
-import { minutesKept } from './call-table.ts';
-import { FrameChoice } from './frame-choice.ts';
-import { countedAfterMs, OpenTraces } from './open-traces.ts';
+import { retainedMinutes } from './call-table.ts';
+import { FrameSampler } from './frame-sampler.ts';
+import { countingDelayMs, TraceAssembler } from './trace-assembler.ts';
 
-/** The log, as far as the watcher reads it. */
+/** The part of the log's interface that the watcher needs. */
 export interface WatchedLog {
-  /** The last entry that this node has applied. Throws while the node has no log. */
-  readonly now: LogIndex;
-  /** The time that the next entry would get. Throws as `now` does. */
-  readonly nowMs: number;
-  /** A place before all entries from this time on. */
-  readonly placeBefore: (timeMs: number) => Promise<LogIndex>;
-  /** The newest deletion of traces. What was counted before it may be of traces that nobody may see any more. */
-  readonly erasedTo: LogIndex;
-  /** Some of the entries after a place; none: there are no others yet. Rejects if they have expired. */
-  readonly entriesAfter: (place: LogIndex) => Promise<readonly Entry[]>;
+  /** Throws while the node has no log. */
+  readonly appliedIndex: LogIndex;
+  /** The time that the next entry would get. Throws while the node has no log. */
+  readonly logTimeMs: number;
+  /** Returns an index before all entries at or after this time. */
+  readonly findIndexBefore: (timeMs: number) => Promise<LogIndex>;
+  /** Counts from before the newest deletion may include deleted traces. */
+  readonly lastDeletionIndex: LogIndex;
+  /**
+   * Returns a batch of the entries after an index, which is empty if there are none yet. Rejects if they have expired.
+   */
+  readonly readAfter: (lastIndex: LogIndex) => Promise<readonly Entry[]>;
 }
 
 export interface WatcherOptions {
   readonly log: WatchedLog;
   readonly clock: Clock;
   readonly codec: Codec;
-  readonly pace: Pick<QueryThrottle, 'run'>;
+  readonly throttle: Pick<QueryThrottle, 'run'>;
   readonly logger: Logger;
 }
 
-/** For so long after the last question, the next one needs no new start. */
-const staysMs = 10 * minuteMs;
+/** The watcher keeps running for this long after the last request. */
+const idleTimeoutMs = 10 * minuteMs;
 const pollIntervalMs = 500;
 const retryMs = 5_000;
-const behindMsMax = 15_000;
-/** If clocks fall by more than this, the watcher begins again. */
-const slackMs = minuteMs;
+const maxLagMs = 15_000;
+/** If the log's time moves back by more than this, the watcher restarts. */
+const clockToleranceMs = minuteMs;
 
-/** What was read so far. */
-export class Watched {
+/** The state that one run of the watcher has accumulated. */
+export class WatchState {
   readonly counter = new CallCounter();
-  /** The time of the last entry; without any, that of the start. */
+  /** The time of the last entry read, or the start time if there is none. */
   timeMs: number;
-  /** The time of the start: a bit more than three hours before it, the reading began. */
-  readonly beganMs: number;
-  readonly erasedTo: LogIndex;
-  /** The last entry that was read. */
-  place: LogIndex;
-  /** What was told in the last three hours. */
+  /** The log's time when this run started. Reading began a little over three hours earlier in the log. */
+  readonly startedAtMs: number;
+  readonly lastDeletionIndex: LogIndex;
+  /** The last entry read. */
+  lastIndex: LogIndex;
+  /** The change events published in the last three hours. */
   notices: readonly Entry[] = [];
-  /** The smallest share of the frames that was looked at, by the minute; only where it is not all. */
+  /** The lowest sampling fraction in each minute that was sampled. */
   readonly #shares = new Map<number, number>();
-  readonly #choice = new FrameChoice();
-  readonly #traces = new OpenTraces();
+  readonly #sampler = new FrameSampler();
+  readonly #assembler = new TraceAssembler();
 
-  constructor(nowMs: number, place: LogIndex, erasedTo = emptyLog.index) {
+  constructor(nowMs: number, lastIndex: LogIndex, lastDeletionIndex = emptyLog.index) {
     this.timeMs = nowMs;
-    this.beganMs = nowMs;
-    this.erasedTo = erasedTo;
-    this.place = place;
+    this.startedAtMs = nowMs;
+    this.lastDeletionIndex = lastDeletionIndex;
+    this.lastIndex = lastIndex;
   }
 
-  /** The share of the spans that was looked at. */
+  /** The lowest sampling fraction in the retained minutes. */
   get share(): number {
     return Math.min(1, ...this.#shares.values());
   }
 
-  /** Calls that began before this minute are counted. */
+  /** Calls that started before this minute have been counted. */
   get endMinute(): number {
-    return Math.floor((this.timeMs - countedAfterMs) / minuteMs);
+    return Math.floor((this.timeMs - countingDelayMs) / minuteMs);
   }
 
-  /** A job that can pause. */
-  *adding(entry: Entry, codec: Codec): Generator<void, void, void> {
+  /** Yields periodically. */
+  *addEntry(entry: Entry, codec: Codec): Generator<void, void, void> {
     const { timeMs } = entry;
     this.timeMs = timeMs;
-    this.place = entry.index;
+    this.lastIndex = entry.index;
     if (entry.kind === 'notice')
-      this.notices = [...this.notices.filter((old) => old.timeMs > timeMs - minutesKept * minuteMs), entry];
+      this.notices = [...this.notices.filter((old) => old.timeMs > timeMs - retainedMinutes * minuteMs), entry];
     if (entry.kind === 'block') {
       const block = new BlockReader(entry.payload, codec);
-      const { share, frames } = this.#choice.next(entry, {
+      const { share, frames } = this.#sampler.sample(entry, {
         spans: block.header.spanCount,
         frames: block.frameCount,
       });
-      this.#noteShare(Math.floor(timeMs / minuteMs), share);
-      yield* visitFrameSpans(block, frames, (span) => this.#traces.add(span, timeMs));
+      this.#recordShare(Math.floor(timeMs / minuteMs), share);
+      yield* visitFrameSpans(block, frames, (span) => this.#assembler.add(span, timeMs));
     }
-    for (const trace of this.#traces.takeOld(timeMs)) {
+    for (const trace of this.#assembler.takeCompleted(timeMs)) {
       this.counter.add(trace, timeMs);
       yield;
     }
   }
 
-  #noteShare(minute: number, share: number): void {
+  #recordShare(minute: number, share: number): void {
     if (share < (this.#shares.get(minute) ?? 1)) this.#shares.set(minute, share);
-    for (const old of this.#shares.keys()) if (old <= minute - minutesKept) this.#shares.delete(old);
+    for (const old of this.#shares.keys()) if (old <= minute - retainedMinutes) this.#shares.delete(old);
   }
 }
 
-export class Watcher {
+export class ChangeWatcher {
   readonly #options: WatcherOptions;
   readonly #pause: Sleeper;
-  #untilMs = -Infinity;
-  #work: Promise<void> | null = null;
+  #idleDeadlineMs = -Infinity;
+  #task: Promise<void> | null = null;
   #isClosed = false;
-  /** null: nobody has asked lately. */
-  watched: Watched | null = null;
-  #hasReadAll = false;
+  /** Null while the watcher is idle. */
+  state: WatchState | null = null;
+  #hasCaughtUp = false;
 
   constructor(options: WatcherOptions) {
     this.#options = options;
     this.#pause = new Sleeper(options.clock);
   }
 
-  /** It has read all that there is of the last three hours. */
+  /** Whether the watcher has read the last three hours of the log. */
   get isUpToDate(): boolean {
-    return this.#hasReadAll && !this.#mustBeginAgain;
+    return this.#hasCaughtUp && !this.#mustRestart;
   }
 
-  /** Traces were deleted since the start. Or the clocks were ahead then: what was told before is missing. */
-  get #mustBeginAgain(): boolean {
+  /**
+   * True if traces have been deleted since the start, or if the clocks were ahead at the start, so that earlier change
+   * events were skipped.
+   */
+  get #mustRestart(): boolean {
     const { log } = this.#options;
-    if (this.watched === null) return false;
-    return this.watched.erasedTo !== log.erasedTo || log.nowMs < this.watched.beganMs - slackMs;
+    if (this.state === null) return false;
+    return (
+      this.state.lastDeletionIndex !== log.lastDeletionIndex ||
+      log.logTimeMs < this.state.startedAtMs - clockToleranceMs
+    );
   }
 
-  /** Somebody wants to know. */
+  /** Starts the watcher if it is idle, and resets the idle timeout. */
   wake(): void {
-    this.#untilMs = this.#options.clock.monotonicMs() + staysMs;
-    if (!this.#isClosed) this.#work ??= this.#watch().finally(() => (this.#work = null));
+    this.#idleDeadlineMs = this.#options.clock.monotonicMs() + idleTimeoutMs;
+    if (!this.#isClosed) this.#task ??= this.#watch().finally(() => (this.#task = null));
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#pause.wake();
-    await this.#work;
+    await this.#task;
   }
 
-  get #isWanted(): boolean {
-    return !this.#isClosed && this.#options.clock.monotonicMs() < this.#untilMs;
+  get #isActive(): boolean {
+    return !this.#isClosed && this.#options.clock.monotonicMs() < this.#idleDeadlineMs;
   }
 
   async #watch(): Promise<void> {
-    while (this.#isWanted)
+    while (this.#isActive)
       try {
         await this.#follow();
       } catch (error) {
-        // The log has no such entries any more, or cannot be read now.
+        // The entries have expired, or the log is temporarily unreadable.
         this.#options.logger.debug({ error: toError(error).message }, 'the search for changes begins again');
-        if (this.#isWanted) await this.#pause.sleep(retryMs);
+        if (this.#isActive) await this.#pause.sleep(retryMs);
       }
-    this.watched = null;
-    this.#hasReadAll = false;
+    this.state = null;
+    this.#hasCaughtUp = false;
   }
 
   async #follow(): Promise<void> {
-    const { codec, log, logger, pace } = this.#options;
-    this.#hasReadAll = false;
-    const { nowMs, erasedTo } = log;
-    const place = await log.placeBefore(nowMs - minutesKept * minuteMs - slackMs);
-    const watched = new Watched(nowMs, place, erasedTo);
-    this.watched = watched;
-    while (this.#isWanted && !this.#mustBeginAgain) {
-      const entries = await log.entriesAfter(watched.place);
+    const { codec, log, logger, throttle } = this.#options;
+    this.#hasCaughtUp = false;
+    const { logTimeMs, lastDeletionIndex } = log;
+    const lastIndex = await log.findIndexBefore(logTimeMs - retainedMinutes * minuteMs - clockToleranceMs);
+    const state = new WatchState(logTimeMs, lastIndex, lastDeletionIndex);
+    this.state = state;
+    while (this.#isActive && !this.#mustRestart) {
+      const entries = await log.readAfter(state.lastIndex);
       for (const entry of entries) {
-        if (!this.#isWanted) return;
-        await pace.run(watched.adding(entry, codec)).catch((error: unknown) => {
-          // The scrub finds and repairs damaged blocks.
+        if (!this.#isActive) return;
+        await throttle.run(state.addEntry(entry, codec)).catch((error: unknown) => {
+          // Skip a corrupt block. The scrub finds and repairs it.
           logger.debug({ entry: entry.index, error: toError(error).message }, 'a block is left out of what changed');
         });
       }
-      // Under load there is always a next entry.
-      this.#hasReadAll = watched.place >= log.now || log.nowMs - watched.timeMs < behindMsMax;
-      if (entries.length === 0 && this.#isWanted) await this.#pause.sleep(pollIntervalMs);
+      // Under load there is always another entry, so a small lag counts as caught up.
+      this.#hasCaughtUp = state.lastIndex >= log.appliedIndex || log.logTimeMs - state.timeMs < maxLagMs;
+      if (entries.length === 0 && this.#isActive) await this.#pause.sleep(pollIntervalMs);
     }
   }
 }

@@ -57,7 +57,7 @@ test('the webhook gets the events that this node tells', async () => {
   const alerts = new ChangeAlerts({
     changes: { read: async () => ({ changes: [failing], looked: null, isReading: false, share: 1 }) },
     notifier: {
-      async *tell(found) {
+      async *publish(found) {
         for (const { service } of isLeader ? found : []) yield { id: '1', json: service };
         // The events before it count.
         throw new QuorateError('unavailable', 'no majority');

@@ -44,7 +44,7 @@ interface BankTrace {
 }
 
 const nsOf = (ms: number): bigint => BigInt(Math.round(ms * 1e3)) * 1_000n;
-const endOf = ({ startMs, tookMs }: WatchedSpan): bigint => nsOf(startMs + tookMs);
+const endOf = ({ startMs, durationMs }: WatchedSpan): bigint => nsOf(startMs + durationMs);
 
 /** In the order in which they begin. */
 const tracesOf = (round: BankRound): BankTrace[] =>
@@ -66,7 +66,7 @@ function meets(trace: BankTrace, condition: SpanCondition): boolean {
     case 'not':
       return !meets(trace, condition.of);
     case 'service':
-      return condition.test.kind === 'equals' && condition.test.text === root.place.service;
+      return condition.test.kind === 'equals' && condition.test.text === root.resource.service;
     case 'operation':
       return condition.test.kind === 'equals' && condition.test.text === root.name;
     case 'span-kind':
@@ -84,8 +84,8 @@ function encoded({ id, spans }: BankTrace): Encoded {
   const spanId = (at: number): Buffer => Buffer.from(`${at}`.padStart(16, 'b'), 'hex');
   return Buffer.concat(
     spans.map((span, at) => {
-      const { place, name, kind, parent, startMs, attributes, to, hasFailed } = span;
-      const own = [...attributes, ...(to === null ? [] : [[to.key, to.value] as const])];
+      const { resource: place, name, kind, parent, startMs, attributes, peer, hasFailed } = span;
+      const own = [...attributes, ...(peer === null ? [] : [[peer.key, peer.value] as const])];
       const resource = [['service.name', place.service] as const, ...place.attributes];
       const message = messageField(2, [
         ...[bytesField(1, id), bytesField(2, spanId(at)), ...(parent < 0 ? [] : [bytesField(4, spanId(parent))])],
@@ -131,7 +131,7 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
       ...{ traceId: '', name: root.name, kind: root.kind, scope: {} },
       startTimeUnixNano: String(startNs),
       endTimeUnixNano: String(startNs + durationNs),
-      resource: { attributes: [{ key: 'service.name', value: { stringValue: root.place.service } }] },
+      resource: { attributes: [{ key: 'service.name', value: { stringValue: root.resource.service } }] },
     })),
   );
   const window = { readRollups: async () => rows, resentSpans: [], hour: null } as unknown as RollupWindow;
@@ -184,7 +184,7 @@ test('the slow requests differ by their tenant, and never by their operation', a
     const since = nsOf(roundStartMs + slow.sinceMinute * minuteMs);
     const traces = tracesOf(round).filter(({ startNs }) => startNs >= since);
     const isHit = ({ spans }: BankTrace): boolean =>
-      spans.some(({ place, name }) => place.service === slow.service && name === slow.operation);
+      spans.some(({ resource, name }) => resource.service === slow.service && name === slow.operation);
     const hits = Map.groupBy(traces.filter(isHit), ({ root }) => root.name);
     const [affected = ''] = [...hits].toSorted(([, a], [, b]) => b.length - a.length)[0] ?? [];
     const alone = await differencesOf(traces, `root operation:${JSON.stringify(affected)}`);

@@ -1,7 +1,7 @@
 /** What else tells the calls of a change apart stands beside it, and what explains less does not. */
 import { expect, test } from 'vitest';
-import { alternativesTo } from '../../../src/service/changes/alternatives.ts';
-import type { CallChange } from '../../../src/service/changes/call-changes.ts';
+import { findAlternatives } from '../../../src/service/changes/alternatives.ts';
+import type { CallChange } from '../../../src/service/changes/change-detection.ts';
 import type { Operation } from '../../../src/service/changes/call-table.ts';
 
 const operationOf = (service: string, callee: string | null): Operation => ({ service, callee }) as Operation;
@@ -10,17 +10,17 @@ const check = operationOf('limits', null);
 /** So many calls, and failures, of one minute. */
 function failing(calls: number, failed: number, key: string | null, operation = check): CallChange {
   const column = (count: number): Float64Array => Float64Array.of(0, count);
-  const attribute = key === null ? null : { id: key, key, value: 'x', isOfPlace: true };
-  const sums = { calls: column(calls), failed: column(failed), slow: column(0), log: column(0) };
-  return { kind: 'failed', operation, attribute, begin: 0, end: 1, sums, tookMs: 16 } as unknown as CallChange;
+  const attribute = key === null ? null : { id: key, key, value: 'x', isResourceAttribute: true };
+  const sums = { calls: column(calls), failed: column(failed), slow: column(0), logDuration: column(0) };
+  return { kind: 'failed', operation, attribute, start: 0, end: 1, sums, durationMs: 16 } as unknown as CallChange;
 }
 
-const namesOf = (first: CallChange, ...others: readonly CallChange[]): readonly (string | undefined)[] =>
-  alternativesTo({ first, others }).map(({ attribute, caller }) => attribute?.key ?? `from ${caller}`);
+const namesOf = (primary: CallChange, ...related: readonly CallChange[]): readonly (string | undefined)[] =>
+  findAlternatives({ primary, related }).map(({ attribute, caller }) => attribute?.key ?? `from ${caller}`);
 
 test('a platform, and the service that only this platform asks, have the same failures', () => {
   const cards = failing(400, 213, null, operationOf('cards', 'limits'));
-  expect(alternativesTo({ first: failing(400, 213, 'app.platform'), others: [cards] })).toEqual([
+  expect(findAlternatives({ primary: failing(400, 213, 'app.platform'), related: [cards] })).toEqual([
     { caller: 'cards', attribute: null, spans: 213, of: 400, tookMs: 16 },
   ]);
 });

@@ -3,7 +3,7 @@
  * which some calls fail, and a storm of retries. A seed always gives the same round.
  */
 import { minuteMs } from '../../../src/common/units.ts';
-import { noParent, type Place, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { bank, entries, type Leaf, type ServiceCall, type Step } from './bank-model.ts';
 
@@ -50,9 +50,9 @@ export class BankRound {
   readonly truth: RoundTruth;
   readonly #options: RoundOptions;
   readonly #random: SeededRandom;
-  readonly #pods: ReadonlyMap<string, readonly Place[]>;
+  readonly #pods: ReadonlyMap<string, readonly WatchedResource[]>;
   readonly #releases: readonly { readonly service: string; readonly sinceMs: number; readonly version: string }[];
-  readonly #released = new Map<Place, Place>();
+  readonly #released = new Map<WatchedResource, WatchedResource>();
   readonly #slowStep: Leaf;
   readonly #slowMs: number;
   readonly #brokenShare: number;
@@ -68,7 +68,7 @@ export class BankRound {
     this.#pods = new Map(
       services.map((service) => {
         const [major, minor] = [this.#between(1, 9), this.#between(0, 40)];
-        const pods = Array.from({ length: 5 }, (_, at): Place => {
+        const pods = Array.from({ length: 5 }, (_, at): WatchedResource => {
           pod += 1;
           const attributes = {
             'service.version': at < 3 ? `${major}.${minor}.2` : `${major}.${minor + 1}.0`,
@@ -168,14 +168,14 @@ export class BankRound {
     startMs: number,
     kind: number,
   ): Outcome {
-    const place = this.#pick(this.#pods.get(service) ?? []);
+    const resource = this.#pick(this.#pods.get(service) ?? []);
     const attributes = new Map([
       ...trace.common,
       ['client.address', `10.${this.#between(0, 9)}.${this.#between(0, 250)}`],
       ['thread.id', String(this.#between(1, 64))],
       ['url.path', String(this.#between(10_000, 99_999))],
     ]);
-    const span = this.#span(trace.spans, { place, name: operation, kind, startMs, parent, attributes });
+    const span = this.#span(trace.spans, { resource, name: operation, kind, startMs, parent, attributes });
     const at = trace.spans.length - 1;
     let nowMs = startMs + this.#around(0.6);
     let hasFailed = false;
@@ -183,7 +183,7 @@ export class BankRound {
       const ends = singleSteps(step).map((one) =>
         this.#run(
           trace,
-          { at, place, service, operation },
+          { at, place: resource, service, operation },
           one,
           nowMs + ('all' in step ? this.#random.fraction() * 0.3 : 0),
         ),
@@ -198,7 +198,7 @@ export class BankRound {
     const isBroken =
       this.#isSince(startMs, broken.sinceMinute) &&
       service === broken.service &&
-      place.attributes.get('service.version') === broken.version;
+      resource.attributes.get('service.version') === broken.version;
     hasFailed ||= isBroken && this.#random.fraction() < this.#brokenShare;
     hasFailed ||= this.#random.fraction() < 0.0015;
     this.#end(span, nowMs, hasFailed);
@@ -207,15 +207,15 @@ export class BankRound {
 
   #run(
     trace: { readonly spans: MutableSpan[]; readonly common: ReadonlyMap<string, string> },
-    caller: Caller & { readonly at: number; readonly place: Place },
+    caller: Caller & { readonly at: number; readonly place: WatchedResource },
     step: Leaf | ServiceCall,
     startMs: number,
   ): Outcome {
-    const { at: parent, place, service } = caller;
+    const { at: parent, place: resource, service } = caller;
     const span = (name: string, to: string, kind: number, atMs: number): MutableSpan =>
       this.#span(trace.spans, {
-        ...{ place, name, kind, startMs: atMs, parent },
-        to: { key: 'server.address', value: to.replace('{service}', service) },
+        ...{ resource, name, kind, startMs: atMs, parent },
+        peer: { key: 'server.address', value: to.replace('{service}', service) },
       });
     if ('to' in step) {
       const { slow } = this.truth;
@@ -268,7 +268,7 @@ export class BankRound {
       if (isRefused) {
         const tookMs = this.#around(60);
         const refused = this.#span(trace.spans, {
-          ...{ place: this.#pick(this.#pods.get(step.service) ?? []), name: step.operation, kind: kinds.server },
+          ...{ resource: this.#pick(this.#pods.get(step.service) ?? []), name: step.operation, kind: kinds.server },
           ...{ startMs: nowMs + 0.4, parent: at, attributes: trace.common },
         });
         this.#end(refused, nowMs + tookMs, true);
@@ -287,10 +287,10 @@ export class BankRound {
 
   #span(
     spans: MutableSpan[],
-    given: Pick<WatchedSpan, 'place' | 'name' | 'kind' | 'startMs' | 'parent'> & Partial<WatchedSpan>,
+    given: Pick<WatchedSpan, 'resource' | 'name' | 'kind' | 'startMs' | 'parent'> & Partial<WatchedSpan>,
   ): MutableSpan {
-    const span = { to: null, attributes: new Map<string, string>(), tookMs: 0, hasFailed: false, ...given };
-    span.place = this.#placeAt(given.place, given.startMs);
+    const span = { peer: null, attributes: new Map<string, string>(), durationMs: 0, hasFailed: false, ...given };
+    span.resource = this.#placeAt(given.resource, given.startMs);
     spans.push(span);
     return span;
   }
@@ -298,8 +298,8 @@ export class BankRound {
   #end(span: MutableSpan, endMs: number, hasFailed: boolean): void {
     const { isRough = false, weather = 0 } = this.#options;
     const isStuck = isRough && span.kind === kinds.client && this.#random.fraction() < 0.0007;
-    const factor = weather === 0 ? 1 : this.#weatherOf(span.place.service, span.startMs, weather);
-    span.tookMs = (endMs - span.startMs + (isStuck ? 5_000 : 0)) * factor;
+    const factor = weather === 0 ? 1 : this.#weatherOf(span.resource.service, span.startMs, weather);
+    span.durationMs = (endMs - span.startMs + (isStuck ? 5_000 : 0)) * factor;
     span.hasFailed = hasFailed;
   }
 
@@ -317,7 +317,7 @@ export class BankRound {
   }
 
   /** A release that does nothing wrong reaches the pods of one region. */
-  #placeAt(place: Place, atMs: number): Place {
+  #placeAt(place: WatchedResource, atMs: number): WatchedResource {
     const release = this.#releases.find(({ service, sinceMs }) => service === place.service && atMs > sinceMs);
     if (release === undefined || place.attributes.get('cloud.region') !== regions[0]) return place;
     const known = this.#released.get(place);

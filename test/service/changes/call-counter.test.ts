@@ -4,8 +4,8 @@ import { CallCounter } from '../../../src/service/changes/call-counter.ts';
 import { noParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 
 const spanOf = (service: string, kind: number, parent: number): WatchedSpan => ({
-  ...{ place: { service, attributes: new Map() }, name: 'GET', kind, parent },
-  ...{ to: null, startMs: 1_000, tookMs: 1, hasFailed: false, attributes: new Map() },
+  ...{ resource: { service, attributes: new Map() }, name: 'GET', kind, parent },
+  ...{ peer: null, startMs: 1_000, durationMs: 1, hasFailed: false, attributes: new Map() },
 });
 /** The first service calls the second one. */
 const callOf = (caller: string, callee: string): WatchedSpan[] => [

@@ -1,36 +1,41 @@
 /** The table of calls has a fixed size: the rows with the most calls stay, and their numbers are exact. */
 import { expect, test } from 'vitest';
-import { CallTable, minutesKept, type OperationLabels } from '../../../src/service/changes/call-table.ts';
-import { FrameChoice } from '../../../src/service/changes/frame-choice.ts';
+import { CallTable, retainedMinutes, type OperationLabels } from '../../../src/service/changes/call-table.ts';
+import { FrameSampler } from '../../../src/service/changes/frame-sampler.ts';
 import type { CallAttribute } from '../../../src/service/changes/watched-span.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
 const begin = 29_000_000;
 const labels = (service: string, name: string): OperationLabels => ({
-  ...{ service, name, kind: 3, to: null, isRequest: false },
+  ...{ service, name, kind: 3, peer: null, isRequest: false },
 });
-const tenant = (value: string): CallAttribute => ({ id: `tenant=${value}`, key: 'tenant', value, isOfPlace: false });
+const tenant = (value: string): CallAttribute => ({
+  id: `tenant=${value}`,
+  key: 'tenant',
+  value,
+  isResourceAttribute: false,
+});
 const call = (minute: number) => ({ minute, hasFailed: minute % 2 === 0, isSlow: false, tookMs: 4 });
 
 test('names that are made of ids push out one another, and not the calls that matter', () => {
   const table = new CallTable();
   table.reach(begin + 20);
-  const busy = table.operation(labels('shop', 'pay'));
+  const busy = table.getOperation(labels('shop', 'pay'));
   for (let id = 0; id < 20_000; id += 1) {
     const minute = begin + (id % 20);
     table.add(busy, [tenant('birch')], call(minute));
-    const rare = table.operation(labels('shop', `order ${id}`));
+    const rare = table.getOperation(labels('shop', `order ${id}`));
     table.add(rare, [tenant(`t${id}`)], call(minute));
   }
   expect(table.operations.get(busy.id)).toBe(busy);
   const [all, birch] = ['', 'tenant=birch'].map((id) => {
-    const { calls, failed, slow, log } = table.sums(
+    const { calls, failed, slow, logDuration } = table.computePrefixSums(
       busy.rows.get(id) ?? { slot: -1, attribute: null },
       begin,
       begin + 20,
     );
-    return [calls[20], failed[20], slow[20], log[20], calls[1]];
+    return [calls[20], failed[20], slow[20], logDuration[20], calls[1]];
   });
   expect(all).toEqual([20_000, 10_000, 0, 40_000, 1_000]);
   // The first calls of an operation are not told apart.
@@ -42,24 +47,24 @@ test('names that are made of ids push out one another, and not the calls that ma
 test('a minute that is too old is forgotten', () => {
   const table = new CallTable();
   table.reach(begin);
-  const operation = table.operation(labels('shop', 'pay'));
+  const operation = table.getOperation(labels('shop', 'pay'));
   table.add(operation, [], call(begin));
-  table.reach(begin + minutesKept - 1);
+  table.reach(begin + retainedMinutes - 1);
   expect([
-    table.counts(begin),
-    table.firstMinute(Visibility.all),
-    table.firstMinute(Visibility.forServices(new Set())),
-  ]).toEqual([...[true, begin, begin + minutesKept]]);
-  table.reach(begin + minutesKept);
-  expect([table.counts(begin), table.firstMinute(Visibility.all)]).toEqual([false, begin + minutesKept + 1]);
+    table.covers(begin),
+    table.findFirstMinute(Visibility.all),
+    table.findFirstMinute(Visibility.forServices(new Set())),
+  ]).toEqual([...[true, begin, begin + retainedMinutes]]);
+  table.reach(begin + retainedMinutes);
+  expect([table.covers(begin), table.findFirstMinute(Visibility.all)]).toEqual([false, begin + retainedMinutes + 1]);
 });
 
 test('of too many spans, the same share is looked at on every node', () => {
-  const choices = [new FrameChoice(), new FrameChoice()];
+  const choices = [new FrameSampler(), new FrameSampler()];
   const chosen = Array.from({ length: 1_200 }, (_, at) => {
     const entry = { index: asIndex(at + 1), timeMs: (begin + Math.floor(at / 400)) * 60_000 };
     // 4,000 spans a second.
-    const [one, other] = choices.map((choice) => choice.next(entry, { spans: 600, frames: 4 }));
+    const [one, other] = choices.map((choice) => choice.sample(entry, { spans: 600, frames: 4 }));
     expect(other).toEqual(one);
     return one;
   });

@@ -1,6 +1,6 @@
 /** What changed, from exports to lines: equal on all nodes, with numbers that the list has, too. */
 import { beforeAll, expect, test } from 'vitest';
-import { noParent, type Place, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import type { ChangesResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
@@ -18,7 +18,7 @@ const nowMs = 1_767_225_600_000;
 const fromMs = nowMs - minutes * minuteMs;
 const tenants = ['birch', 'elm', 'kestrel', 'oak'];
 
-const placeOf = (service: string, version: string): Place => ({
+const placeOf = (service: string, version: string): WatchedResource => ({
   service,
   attributes: new Map([['service.version', version]]),
 });
@@ -32,21 +32,21 @@ const traces = Array.from({ length: minutes * callsPerMinute }, (_, at): Watched
   const hasChanged = at >= changedAt * callsPerMinute;
   const tenant = tenants[at % 4] ?? '';
   const shop = shops[at % 2] ?? desk;
-  const common = { to: null, startMs, hasFailed: false, attributes: new Map([['tenant.id', tenant]]) };
+  const common = { peer: null, startMs, hasFailed: false, attributes: new Map([['tenant.id', tenant]]) };
   const waitMs = hasChanged && tenant === 'kestrel' ? 250 : 20 + (at % 7);
-  const call = { ...common, place: desk, name: 'GET', kind: 3, parent: 0, attributes: new Map<string, string>() };
+  const call = { ...common, resource: desk, name: 'GET', kind: 3, parent: 0, attributes: new Map<string, string>() };
   return [
     [
       {
-        ...{ ...common, place: shop, name: 'POST /orders', kind: 2, tookMs: 10 + (at % 5), parent: noParent },
+        ...{ ...common, resource: shop, name: 'POST /orders', kind: 2, durationMs: 10 + (at % 5), parent: noParent },
         hasFailed: hasChanged && shop === shops[1] && at % 10 === 1,
       },
     ],
     [
-      { ...common, place: desk, name: 'GET /offers', kind: 2, tookMs: waitMs + 20, parent: noParent },
-      { ...call, to: { key: 'server.address', value: 'scores.example' }, tookMs: waitMs },
-      { ...call, to: { key: 'server.address', value: 'bureau.svc' }, tookMs: 9 },
-      { ...common, place: bureau, name: 'GET /reports', kind: 2, tookMs: 8, parent: 2 },
+      { ...common, resource: desk, name: 'GET /offers', kind: 2, durationMs: waitMs + 20, parent: noParent },
+      { ...call, peer: { key: 'server.address', value: 'scores.example' }, durationMs: waitMs },
+      { ...call, peer: { key: 'server.address', value: 'bureau.svc' }, durationMs: 9 },
+      { ...common, resource: bureau, name: 'GET /reports', kind: 2, durationMs: 8, parent: 2 },
     ],
   ];
 }).flat();

@@ -3,14 +3,14 @@ import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { getStepsEndMs, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import { countChange, type Counters } from '../../../src/service/changes/count-change.ts';
+import { countChange, type ChangeCountDeps } from '../../../src/service/changes/count-change.ts';
 
 const fromMs = 1_798_090_740_000;
 const minutes = 44;
 const time = { fromNs: BigInt(fromMs) * 1_000_000n, toNs: BigInt(fromMs + minutes * minuteMs) * 1_000_000n - 1n };
 
 /** A node with a span in each second. It counts `reachMs` at a time. */
-const busyNode = (reachMs: number, asked: number[]): Counters =>
+const busyNode = (reachMs: number, asked: number[]): ChangeCountDeps =>
   ({
     statistics: {
       histogram: (_consistency: null, steps: TimeSteps) => {
@@ -24,7 +24,7 @@ const busyNode = (reachMs: number, asked: number[]): Counters =>
         return Promise.resolve({ answer: { fromMs: steps.fromMs, counts, counted: 'all', searchedTo } });
       },
     },
-  }) as unknown as Counters;
+  }) as unknown as ChangeCountDeps;
 
 const all = parseQuery('service:accounts service.version=7.36.0').traces;
 const such = parseQuery('service:accounts service.version=7.36.0 error').traces;
@@ -34,11 +34,14 @@ test.each([
   ['in parts', 20.5 * minuteMs, [44, 24, 4, 44, 24, 4]],
 ])('%s', async (_, reachMs, steps) => {
   const asked: number[] = [];
-  const numbers = await countChange({ such, all, time }, busyNode(reachMs, asked));
+  const numbers = await countChange({ affected: such, all, time }, busyNode(reachMs, asked));
   expect(numbers).toEqual({ spans: 60 * minutes, of: 60 * minutes, counted: 'all' });
   expect(asked).toEqual(steps);
 });
 
 test('a node that gets no further says what it has', async () => {
-  expect(await countChange({ such, all, time }, busyNode(minuteMs / 2, []))).toMatchObject({ spans: 30, of: 30 });
+  expect(await countChange({ affected: such, all, time }, busyNode(minuteMs / 2, []))).toMatchObject({
+    spans: 30,
+    of: 30,
+  });
 });

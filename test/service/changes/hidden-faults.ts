@@ -1,5 +1,5 @@
 /** Which lines of what changed tell the faults that a made-up bank hides. */
-import type { ChangeKind } from '../../../src/service/changes/call-changes.ts';
+import type { ChangeKind } from '../../../src/service/changes/change-detection.ts';
 import type { RoundTruth } from './bank-round.ts';
 
 /** Minutes count from the begin of the round. */

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { NodeContext } from '../../../src/replication/log-group.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
-import { Changes } from '../../../src/service/changes/service.ts';
+import { ChangeService } from '../../../src/service/changes/change-service.ts';
 import { Machine } from '../../store/machine.ts';
 
 const never = (): Promise<never> => Promise.reject(new Error('nothing is read'));
@@ -15,11 +15,11 @@ test('after a time without questions, nothing old is said while the log is read 
   const place = asIndex(1);
   let placeBefore = async (): Promise<LogIndex> => place;
   const shown = new FilteredLog({ platform, entries: { read: never, readRange: never }, erased: () => null });
-  const changes = new Changes({
+  const changes = new ChangeService({
     parts: { platform, shown, logger: silentLogger } as unknown as NodeContext,
     events: { appliedIndex: place, logTimeMs: 1e12, findIndexBefore: () => placeBefore() },
-    pace: { run: async () => [] } as never,
-    countersFor: () => {
+    throttle: { run: async () => [] } as never,
+    createReads: () => {
       throw new Error('there is nothing to count');
     },
   });

@@ -1,15 +1,15 @@
 /** Attributes that say whom a request is for are found, and ids that come as their values do not fill the memory. */
 import { expect, test } from 'vitest';
-import { RequestKeys } from '../../../src/service/changes/request-keys.ts';
+import { RequestKeySelector } from '../../../src/service/changes/request-keys.ts';
 import { noParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 
 const request = (attributes: Record<string, string>): WatchedSpan => ({
-  ...{ place: { service: 'shop', attributes: new Map() }, name: 'pay', kind: 2, to: null, parent: noParent },
-  ...{ startMs: 0, tookMs: 1, hasFailed: false, attributes: new Map(Object.entries(attributes)) },
+  ...{ resource: { service: 'shop', attributes: new Map() }, name: 'pay', kind: 2, peer: null, parent: noParent },
+  ...{ startMs: 0, durationMs: 1, hasFailed: false, attributes: new Map(Object.entries(attributes)) },
 });
 
 test('requests with the same tenant share one object, and it is forgotten after many others', () => {
-  const keys = new RequestKeys();
+  const keys = new RequestKeySelector();
   for (let trace = 0; trace < 2_000; trace += 1) {
     const tenant = `t${trace % 7}`;
     keys.add(
@@ -17,9 +17,9 @@ test('requests with the same tenant share one object, and it is forgotten after 
       0,
     );
   }
-  const valueOf = (tenant: string) => keys.valuesOf(request({ tenant, thread: '1', id: '1' }).attributes);
+  const valueOf = (tenant: string) => keys.getAttributes(request({ tenant, thread: '1', id: '1' }).attributes);
   const [first, ...others] = valueOf('t1');
-  expect([first, others]).toEqual([{ id: 'tenant=t1', key: 'tenant', value: 't1', isOfPlace: false }, []]);
+  expect([first, others]).toEqual([{ id: 'tenant=t1', key: 'tenant', value: 't1', isResourceAttribute: false }, []]);
   expect(valueOf('t1')[0]).toBe(first);
   for (let id = 0; id < 2_000; id += 1) expect(valueOf(`id ${id}`)[0]?.value).toBe(`id ${id}`);
   expect(valueOf('t1')[0]).not.toBe(first);

@@ -4,8 +4,8 @@
  */
 import { describe, expect, test } from 'vitest';
 import { CallCounter } from '../../../src/service/changes/call-counter.ts';
-import { type CallChange, findingChanges } from '../../../src/service/changes/call-changes.ts';
-import { oneLineEach } from '../../../src/service/changes/one-line-each.ts';
+import { type CallChange, detectChanges } from '../../../src/service/changes/change-detection.ts';
+import { groupChangesByCause } from '../../../src/service/changes/change-groups.ts';
 import { runToCompletion } from '../../../src/platform/executor.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
@@ -22,15 +22,15 @@ interface Judged {
 function linesOf(round: BankRound): readonly CallChange[] {
   const counter = new CallCounter();
   for (const trace of round.traces()) counter.add(trace, trace[0]?.startMs ?? 0);
-  const begin = roundStartMs / minuteMs;
-  const time = { begin, end: begin + roundMinutes };
-  const changes = runToCompletion(findingChanges({ table: counter.table, visibility: Visibility.all, ...time }));
-  return oneLineEach(changes, counter.callees, Visibility.all).map(({ first }) => first);
+  const start = roundStartMs / minuteMs;
+  const time = { start, end: start + roundMinutes };
+  const changes = runToCompletion(detectChanges({ table: counter.table, visibility: Visibility.all, ...time }));
+  return groupChangesByCause(changes, counter.callees, Visibility.all).map(({ primary }) => primary);
 }
 
-const toldBy = ({ kind, operation, attribute, begin, since }: CallChange): ToldLine => ({
+const toldBy = ({ kind, operation, attribute, start, changePointRange }: CallChange): ToldLine => ({
   ...{ kind, service: operation.service, callee: operation.callee, value: attribute?.value ?? null },
-  ...{ begin, since },
+  ...{ begin: start, since: changePointRange },
 });
 
 function judge(rounds: number, firstSeed: number, options: RoundOptions): Judged {
@@ -46,7 +46,7 @@ function judge(rounds: number, firstSeed: number, options: RoundOptions): Judged
       // One that begins with a fault is another sight of it.
       if (!faults.some(({ minute }) => isNear(toldBy(line), minute)))
         judged.falseLines.push(
-          `${seed} ${line.kind} ${line.operation.service} ${line.operation.name} ${line.attribute?.value} ${line.begin}-${line.end} ${line.clearness}`,
+          `${seed} ${line.kind} ${line.operation.service} ${line.operation.name} ${line.attribute?.value} ${line.start}-${line.end} ${line.score}`,
         );
   }
   return judged;

@@ -1,24 +1,24 @@
 /** Spans of a test as an export. */
 import { createHash } from 'node:crypto';
-import type { Place, WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import type { WatchedResource, WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 
 const attribute = ([key, value]: readonly [string, string]): object => ({ key, value: { stringValue: value } });
 
 /** `shiftMs` is added to all times. */
 export function exportOf(traces: readonly (readonly WatchedSpan[])[], shiftMs: number): object {
-  const places = new Map<Place, object[]>();
+  const places = new Map<WatchedResource, object[]>();
   for (const [number, trace] of traces.entries()) {
     const traceId = idOf(`${trace[0]?.startMs} ${number}`, 32);
     for (const [at, span] of trace.entries()) {
-      const { place, name, kind, parent, startMs, tookMs, hasFailed, attributes, to } = span;
-      const spans = places.get(place) ?? [];
-      places.set(place, spans);
+      const { resource, name, kind, parent, startMs, durationMs, hasFailed, attributes, peer } = span;
+      const spans = places.get(resource) ?? [];
+      places.set(resource, spans);
       spans.push({
         ...{ traceId, spanId: idOf(`${traceId} ${at}`, 16), name, kind },
         ...(parent < 0 ? {} : { parentSpanId: idOf(`${traceId} ${parent}`, 16) }),
         startTimeUnixNano: nanos(startMs + shiftMs),
-        endTimeUnixNano: nanos(startMs + shiftMs + tookMs),
-        attributes: [...attributes, ...(to === null ? [] : [[to.key, to.value] as const])].map(attribute),
+        endTimeUnixNano: nanos(startMs + shiftMs + durationMs),
+        attributes: [...attributes, ...(peer === null ? [] : [[peer.key, peer.value] as const])].map(attribute),
         ...(hasFailed ? { status: { code: 2 } } : {}),
       });
     }

@@ -1,6 +1,6 @@
 /** What the watcher counts of the blocks in the log. */
 import { expect, test } from 'vitest';
-import { Watched } from '../../../src/service/changes/watcher.ts';
+import { WatchState } from '../../../src/service/changes/watcher.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -42,14 +42,14 @@ function blockOf(spans: readonly Sent[]): Uint8Array {
 }
 
 /** `times`: how often the block comes. */
-function watched(spans: readonly Sent[], times = 1): Watched {
-  const found = new Watched(nowMs, emptyLog.index);
+function watched(spans: readonly Sent[], times = 1): WatchState {
+  const found = new WatchState(nowMs, emptyLog.index);
   const payload = blockOf(spans);
   let last = emptyLog;
   // Only the time of the log says that no more spans of a trace are to come.
   for (const afterMs of [...Array<number>(times).fill(0), 60_000]) {
     const entry = entryAfter(last, { payload, timeMs: nowMs + afterMs });
-    runToCompletion(found.adding(entry, realCodec));
+    runToCompletion(found.addEntry(entry, realCodec));
     last = entry;
   }
   return found;

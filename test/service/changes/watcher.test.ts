@@ -1,6 +1,6 @@
 /** When the watcher has read what was told, so that nothing is told again. */
 import { expect, test } from 'vitest';
-import { Watcher } from '../../../src/service/changes/watcher.ts';
+import { ChangeWatcher } from '../../../src/service/changes/watcher.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { Machine } from '../../store/machine.ts';
@@ -10,14 +10,20 @@ const hourMs = 3_600_000;
 test('clocks that were ahead at the start hide what was told: it begins again once they are right', async () => {
   const machine = new Machine(1);
   const { clock, codec } = machine.platform;
-  const log = { now: asIndex(5), nowMs: 100 * hourMs, erasedTo: asIndex(0), entriesAfter: async () => [] };
+  const log = { now: asIndex(5), nowMs: 100 * hourMs, erasedTo: asIndex(0), readAfter: async () => [] };
   const begun: number[] = [];
-  const placeBefore = async (timeMs: number) => {
+  const findIndexBefore = async (timeMs: number) => {
     begun.push(Math.round(timeMs / hourMs));
     return log.now;
   };
-  const pace = { run: async <Result>() => undefined as Result };
-  const watcher = new Watcher({ log: Object.assign(log, { placeBefore }), clock, codec, pace, logger: silentLogger });
+  const throttle = { run: async <Result>() => undefined as Result };
+  const watcher = new ChangeWatcher({
+    log: Object.assign(log, { findIndexBefore }),
+    clock,
+    codec,
+    throttle,
+    logger: silentLogger,
+  });
   watcher.wake();
   const read = () => machine.wait(new Promise<void>((resolve) => clock.after(2_000, resolve)));
   await read();

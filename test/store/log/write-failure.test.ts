@@ -42,7 +42,7 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
   deleteTrimmed: (log) => log.compactor.deleteTrimmed(),
   writePurgeRecord: (log) => log.compactor.writePurgeRecord({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
   // LevelDB may report a failed compaction only at the next write.
-  forgetBefore: async (log) => {
+  releaseBefore: async (log) => {
     await log.compactor.compactRange(second.index, second.index);
     await log.compactor.compactRange(second.index, second.index);
     await log.journal.put(second);

@@ -19,7 +19,7 @@ const slow: DetectedChange = { ...failing, kind: 'slow', service: 'loans' };
 
 async function tell({ changePublisher }: TraceStore, found: readonly DetectedChange[]): Promise<readonly BlockEvent[]> {
   const events: BlockEvent[] = [];
-  for await (const event of changePublisher.tell(found)) events.push(event);
+  for await (const event of changePublisher.publish(found)) events.push(event);
   return events;
 }
 
@@ -112,7 +112,7 @@ deepTest('a node whose clock is a day ahead knows what was told', async () => {
   await cluster.start(node);
   await cluster.caughtUp();
   expect(await look(cluster, [failing])).toEqual([]);
-  expect(await cluster.scheduler.complete(node.opened.changes.told())).toEqual([failing]);
+  expect(await cluster.scheduler.complete(node.opened.changes.listPublished())).toEqual([failing]);
 });
 
 test('nothing is told before all nodes can read it', async () => {

@@ -1,0 +1,382 @@
+/**
+ * Change point detection over the call table. For each row and each candidate range of minutes, a likelihood ratio test
+ * compares the rate of failed or slow calls in the range with the baseline, which is all other calls of the operation.
+ * The score is the signed root of the likelihood ratio statistic, and reads like a z-score. The row of an attribute
+ * value must also differ from its own history, and from the other values in the same range. Outgoing calls are also
+ * tested for a rise in calls per request.
+ *
+ * The thresholds were tuned on simulated traffic of a fictional bank, and test/service/changes/rounds.test.ts guards
+ * them.
+ */
+import { signedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
+import type { Visibility } from '../../query/visibility.ts';
+import {
+  callsBeforeBreakdown,
+  type CallTable,
+  copyPrefixSums,
+  createPrefixSums,
+  type Operation,
+  type PrefixSums,
+} from './call-table.ts';
+import type { CallAttribute } from './watched-span.ts';
+
+export type ChangeKind = 'failed' | 'slow' | 'calls';
+type RateChangeKind = Exclude<ChangeKind, 'calls'>;
+
+/** The minutes [start, end). */
+export interface MinuteRange {
+  readonly start: number;
+  readonly end: number;
+}
+
+export interface CallChange extends MinuteRange {
+  readonly kind: ChangeKind;
+  readonly operation: Operation;
+  /** Null if the change affects all calls of the operation. */
+  readonly attribute: CallAttribute | null;
+  /** The significance of the change, on the scale of a z-score. */
+  readonly score: number;
+  /** The earliest and latest plausible minute of the change point. */
+  readonly changePointRange: readonly [number, number];
+  /** The rate of failed or slow calls, or the number of calls per request: in the baseline, and during the change. */
+  readonly baseline: number;
+  readonly observed: number;
+  /** The geometric mean duration: in the baseline, and during the change. */
+  readonly baselineMs: number;
+  readonly durationMs: number;
+  /** The sums of the changed row, and those of all calls of the operation. */
+  readonly sums: PrefixSums;
+  readonly operationSums: PrefixSums;
+}
+
+const thresholds: Readonly<
+  Record<
+    RateChangeKind,
+    {
+      readonly minScore: number;
+      readonly minScoreVsOtherValues: number;
+      readonly minCount: number;
+      readonly minRateIncrease: number;
+    }
+  >
+> = {
+  failed: { minScore: 5.5, minScoreVsOtherValues: 3, minCount: 5, minRateIncrease: 0.02 },
+  slow: { minScore: 6, minScoreVsOtherValues: 4.5, minCount: 5, minRateIncrease: 0.1 },
+};
+const rateChangeKinds = ['failed', 'slow'] as const;
+/** Minimum score of a row against its own calls outside the range. */
+const minScoreVsHistory = 3;
+/**
+ * An instrumented callee reports its own slowness, so the caller's view adds only the network and needs stronger
+ * evidence.
+ */
+const minScoreWithInstrumentedCallee = 10;
+const minVolumeScore = 6;
+/** Minimum growth factor of the calls per request. */
+const minVolumeFactor = 1.5;
+/**
+ * Call counts are overdispersed relative to a Poisson distribution. This is the assumed extra coefficient of variation.
+ */
+const volumeVariation = 0.15;
+/** Minimum ratio of the mean duration to its baseline. A lower ratio suffices for a sustained change. */
+const minSlowdown = 2;
+const minSustainedSlowdown = 1.5;
+const sustainedMinutes = 15;
+const minSlowdownMs = 5;
+const minCalls = 5;
+const minBaselineCalls = 20;
+const minComparisonCalls = 10;
+const minBaselineMinutes = 5;
+/**
+ * Start minutes within this distance of the best one are plausible change points if their likelihood ratio statistic
+ * (the squared score) is within the margin.
+ */
+const changePointRadiusMinutes = 15;
+const changePointDevianceMargin = 6;
+
+/** Whether the rate `matching / calls` is significantly higher than `otherMatching / otherCalls`. */
+export const isSignificant = (
+  kind: RateChangeKind,
+  matching: number,
+  calls: number,
+  otherMatching: number,
+  otherCalls: number,
+): boolean =>
+  matching >= thresholds[kind].minCount &&
+  signedLikelihoodRoot(matching, calls, otherMatching, otherCalls) > thresholds[kind].minScore;
+
+/** The minutes and services of the table to analyze. */
+export interface DetectionScope extends MinuteRange {
+  readonly table: CallTable;
+  readonly visibility: Visibility;
+}
+
+/**
+ * Returns the most significant change of each row and kind, highest score first. Its minutes are relative to the start
+ * of the scope. Yields after each row.
+ */
+export function* detectChanges({ table, visibility, start, end }: DetectionScope): Generator<void, CallChange[], void> {
+  const ranges = listCandidateRanges(end - start);
+  const changes: CallChange[] = [];
+  // Reuse one buffer, because thousands of rows are tested and few have changed.
+  const scratch = createPrefixSums(end - start);
+  const requests = new Map<string, PrefixSums>();
+  const operations = [...table.operations.values()].filter(({ service }) => visibility.allowsService(service));
+  for (const { service, name, rows } of operations) {
+    const totalRow = rows.get('');
+    if (name === null && totalRow !== undefined) requests.set(service, table.computePrefixSums(totalRow, start, end));
+  }
+  for (const operation of operations) {
+    const row = operation.rows.get('');
+    if (row === undefined) continue;
+    const operationSums = table.computePrefixSums(row, start, end);
+    const detector = new OperationChangeDetector(operation, operationSums, ranges, visibility);
+    for (const { attribute, slot } of operation.rows.values()) {
+      const sums =
+        attribute === null ? operationSums : table.computePrefixSums({ attribute, slot }, start, end, scratch);
+      changes.push(...detector.detectRateChanges(attribute, sums));
+      yield;
+    }
+    const requestSums = requests.get(operation.service);
+    const volumeChange =
+      operation.isRequest || requestSums === undefined ? null : detector.detectVolumeIncrease(requestSums);
+    if (volumeChange !== null) changes.push(volumeChange);
+  }
+  return changes.sort((a, b) => b.score - a.score);
+}
+
+class OperationChangeDetector {
+  readonly #operation: Operation;
+  readonly #operationSums: PrefixSums;
+  readonly #ranges: readonly MinuteRange[];
+  readonly #hasInstrumentedCallee: boolean;
+  readonly #minutes: number;
+  readonly #dispersionScale: number;
+
+  constructor(
+    operation: Operation,
+    operationCounts: PrefixSums,
+    ranges: readonly MinuteRange[],
+    visibility: Visibility,
+  ) {
+    this.#operation = operation;
+    this.#operationSums = operationCounts;
+    this.#ranges = ranges;
+    this.#hasInstrumentedCallee = hasInstrumentedCallee(operation, visibility);
+    this.#minutes = operationCounts.calls.length - 1;
+    this.#dispersionScale = Math.sqrt(estimateOverdispersion(operationCounts));
+  }
+
+  detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): CallChange[] {
+    const calls = sums.calls[this.#minutes] as number;
+    const isOnlyValue =
+      attribute !== null && (this.#operationSums.calls[this.#minutes] as number) - calls <= callsBeforeBreakdown;
+    if (calls < minCalls || isOnlyValue) return [];
+    return rateChangeKinds.flatMap((kind) => {
+      // The service total mixes operations with different latencies.
+      if (kind === 'slow' && this.#operation.name === null) return [];
+      if ((sums[kind][this.#minutes] as number) < thresholds[kind].minCount) return [];
+      let best: { readonly part: MinuteRange; readonly score: number } | null = null;
+      for (const range of this.#ranges) {
+        const score = this.#computeScore(kind, attribute === null, sums, range, best?.score ?? 0);
+        if (score > 0) best = { part: range, score };
+      }
+      return best === null ? [] : [this.#createChange(kind, attribute, sums, best.part, best.score)];
+    });
+  }
+
+  /** Returns 0 if the change is not significant or does not exceed `bestScore`. */
+  #computeScore(
+    kind: RateChangeKind,
+    isTotalRow: boolean,
+    sums: PrefixSums,
+    range: MinuteRange,
+    bestScore: number,
+  ): number {
+    const { start, end } = range;
+    const threshold = thresholds[kind];
+    const [rowCounts, operationCounts, last] = [sums[kind], this.#operationSums[kind], this.#minutes];
+    const calls = sumRange(sums.calls, start, end);
+    const matching = sumRange(rowCounts, start, end);
+    if (calls < minCalls || matching < threshold.minCount) return 0;
+    const baselineCalls = (this.#operationSums.calls[last] as number) - calls;
+    const baselineMatching = (operationCounts[last] as number) - matching;
+    if (
+      baselineCalls < minBaselineCalls ||
+      matching / calls - baselineMatching / baselineCalls < threshold.minRateIncrease
+    )
+      return 0;
+    // Correct for overdispersion only in latency: a fluctuating error rate is itself worth reporting.
+    const dispersionScale = kind === 'failed' ? 1 : this.#dispersionScale;
+    // Overdispersion affects all attribute values alike, so only the total row is scaled here.
+    const score =
+      signedLikelihoodRoot(matching, calls, baselineMatching, baselineCalls) / (isTotalRow ? dispersionScale : 1);
+    if (score <= threshold.minScore || score <= bestScore) return 0;
+    if (kind === 'slow' && !this.#isSubstantiallySlower(sums, range)) return 0;
+    const historicalCalls = (sums.calls[last] as number) - calls;
+    if (
+      historicalCalls >= minComparisonCalls &&
+      signedLikelihoodRoot(matching, calls, (rowCounts[last] as number) - matching, historicalCalls) / dispersionScale <
+        minScoreVsHistory
+    )
+      return 0;
+    if (kind === 'slow' && score < minScoreWithInstrumentedCallee && this.#hasInstrumentedCallee) return 0;
+    const otherValueCalls = sumRange(this.#operationSums.calls, start, end) - calls;
+    const otherValueMatching = sumRange(operationCounts, start, end) - matching;
+    const isLikeOtherValues =
+      !isTotalRow &&
+      otherValueCalls >= minComparisonCalls &&
+      signedLikelihoodRoot(matching, calls, otherValueMatching, otherValueCalls) < threshold.minScoreVsOtherValues;
+    return isLikeOtherValues ? 0 : score;
+  }
+
+  #isSubstantiallySlower(sums: PrefixSums, { start, end }: MinuteRange): boolean {
+    const { baselineMs, durationMs } = this.#computeMeanDurations(sums, { start, end });
+    const factor = end - start >= sustainedMinutes ? minSustainedSlowdown : minSlowdown;
+    return durationMs >= factor * baselineMs && durationMs - baselineMs >= minSlowdownMs;
+  }
+
+  #computeMeanDurations(sums: PrefixSums, { start, end }: MinuteRange): Pick<CallChange, 'baselineMs' | 'durationMs'> {
+    const last = this.#minutes;
+    const logDuration = sumRange(sums.logDuration, start, end);
+    const calls = sumRange(sums.calls, start, end);
+    const baselineCalls = (this.#operationSums.calls[last] as number) - calls;
+    return {
+      baselineMs: 2 ** (((this.#operationSums.logDuration[last] as number) - logDuration) / baselineCalls),
+      durationMs: 2 ** (logDuration / calls),
+    };
+  }
+
+  #createChange(
+    kind: RateChangeKind,
+    attribute: CallAttribute | null,
+    sums: PrefixSums,
+    range: MinuteRange,
+    score: number,
+  ): CallChange {
+    const { start, end } = range;
+    const [rowCounts, operationCounts, last] = [sums[kind], this.#operationSums[kind], this.#minutes];
+    const getBaselineCounts = (from: number): readonly [number, number] => [
+      (operationCounts[last] as number) - sumRange(rowCounts, from, end),
+      (this.#operationSums.calls[last] as number) - sumRange(sums.calls, from, end),
+    ];
+    const changePointRange: [number, number] = [start, start];
+    for (
+      let from = Math.max(1, start - changePointRadiusMinutes);
+      from < Math.min(end, start + changePointRadiusMinutes);
+      from += 1
+    ) {
+      const candidateScore = signedLikelihoodRoot(
+        sumRange(rowCounts, from, end),
+        sumRange(sums.calls, from, end),
+        ...getBaselineCounts(from),
+      );
+      if (candidateScore <= 0 || candidateScore ** 2 <= score ** 2 - changePointDevianceMargin) continue;
+      changePointRange[0] = Math.min(changePointRange[0], from);
+      changePointRange[1] = Math.max(changePointRange[1], from);
+    }
+    const [baselineMatching, baselineCalls] = getBaselineCounts(start);
+    return {
+      kind,
+      operation: this.#operation,
+      attribute,
+      start,
+      end,
+      score,
+      changePointRange,
+      baseline: baselineMatching / baselineCalls,
+      observed: sumRange(rowCounts, start, end) / sumRange(sums.calls, start, end),
+      ...this.#computeMeanDurations(sums, range),
+      sums: copyPrefixSums(sums),
+      operationSums: this.#operationSums,
+    };
+  }
+
+  /** Detects a rise in outgoing calls per request that the service handled. */
+  detectVolumeIncrease({ calls: requests }: PrefixSums): CallChange | null {
+    const { calls } = this.#operationSums;
+    const last = this.#minutes;
+    let best: CallChange | null = null;
+    for (const { start, end } of this.#ranges) {
+      const callCount = sumRange(calls, start, end);
+      const requestCount = sumRange(requests, start, end);
+      const [baselineCalls, baselineRequests] = [
+        (calls[last] as number) - callCount,
+        (requests[last] as number) - requestCount,
+      ];
+      if (callCount < minBaselineCalls || requestCount === 0 || baselineCalls <= 0 || baselineRequests <= 0) continue;
+      const [baseline, observed] = [baselineCalls / baselineRequests, callCount / requestCount];
+      // The ratio must also exceed that of the preceding minutes, or a later drop would look like a rise.
+      const precedingRatio = (calls[start] as number) / (requests[start] as number);
+      if (!(observed > minVolumeFactor * baseline && observed > minVolumeFactor * precedingRatio)) continue;
+      const expected = requestCount * baseline;
+      const extraVariance = (volumeVariation * expected) ** 2 * (1 / (end - start) + 1 / (last - end + start));
+      const score = (callCount - expected) / Math.sqrt(expected + expected ** 2 / baselineCalls + extraVariance);
+      if (score <= minVolumeScore || score <= (best?.score ?? 0)) continue;
+      best = {
+        kind: 'calls',
+        operation: this.#operation,
+        attribute: null,
+        start,
+        end,
+        score,
+        changePointRange: [start, start],
+        baseline,
+        observed,
+        ...this.#computeMeanDurations(this.#operationSums, { start, end }),
+        sums: this.#operationSums,
+        operationSums: this.#operationSums,
+      };
+    }
+    return best;
+  }
+}
+
+/** Whether the calls go to a visible service that sends spans itself. */
+export const hasInstrumentedCallee = ({ callee }: Operation, visibility: Visibility): boolean =>
+  callee !== null && visibility.allowsService(callee);
+
+export const sumRange = (sums: Float64Array, start: number, end: number): number =>
+  (sums[end] as number) - (sums[start] as number);
+
+const rangeLengths = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 160];
+const startResolution = 32;
+
+/** Lists ongoing and finished ranges. Their start minutes are sparser the further back they lie. */
+function listCandidateRanges(minutes: number): MinuteRange[] {
+  const ranges: MinuteRange[] = [];
+  let start = minBaselineMinutes;
+  while (start < minutes) {
+    ranges.push({ start, end: minutes });
+    for (const length of rangeLengths) if (start + length < minutes - 1) ranges.push({ start, end: start + length });
+    start += Math.max(1, Math.floor((minutes - start) / startResolution));
+  }
+  return ranges;
+}
+
+/**
+ * Estimates the overdispersion of slow calls: the ratio of their variance over time to the binomial variance, at least
+ * 1. Caches, noisy neighbors and garbage collection all raise it. The estimate uses the upper quartile of the squared
+ * Pearson residuals rather than their mean, so that a single real change does not inflate it.
+ */
+function estimateOverdispersion({ calls, slow }: PrefixSums): number {
+  const minutes = calls.length - 1;
+  const totalCalls = calls[minutes] as number;
+  const slowRate = (slow[minutes] as number) / totalCalls;
+  if (!(slowRate > 0 && slowRate < 1)) return 1;
+  let step = 2;
+  while (step < minutes / 6 && (totalCalls / minutes) * step * slowRate < minExpectedSlowCalls) step += 1;
+  const squaredResiduals: number[] = [];
+  for (let start = 0; start + step <= minutes; start += step) {
+    const callCount = sumRange(calls, start, start + step);
+    if (callCount > 0)
+      squaredResiduals.push(
+        (sumRange(slow, start, start + step) - callCount * slowRate) ** 2 / (callCount * slowRate * (1 - slowRate)),
+      );
+  }
+  squaredResiduals.sort((a, b) => a - b);
+  return Math.max(1, (squaredResiduals[Math.floor(0.75 * squaredResiduals.length)] ?? 0) / chiSquaredUpperQuartile);
+}
+const minExpectedSlowCalls = 3;
+/** The upper quartile of the chi-squared distribution with one degree of freedom. */
+const chiSquaredUpperQuartile = 1.32;

@@ -1,0 +1,113 @@
+/**
+ * Groups detected changes by root cause, with the most significant change of each group as its primary. Failed and slow
+ * calls are already attributed to their origin, so three cases remain to be merged:
+ *
+ * - the same change, seen in several operations or attribute values of a service
+ * - its effect on upstream services, unless that is specific to an attribute value
+ * - changed calls to an instrumented service, if that service or one downstream of it has changed
+ */
+import type { Visibility } from '../../query/visibility.ts';
+import {
+  sumRange,
+  type CallChange,
+  hasInstrumentedCallee,
+  isSignificant,
+  type MinuteRange,
+} from './change-detection.ts';
+
+export interface ChangeGroup {
+  readonly primary: CallChange;
+  readonly related: readonly CallChange[];
+}
+
+export function groupChangesByCause(
+  changes: readonly CallChange[],
+  callees: ReadonlyMap<string, ReadonlySet<string>>,
+  visibility: Visibility,
+): ChangeGroup[] {
+  const getDownstream = createDownstreamLookup(callees, visibility);
+  const callsInstrumentedService = ({ operation }: CallChange): boolean => hasInstrumentedCallee(operation, visibility);
+  const isSymptomOf = (candidate: CallChange, primary: CallChange): boolean => {
+    if (candidate.start - 1 > primary.end || primary.start > candidate.end + 1 || haveDisjointCalls(candidate, primary))
+      return false;
+    const [service, cause] = [candidate.operation.service, primary.operation.service];
+    const isCovered = (): boolean =>
+      computeOverlapFraction(candidate, primary) > 0.5 || !isSignificantWithout(candidate, primary);
+    if (callsInstrumentedService(candidate)) {
+      const { callee } = candidate.operation;
+      const isDownstream =
+        service === cause || callee === cause || (callee !== null && getDownstream(callee).has(cause));
+      return isDownstream && isCovered();
+    }
+    if (service === cause) return isCovered();
+    return (
+      candidate.attribute === null &&
+      getDownstream(service).has(cause) &&
+      computeOverlapFraction(candidate, primary) > 0.7
+    );
+  };
+  const groups: { readonly first: CallChange; readonly others: CallChange[] }[] = [];
+  for (const candidate of [
+    ...changes.filter((change) => !callsInstrumentedService(change)),
+    ...changes.filter(callsInstrumentedService),
+  ]) {
+    const group = groups.find(({ first }) => isSymptomOf(candidate, first));
+    if (group === undefined) groups.push({ first: candidate, others: [] });
+    else group.others.push(candidate);
+  }
+  return groups;
+}
+
+/** A call has only one value per key. */
+const haveDisjointCalls = ({ attribute: a }: CallChange, { attribute: b }: CallChange): boolean =>
+  a !== null && b !== null && a.key === b.key && a.value !== b.value;
+
+/** Returns the fraction of `range` that `other` overlaps. */
+const computeOverlapFraction = (range: MinuteRange, other: MinuteRange): number =>
+  Math.max(0, Math.min(range.end, other.end) - Math.max(range.start, other.start)) / (range.end - range.start);
+
+/** Whether a change is still significant after excluding the minutes of another one. */
+function isSignificantWithout({ kind, start, end, sums, operationSums }: CallChange, other: MinuteRange): boolean {
+  if (kind === 'calls') return false;
+  const last = operationSums.calls.length - 1;
+  const [from, to] = [Math.max(0, other.start - 1), Math.min(last, other.end + 1)];
+  const sumExcludingOther = (column: Float64Array, range: MinuteRange): number => {
+    const shared = { begin: Math.max(range.start, from), end: Math.min(range.end, to) };
+    const covered = shared.begin < shared.end ? sumRange(column, shared.begin, shared.end) : 0;
+    return sumRange(column, range.start, range.end) - covered;
+  };
+  const [matching, calls] = [
+    sumExcludingOther(sums[kind], { start, end }),
+    sumExcludingOther(sums.calls, { start, end }),
+  ];
+  const fullRange = { start: 0, end: last };
+  return isSignificant(
+    kind,
+    matching,
+    calls,
+    sumExcludingOther(operationSums[kind], fullRange) - matching,
+    sumExcludingOther(operationSums.calls, fullRange) - calls,
+  );
+}
+
+/** Returns a memoized function that lists the services that a service calls, directly or transitively. */
+function createDownstreamLookup(
+  callees: ReadonlyMap<string, ReadonlySet<string>>,
+  visibility: Visibility,
+): (service: string) => ReadonlySet<string> {
+  const cache = new Map<string, ReadonlySet<string>>();
+  return (service) => {
+    const cached = cache.get(service);
+    if (cached !== undefined) return cached;
+    const reachable = new Set<string>();
+    const queue = [service];
+    for (let next = queue.pop(); next !== undefined; next = queue.pop())
+      for (const callee of callees.get(next) ?? [])
+        if (visibility.allowsService(callee) && !reachable.has(callee)) {
+          reachable.add(callee);
+          queue.push(callee);
+        }
+    cache.set(service, reachable);
+    return reachable;
+  };
+}

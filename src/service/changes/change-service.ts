@@ -1,0 +1,284 @@
+/**
+ * Reports what changed in the last three hours, as shown at the top of the web UI's first page. Changes are detected in
+ * the watcher's call table, and their counts come from the queries that they link to. A client that may see only some
+ * services gets the result that it would get if no others existed.
+ */
+import { toError } from '../../common/errors.ts';
+import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
+import { limits } from '../../common/limits.ts';
+import { minuteMs } from '../../common/units.ts';
+import type { Services } from '../../otlp/services.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
+import { waitUntil } from '../../platform/timers.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import type { QueryThrottle } from '../../query/scan/throttle.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
+import { Visibility } from '../../query/visibility.ts';
+import { asIndex } from '../../raft/types.ts';
+import type { NodeContext } from '../../replication/log-group.ts';
+import type { Events } from '../events.ts';
+import type { Searches } from '../searches.ts';
+import { findAlternatives } from './alternatives.ts';
+import { type CallChange, detectChanges } from './change-detection.ts';
+import { retainedMinutes, type Operation } from './call-table.ts';
+import { decodeChange } from './change-event.ts';
+import { countChange, type ChangeCountDeps } from './count-change.ts';
+import { type ChangeGroup, groupChangesByCause } from './change-groups.ts';
+import { type WatchState, type WatchedLog, ChangeWatcher } from './watcher.ts';
+
+export interface ChangeServiceOptions {
+  readonly parts: NodeContext;
+  readonly events: Pick<Events, 'appliedIndex' | 'logTimeMs' | 'findIndexBefore'>;
+  readonly throttle: QueryThrottle;
+  /** Returns the reads for a client with this visibility. */
+  readonly createReads: (visibility: Visibility) => ChangeCountDeps & { readonly searches: Pick<Searches, 'page'> };
+}
+
+/** The latest result for one visibility, which is valid for one minute of the log. */
+interface CachedResult {
+  response: ChangesResponse;
+  refresh: Promise<void> | null;
+}
+
+/** An ongoing change can appear to have ended a minute or two ago. */
+const ongoingToleranceMinutes = 2;
+const maxChanges = 20;
+const maxCachedResults = 16;
+/** How long a request waits for a fresh result. */
+const timeoutMs = 1_500;
+const pollIntervalMs = 20;
+const pendingResponse: ChangesResponse = { changes: [], looked: null, isReading: true, share: 1 };
+
+export const compareOngoingFirst = (a: DetectedChange, b: DetectedChange): number =>
+  Number(a.untilMs !== null) - Number(b.untilMs !== null);
+
+export class ChangeService {
+  readonly #options: ChangeServiceOptions;
+  readonly #log: WatchedLog;
+  readonly #watcher: ChangeWatcher;
+  readonly #cache: () => BoundedCache<string, CachedResult>;
+
+  constructor(options: ChangeServiceOptions) {
+    this.#options = options;
+    const { parts, events, throttle } = options;
+    const { clock, codec } = parts.platform;
+    this.#cache = parts.shown.keeping(() => new BoundedCache<string, CachedResult>(maxCachedResults));
+    this.#log = {
+      get appliedIndex() {
+        return events.appliedIndex;
+      },
+      get logTimeMs() {
+        return events.logTimeMs;
+      },
+      get lastDeletionIndex() {
+        return parts.shown.erasedTo;
+      },
+      findIndexBefore: (timeMs) => events.findIndexBefore(timeMs),
+      readAfter: async (index) => {
+        const { appliedIndex } = events;
+        if (appliedIndex <= index) return [];
+        const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
+        return parts.shown.readRange(asIndex(index + 1), appliedIndex, limits.appendBytesMax, deadlineMs);
+      },
+    };
+    this.#watcher = new ChangeWatcher({ clock, codec, throttle, logger: parts.logger, log: this.#log });
+  }
+
+  /**
+   * Returns the latest result. The first request starts the watcher, and `isReading` is set until the watcher has
+   * caught up.
+   */
+  async read(services: Services): Promise<ChangesResponse> {
+    const visibility = Visibility.forServices(services);
+    const { clock } = this.#options.parts.platform;
+    // The watcher was idle, so the cached changes may have ended long ago.
+    if (this.#watcher.state === null) this.#cache().clear();
+    this.#watcher.wake();
+    const cached = this.#getCachedResult(visibility);
+    const isDone = (): boolean => this.#isCurrent(cached);
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, {
+      deadlineMs,
+      pollIntervalMs,
+    });
+    const { state } = this.#watcher;
+    if (state !== null && this.#watcher.isUpToDate && !isDone())
+      cached.refresh ??= this.#refresh(cached, state, visibility).finally(() => (cached.refresh = null));
+    await waitUntil(clock, () => cached.refresh === null, { deadlineMs, pollIntervalMs });
+    return isDone() ? cached.response : { ...cached.response, isReading: true };
+  }
+
+  /**
+   * Returns the changes published in the last three hours, or null while the watcher is catching up. Rejects like
+   * `LogReader.readRange`.
+   */
+  async listPublished(): Promise<readonly DetectedChange[] | null> {
+    const { state, isUpToDate } = this.#watcher;
+    if (state === null || !isUpToDate) return null;
+    const notices = [...state.notices];
+    const { appliedIndex } = this.#log;
+    // The watcher may be some seconds behind.
+    for (let { lastIndex } = state; lastIndex < appliedIndex;) {
+      const entries = await this.#log.readAfter(lastIndex);
+      notices.push(...entries.filter(({ kind }) => kind === 'notice'));
+      lastIndex = entries.at(-1)?.index ?? appliedIndex;
+    }
+    return notices.map(decodeChange);
+  }
+
+  close(): Promise<void> {
+    return this.#watcher.close();
+  }
+
+  #getCachedResult(visibility: Visibility): CachedResult {
+    return this.#cache().getOrCreate(visibility.cacheKey, () => ({ response: pendingResponse, refresh: null }));
+  }
+
+  /** Whether no further minute has been counted since the result was computed. */
+  #isCurrent({ response: { looked } }: CachedResult): boolean {
+    const { state, isUpToDate } = this.#watcher;
+    return isUpToDate && looked?.toMs === (state?.endMinute ?? 0) * minuteMs;
+  }
+
+  async #refresh(cached: CachedResult, watched: WatchState, visibility: Visibility): Promise<void> {
+    const { parts, throttle } = this.#options;
+    const { table, callees } = watched.counter;
+    const end = watched.endMinute;
+    const start = Math.min(table.findFirstMinute(visibility), end);
+    const analyzedRange = { fromMs: (end - retainedMinutes) * minuteMs, toMs: end * minuteMs };
+    try {
+      const detected = start < end ? await throttle.run(detectChanges({ table, visibility, start, end })) : [];
+      const groups = groupChangesByCause(detected, callees, visibility).slice(0, maxChanges);
+      const changes: DetectedChange[] = [];
+      for (const group of groups) {
+        const change = await this.#describeChange(group, { start, end }, visibility);
+        if (change.spans > 0) changes.push(change);
+      }
+      changes.sort(compareOngoingFirst);
+      cached.response = { changes, looked: analyzedRange, isReading: false, share: watched.share };
+    } catch (error) {
+      parts.logger.warn({ error: toError(error).message }, 'what changed could not be counted: it is tried again');
+    }
+  }
+
+  async #describeChange(
+    group: ChangeGroup,
+    { start: first, end: last }: { readonly start: number; readonly end: number },
+    visibility: Visibility,
+  ): Promise<DetectedChange> {
+    const { primary: change } = group;
+    const { kind, operation, attribute, changePointRange, baseline, durationMs, baselineMs } = change;
+    const toEpochMs = (minute: number): number => (first + minute) * minuteMs;
+    const isOngoing = first + change.end >= last - ongoingToleranceMinutes;
+    const time = { fromNs: msToNs(toEpochMs(change.start)), toNs: msToNs(toEpochMs(change.end)) - 1n };
+    const { affected, all } = buildQueries(change);
+    const reads = this.#options.createReads(visibility);
+    const counts = await countChange({ affected, all, time }, reads);
+    return {
+      kind,
+      service: operation.service,
+      operation: operation.name,
+      to: operation.peer?.value ?? null,
+      attribute: attribute === null ? null : { key: attribute.key, value: attribute.value },
+      sinceMs: [toEpochMs(changePointRange[0]), toEpochMs(changePointRange[1])],
+      untilMs: isOngoing ? null : toEpochMs(change.end),
+      q: formatQuery({ traces: affected, lastMs: null }),
+      time: { from: String(time.fromNs), to: String(time.toNs) },
+      qOf: formatQuery({ traces: all, lastMs: null }),
+      ...counts,
+      usual: baseline,
+      tookMs: durationMs,
+      usualMs: baselineMs,
+      alternatives: findAlternatives(group),
+      affects: await findAffectedRoots(affected, time, reads.searches),
+    };
+  }
+}
+
+const msToNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
+
+const maxRootSampleTraces = 40;
+const workMs = 300;
+const maxAffectedRoots = 3;
+
+/** Finds the external requests that a change affects: the roots of some matching traces, most frequent first. */
+async function findAffectedRoots(
+  affected: TraceCondition,
+  time: TimeRangeNs,
+  searches: Pick<Searches, 'page'>,
+): Promise<NonNullable<DetectedChange['affects']>> {
+  const request = { query: { traces: affected, lastMs: null }, time, limit: maxRootSampleTraces, after: null, workMs };
+  const { traces } = await searches.page(request, null);
+  const roots = traces.flatMap(({ root }) => (root === null ? [] : { service: root.service, operation: root.name }));
+  return [...Map.groupBy(roots, ({ service, operation }) => `${service}\0${operation}`).values()]
+    .toSorted((a, b) => b.length - a.length)
+    .slice(0, maxAffectedRoots)
+    .flatMap(([first]) => first ?? []);
+}
+
+interface ChangeQueries {
+  /** The calls that the change describes: the failed ones, the slow ones, or all of them. */
+  readonly affected: TraceCondition;
+  /** The denominator: all calls of the operation, or the requests that made them. */
+  readonly all: TraceCondition;
+}
+
+const kinds = { server: 2, consumer: 5 } as const;
+const failedSpan: SpanCondition = { kind: 'status', value: 2 };
+/** The same definition of a request as in the list of services. */
+const requestSpan: SpanCondition = {
+  kind: 'or',
+  of: [{ kind: 'span-kind', value: kinds.server }, { kind: 'span-kind', value: kinds.consumer }, { kind: 'root' }],
+};
+
+/** Builds the queries that find the calls of a change. */
+function buildQueries({ kind, operation, attribute }: CallChange): ChangeQueries {
+  const { service } = operation;
+  const inService: SpanCondition = { kind: 'service', test: { kind: 'equals', text: service } };
+  const attributeConditions: SpanCondition[] = attribute === null ? [] : [buildAttributeCondition(attribute)];
+  // An outgoing call inherits the attributes of its request, which is a different span of the trace.
+  const isOnRequest = attribute !== null && !attribute.isResourceAttribute && !operation.isRequest;
+  const calls = [
+    inService,
+    ...(operation.name === null ? [requestSpan] : buildOperationConditions(operation)),
+    ...(isOnRequest ? [] : attributeConditions),
+  ];
+  const query = (...extraConditions: readonly SpanCondition[]): TraceCondition => {
+    const spans: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [...calls, ...extraConditions] } };
+    if (!isOnRequest) return spans;
+    return {
+      kind: 'and',
+      of: [spans, { kind: 'some', spans: { kind: 'and', of: [inService, ...attributeConditions] } }],
+    };
+  };
+  switch (kind) {
+    case 'failed':
+      return { affected: query(failedSpan), all: query() };
+    case 'slow':
+      return {
+        affected: query({ kind: 'duration', compare: '>', ns: toRoundedNs(operation.baseline.slowThresholdMs) }),
+        all: query(),
+      };
+    default:
+      return { affected: query(), all: { kind: 'some', spans: { kind: 'and', of: [inService, requestSpan] } } };
+  }
+}
+
+function buildOperationConditions({ name, kind, peer }: Operation): SpanCondition[] {
+  return [
+    { kind: 'operation', test: { kind: 'equals', text: name ?? '' } },
+    { kind: 'span-kind', value: kind },
+    ...(peer === null ? [] : [buildAttributeCondition(peer)]),
+  ];
+}
+
+const buildAttributeCondition = ({ key, value }: { readonly key: string; readonly value: string }): SpanCondition => ({
+  kind: 'attribute',
+  key,
+  test: { kind: 'equals', text: value, isString: false },
+});
+
+/** Rounds to two significant digits, which keeps the query readable. */
+const toRoundedNs = (ms: number): bigint => BigInt(Number((Math.min(ms, maxThresholdMs) * 1e6).toPrecision(2)));
+const maxThresholdMs = 1e9;

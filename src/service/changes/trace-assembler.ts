@@ -1,0 +1,122 @@
+/**
+ * Assembles traces from spans that arrive in several blocks, because the services of a request, and often its calls,
+ * are exported separately. Timeouts use only the time of log entries, so all nodes assemble the same traces.
+ */
+import { traceIdBytes } from '../../otlp/constants.ts';
+import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.ts';
+import type { StoredSpan } from '../../query/scan/block-spans.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
+import { PackedSpans } from './packed-spans.ts';
+import type { WatchedResource, WatchedSpan } from './watched-span.ts';
+
+/** Exporters typically send every five seconds. */
+const assemblyWaitMs = 15_000;
+/** Beyond this limit, the oldest traces are released early. */
+const maxBufferedSpans = 20_000;
+
+interface PendingTrace {
+  readonly firstSeenMs: number;
+  /** Record addresses in `PackedSpans`. */
+  readonly records: number[];
+  readonly resources: WatchedResource[];
+}
+
+export class TraceAssembler {
+  /** In insertion order, oldest first. */
+  readonly #traces = new Map<string, PendingTrace>();
+  readonly #resources = new ResourceInterner();
+  readonly #packed = new PackedSpans();
+  #spanCount = 0;
+
+  add(span: StoredSpan, nowMs: number): void {
+    const { traceIdOffset } = span.fields;
+    const id = span.bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
+    const record = this.#packed.add(span);
+    const resource = this.#resources.intern(span.scope);
+    let trace = this.#traces.get(id);
+    if (trace === undefined) {
+      trace = { firstSeenMs: nowMs, records: [], resources: [] };
+      this.#traces.set(id, trace);
+    }
+    trace.records.push(record);
+    trace.resources.push(resource);
+    this.#spanCount += 1;
+  }
+
+  /** Removes and yields the traces that are probably complete. Must be called after each block. */
+  *takeCompleted(nowMs: number): Generator<readonly WatchedSpan[], void, void> {
+    this.#resources.endBlock();
+    for (const [id, trace] of this.#traces) {
+      const hasRoom = this.#spanCount <= maxBufferedSpans && !this.#packed.isFull;
+      if (nowMs - trace.firstSeenMs < assemblyWaitMs && hasRoom) return;
+      this.#traces.delete(id);
+      this.#spanCount -= trace.records.length;
+      const spans = this.#read(trace);
+      const [oldest] = this.#traces.values();
+      this.#packed.releaseBefore(oldest?.records[0] ?? this.#packed.endAddress);
+      yield spans;
+    }
+  }
+
+  #read({ records, resources }: PendingTrace): WatchedSpan[] {
+    const indexByKey = new Map<string, number>();
+    const uniqueIndexes: number[] = [];
+    for (const [index, record] of records.entries()) {
+      const key = this.#packed.readSpanKey(record);
+      // Skip a resent span.
+      if (indexByKey.has(key)) continue;
+      indexByKey.set(key, uniqueIndexes.push(index) - 1);
+    }
+    return uniqueIndexes.map((index) =>
+      this.#packed.read(records[index] as number, resources[index] as WatchedResource, indexByKey),
+    );
+  }
+}
+
+/** The calls of a minute have been counted once the log's time is this far past it. */
+export const countingDelayMs = assemblyWaitMs;
+
+const maxInternedResources = 4_096;
+
+/** Interns resources by their bytes, because every block repeats them. */
+class ResourceInterner {
+  #resources = new Map<string, WatchedResource>();
+  /** Caches the scopes of the current block. */
+  readonly #byScope = new Map<Scope, WatchedResource>();
+
+  intern(scope: Scope): WatchedResource {
+    const cached = this.#byScope.get(scope);
+    if (cached !== undefined) return cached;
+    const { buffer, byteOffset, length } = scope.resourceBytes;
+    const resourceBytes = Buffer.from(buffer, byteOffset, length);
+    const key = resourceBytes.toString('latin1');
+    let resource = this.#resources.get(key);
+    if (resource === undefined) {
+      resource = decodeResource(resourceBytes);
+      if (this.#resources.size >= maxInternedResources) this.#resources = new Map();
+      this.#resources.set(key, resource);
+    }
+    this.#byScope.set(scope, resource);
+    return resource;
+  }
+
+  /** Scope objects are not shared between blocks. */
+  endBlock(): void {
+    this.#byScope.clear();
+  }
+}
+
+function decodeResource(resourceBytes: Buffer): WatchedResource {
+  const ranges = getResourceAttributes(resourceBytes);
+  const { length, start, end } = ranges;
+  const attributes = new Map<string, string>();
+  for (let index = 0; index < length; index += 1) {
+    const [from, to] = [start[index] as number, end[index] as number];
+    if (isShortAttribute(resourceBytes, from, to)) addShortAttribute(attributes, resourceBytes, from, to);
+  }
+  // The service name is used even if it is not short.
+  const service = Buffer.from(readServiceName(resourceBytes, ranges)).toString();
+  attributes.delete('service.name');
+  return { service, attributes };
+}
