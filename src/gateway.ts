@@ -59,7 +59,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     { id: 'gateway', tls: config.tls, peerTls: null },
     { clock, logger, meters },
   );
-  const watchedFiles: Pick<WatchedFile, 'begin' | 'look' | 'close'>[] = [...files, ...auth.files];
+  const watchedFiles: Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[] = [...files, ...auth.files];
   const executor = openRealExecutor();
   const json = new JsonCodec({ clock, executor, logger });
   const cells = new Cells(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
@@ -158,7 +158,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   };
   try {
     const { http, grpc } = await listen({ http: httpServer, grpc: grpcServer }, config, options);
-    for (const file of watchedFiles) file.begin();
+    for (const file of watchedFiles) file.startWatching();
     logger.info(
       { http: formatAddress(http), grpc: formatAddress(grpc), members: config.members?.join(',') ?? config.cells },
       'this gateway has started',
@@ -167,7 +167,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       http,
       grpc,
       reloadFiles: async () => {
-        for (const file of watchedFiles) await file.look();
+        for (const file of watchedFiles) await file.reload();
       },
       stop: async () => {
         for (const file of watchedFiles) file.close();

@@ -147,7 +147,7 @@ async function startOnPlatform(
       throw error;
     },
   );
-  for (const file of watchedFiles) file.begin();
+  for (const file of watchedFiles) file.startWatching();
   const { http, grpc } = api;
   const peer = transport.address ?? config.peer;
   logger.info(
@@ -160,7 +160,7 @@ async function startOnPlatform(
     peer,
     failed,
     reloadFiles: async () => {
-      for (const file of watchedFiles) await file.look();
+      for (const file of watchedFiles) await file.reload();
     },
     stop: async () => {
       for (const file of watchedFiles) file.close();

@@ -59,13 +59,16 @@ export class WatchedFile {
   }
 
   /** Polls the file until `close` is called. */
-  begin(): void {
+  startWatching(): void {
     if (this.#isClosed) return;
-    this.#cancelTimer = this.#options.clock.after(pollIntervalMs, () => void this.look().then(() => this.begin()));
+    this.#cancelTimer = this.#options.clock.after(
+      pollIntervalMs,
+      () => void this.reload().then(() => this.startWatching()),
+    );
   }
 
   /** Checks the file now, and reloads it if it has changed. */
-  async look(): Promise<void> {
+  async reload(): Promise<void> {
     const { flag, hasChanged, logger, load } = this.#options;
     try {
       const content = decodeTextFile(await readFile(this.#path));

@@ -10,12 +10,12 @@ export async function logRoute(server: FastifyInstance, { clock, cluster }: ApiO
   const serve = createRouter(server, clock);
 
   serve(routes.downloadLog, async ({ query }, reply) => {
-    const { commit, piece } = await cluster.copyLog(query.after);
+    const { commit, piece: chunks } = await cluster.copyLog(query.after);
     // The spans are already compressed. `identity` disables response compression.
     void reply
       .type('application/octet-stream')
       .headers({ 'content-encoding': 'identity', 'quorate-commit-index': commit, 'quorate-mode': cluster.mode.mode });
-    return sendStream(reply, piece);
+    return sendStream(reply, chunks);
   });
 
   serve(routes.downloadTombstones, async ({ query }, reply) => {

@@ -45,12 +45,12 @@ async function openAuthorizer(
   path: string,
   options: AuthOptions,
 ): Promise<{ readonly authorizer: FileAuthorizer; readonly file: WatchedFile }> {
-  let door: FileAuthorizer | undefined;
+  let authorizer: FileAuthorizer | undefined;
   const load = (content: string): void => {
-    const file = parseAuthFile(content);
-    if (door === undefined) door = new FileAuthorizer(file, options);
-    else door.load(file);
+    const parsed = parseAuthFile(content);
+    if (authorizer === undefined) authorizer = new FileAuthorizer(parsed, options);
+    else authorizer.load(parsed);
   };
   const file = await WatchedFile.open(path, { ...options, flag: 'auth', load });
-  return { authorizer: door as unknown as FileAuthorizer, file };
+  return { authorizer: authorizer as unknown as FileAuthorizer, file };
 }

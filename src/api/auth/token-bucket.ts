@@ -34,7 +34,7 @@ export class TokenBucket {
   }
 
   /** Consumes the declared bytes, or throws `overloaded` with the delay after which they would be available. */
-  consume(announcedBytes: number): void {
+  consume(declaredBytes: number): void {
     if (this.#limit === null) return;
     const { bytesPerSecond, burstBytes } = this.#limit;
     const nowMs = this.#clock.monotonicMs();
@@ -44,7 +44,7 @@ export class TokenBucket {
     );
     this.#lastRefillMs = nowMs;
     // A request larger than the burst size is admitted when the bucket is full. Otherwise it could never be admitted.
-    const missingBytes = Math.min(announcedBytes, burstBytes) - this.#availableBytes;
+    const missingBytes = Math.min(declaredBytes, burstBytes) - this.#availableBytes;
     if (missingBytes > 0) {
       this.rejectedRequests += 1;
       throw new QuorateError(
@@ -53,7 +53,7 @@ export class TokenBucket {
         { client: this.#clientName, retryAfterSeconds: Math.ceil(missingBytes / bytesPerSecond) },
       );
     }
-    this.#availableBytes -= announcedBytes;
+    this.#availableBytes -= declaredBytes;
   }
 
   /** Charges or refunds the difference between the actual and the declared size of a request. */

@@ -4,7 +4,10 @@ import type { DeletionPreview, Deletion, DeletionResult } from '../../common/api
 import type { DeletionCriteria, DeletionCandidates } from '../../service/deletion/traces-to-delete.ts';
 import type { Principal } from '../auth/authorizer.ts';
 
-/** `uncopied`, `gaps` and `unfinished` are cumulative: those of the last part apply to the whole search. */
+/**
+ * One batch of matches. `uncopied`, `gaps` and `unfinished` are cumulative: those of the last batch apply to the whole
+ * search.
+ */
 export type DeletionMatches = DeletionCandidates & Pick<DeletionPreview, 'uncopied' | 'gaps' | 'unfinished'>;
 
 export interface DeletionBackend {

@@ -259,7 +259,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     },
     async ({ query: q, by, first }) => {
       const nowMs = clock.nowMs();
-      const parameters = bindParameters(routes.maxGroupSpans.query, { q, by }, nowMs);
+      const parameters = bindParameters(routes.groupSpans.query, { q, by }, nowMs);
       const { result } = await findGroups(reads, parameters, nowMs, null);
       const { groups, others, without, counted, summarisedFrom } = result;
       const rest = [

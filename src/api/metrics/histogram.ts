@@ -42,16 +42,16 @@ export class LabeledHistogram {
 
   /** `values` are the label values, in the order of `labelNames`. */
   add(durationMs: number, ...values: readonly string[]): void {
-    this.at(values).durations.add(durationMs);
+    this.getSeries(values).durations.add(durationMs);
   }
 
   /** Attaches an exemplar to the bucket of a request that was recorded with the same label values. */
   setExemplar(exemplar: Exemplar, ...values: readonly string[]): void {
-    this.at(values).exemplars.set(findLatencyBucket(1_000 * exemplar.value), exemplar);
+    this.getSeries(values).exemplars.set(findLatencyBucket(1_000 * exemplar.value), exemplar);
   }
 
   /** Returns the series for the label values, and creates it if necessary. */
-  at(values: readonly string[]): Series {
+  getSeries(values: readonly string[]): Series {
     let node = this.#root;
     for (const value of values) {
       let next = node.children.get(value);

@@ -250,7 +250,7 @@ export class ServiceGraph implements LogConsumer {
     if (this.#serverDurations.series.length >= limits.serviceGraphSeriesMax) return;
     this.#serverDurations.add(server.durationMs, ...labels);
     this.#clientDurations.add(client.durationMs, ...labels);
-    const failed = this.#failedCalls.at(labels);
+    const failed = this.#failedCalls.getSeries(labels);
     if (client.hasFailed || server.hasFailed) failed.durations.add(0);
   }
 

@@ -13,7 +13,7 @@ import type { Events } from '../../service/events.ts';
 
 export const getConsumerName = (epoch: string): string => `quorate-${epoch}`;
 
-/** "multiple non-filtered consumers not allowed on workqueue stream", and "filtered consumer not unique on workqueue stream". */
+/** The JetStream error codes for a consumer that overlaps with another one on a work queue stream. */
 const conflictCodes = [10_099, 10_100];
 /** Running nodes pull continuously. A pull request stays pending for a second, even if its node was killed. */
 const pullRequestLifetimeMs = 1_250;

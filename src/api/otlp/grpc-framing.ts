@@ -129,8 +129,8 @@ export function failCall(stream: ServerHttp2Stream, status: RpcStatus, headers: 
 }
 
 /** Keeps printable ASCII except `%`, and encodes the UTF-8 bytes of everything else as %XX. */
-function percentEncode(text: string): string {
-  return text.replaceAll(/[^ -$&-~]+/gu, (part) =>
+function percentEncode(message: string): string {
+  return message.replaceAll(/[^ -$&-~]+/gu, (part) =>
     Buffer.from(part).toString('hex').toUpperCase().replaceAll(/../g, '%$&'),
   );
 }

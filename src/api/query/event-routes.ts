@@ -20,7 +20,7 @@ import {
   trackShutdown,
   wantsEventStream,
 } from './event-stream.ts';
-import { toFoundTrace } from './search-routes.ts';
+import { toTraceOverview } from './search-routes.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import type { RawParameters } from './parameters.ts';
@@ -76,7 +76,7 @@ export async function eventRoutes(
       const { traces, skipped, isTruncated, upTo } = await tail.next(after);
       const hasUpdate = traces.length > 0 || skipped > 0 || isTruncated;
       const json = JSON.stringify({
-        traces: traces.map(toFoundTrace),
+        traces: traces.map(toTraceOverview),
         skipped,
         ...(isTruncated ? { truncated: true } : {}),
       });

@@ -102,12 +102,12 @@ async function* formatLines(
 }
 
 const toRankedTrace = (summary: RankedSummary): RankedTrace => ({
-  ...toFoundTrace(summary),
+  ...toTraceOverview(summary),
   rankNs: String(summary.rankNs),
   ...(summary.isArchived === true ? { archived: true } : {}),
 });
 
-export function toFoundTrace({
+export function toTraceOverview({
   traceId,
   startNs,
   durationNs,

@@ -39,7 +39,7 @@ import type { routes } from '../v1/routes.ts';
 /** Throws `bad-request`. */
 export async function findGroups(
   reads: TraceReads,
-  query: QueryParameters<typeof routes.maxGroupSpans>,
+  query: QueryParameters<typeof routes.groupSpans>,
   nowMs: number,
   consistency: Consistency | null,
 ): Promise<AggregationResult<GroupsResponse>> {
@@ -82,21 +82,21 @@ async function groupSampledTraces(
   consistency: Consistency | null,
 ): Promise<AggregationResult<SpanGroupsResult>> {
   const { steps } = groupRequest;
-  const { found, isAll, ...freshness } = await searches.withSearchView(
-    limits.sampleMs,
-    consistency,
-    async (options) => {
-      const sums = new GroupAggregator(groupRequest);
-      const spans = new TraceSpanFeeder(traces, steps.time, sums);
+  const {
+    found: groupResult,
+    isAll,
+    ...freshness
+  } = await searches.withSearchView(limits.sampleMs, consistency, async (options) => {
+    const sums = new GroupAggregator(groupRequest);
+    const spans = new TraceSpanFeeder(traces, steps.time, sums);
 
-      const sample = await sampleTraces(
-        { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
-        options,
-      );
-      return { found: sums.result(1), isAll: sample.isAll };
-    },
-  );
-  const { hasMore, ...groups } = found;
+    const sample = await sampleTraces(
+      { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
+      options,
+    );
+    return { found: sums.result(1), isAll: sample.isAll };
+  });
+  const { hasMore, ...groups } = groupResult;
   const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
   if (isAll) return { result: { ...groups, counted: 'all', ...rest }, ...freshness };
   // Ignoring the trace-level conditions gives an upper bound.

@@ -89,7 +89,7 @@ export async function statisticsRoutes(
     return statistics.serviceMap(query.consistency, resolveRange(query, nowMs), neighborhood);
   });
 
-  serve(routes.maxGroupSpans, async ({ query, nowMs, principal }, reply) => {
+  serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {
     const reads = store.getScopedReads(principal.services);
     return send(reply, await findGroups(reads, query, nowMs, query.consistency));
   });

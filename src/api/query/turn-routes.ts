@@ -13,7 +13,7 @@ import { sendJsonStream } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
 import { maxReadBytes, type SpanReader, type SpanReaderFactory, type DecodedSpans } from './span-reader.ts';
-import { toFoundTrace } from './search-routes.ts';
+import { toTraceOverview } from './search-routes.ts';
 import { openFoundTraces } from './full-trace-reader.ts';
 import { createRouter, bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -99,7 +99,7 @@ function* serializeTurn(
 ): Generator<string | void, void, void> {
   const { steps, ...turn } = yield* conversation.readSteps(spans);
   // Messages may be missing because the sender omitted them, or because the trace was not read completely.
-  const header = { ...toFoundTrace(summary), ...turn, isPartial: turn.isPartial || isTruncated };
+  const header = { ...toTraceOverview(summary), ...turn, isPartial: turn.isPartial || isTruncated };
   yield `${JSON.stringify(header).slice(0, -1)},"steps":[`;
   let separator = '';
   for (const step of toTurnSteps(spans, steps)) {

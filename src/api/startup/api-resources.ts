@@ -25,7 +25,7 @@ export interface ApiResources extends Pick<ServerOptions, 'audit' | 'meters' | '
   readonly webhook: Webhook | null;
   readonly prices: PriceList | undefined;
   /** Files that are reloaded while the node runs. The caller starts and stops watching them. */
-  readonly watchedFiles: readonly Pick<WatchedFile, 'begin' | 'look' | 'close'>[];
+  readonly watchedFiles: readonly Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[];
 }
 
 export async function openApiResources(config: NodeConfig, clock: Clock, logger: Logger): Promise<ApiResources> {

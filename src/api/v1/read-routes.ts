@@ -164,7 +164,7 @@ export const readRoutes = {
       headers: readHeaders,
     },
   },
-  maxGroupSpans: {
+  groupSpans: {
     ...read,
     path: '/api/v1/groups',
     summary: 'Group matching spans by a field or an attribute',

@@ -15,7 +15,7 @@ import {
   type StreamUpdate,
   wantsEventStream,
 } from '../../api/query/event-stream.ts';
-import { toFoundTrace } from '../../api/query/search-routes.ts';
+import { toTraceOverview } from '../../api/query/search-routes.ts';
 import { createRouter } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
@@ -249,7 +249,7 @@ function checkedTail(
       } finally {
         cells.release();
       }
-      if (checker.rank !== null) found.push(toFoundTrace(checker.summarize(traceId)));
+      if (checker.rank !== null) found.push(toTraceOverview(checker.summarize(traceId)));
     }
     if (found.length === 0 && skipped === 0 && truncated === undefined) return null;
     return JSON.stringify({ traces: found, skipped, ...(truncated === undefined ? {} : { truncated }) });

@@ -61,7 +61,7 @@ beforeAll(async () => {
     logger,
     corsOrigins: [page],
     signInRoutes: async (server: FastifyInstance) => {
-      const evaluateAccess = (kept: User) => ({ kept, roles: [], why: null });
+      const evaluateAccess = (kept: User) => ({ sessionUser: kept, roles: [], denialReason: null });
       const given = { audit, clock, logger, signIn: new SignIn({ clock, logger }), evaluateAccess };
       await browserRoutes(server, given);
       await deviceRoutes(server, given);

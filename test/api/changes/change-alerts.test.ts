@@ -154,7 +154,7 @@ test('a webhook that is gone or never answers holds up nobody, and the file can 
   await eventually('the end of all attempts', async () => gone.log.length === 1);
   expect(gone.log[0]).toContain('it cannot be reached (');
   writeFileSync(broken.file, other.url);
-  await gone.file.look();
+  await gone.file.reload();
   gone.webhook.send('3');
   await eventually('the call', async () => bodies.length === 1);
   expect([bodies, log]).toEqual([['3'], []]);

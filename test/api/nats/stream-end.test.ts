@@ -66,40 +66,40 @@ function reading(messages: readonly Message[], config: object = {}) {
   return { clock, asked, warnings, turns: scheduler, makeAgain, end: async () => reader.findEnd(manager) };
 }
 
-test.each<[string, readonly Message[], { readonly place: number; readonly sequence: number; readonly others: string }]>(
+test.each<
+  [string, readonly Message[], { readonly position: number; readonly sequence: number; readonly others: string }]
+>([
+  ['an empty stream', [], { position: beginning, sequence: 0, others: 'none' }],
+  ['its own event', [{ id: `${own}-20` }], { position: 20, sequence: 1, others: 'none' }],
+  ['a message of a person who tries out the subject', [{}], { position: beginning, sequence: 1, others: 'none' }],
   [
-    ['an empty stream', [], { place: beginning, sequence: 0, others: 'none' }],
-    ['its own event', [{ id: `${own}-20` }], { place: 20, sequence: 1, others: 'none' }],
-    ['a message of a person who tries out the subject', [{}], { place: beginning, sequence: 1, others: 'none' }],
-    [
-      'such messages after an event',
-      [{ id: `${own}-20` }, {}, { id: 'x' }],
-      { place: 20, sequence: 3, others: 'none' },
-    ],
-    [
-      'events of others on other subjects',
-      [{ id: `${other}-9`, subject: 'x' }],
-      { place: beginning, sequence: 0, others: 'none' },
-    ],
+    'such messages after an event',
+    [{ id: `${own}-20` }, {}, { id: 'x' }],
+    { position: 20, sequence: 3, others: 'none' },
   ],
-)('goes on at once after %s', async (_, messages, expected) => {
+  [
+    'events of others on other subjects',
+    [{ id: `${other}-9`, subject: 'x' }],
+    { position: beginning, sequence: 0, others: 'none' },
+  ],
+])('goes on at once after %s', async (_, messages, expected) => {
   expect(await reading(messages).end()).toMatchObject(expected);
 });
 
-test.each<[string, readonly Message[], { readonly place: number; readonly others: string }]>([
-  ['a cluster that it never met', [{ id: `${other}-9` }], { place: beginning, others: `${other}-9` }],
+test.each<[string, readonly Message[], { readonly position: number; readonly others: string }]>([
+  ['a cluster that it never met', [{ id: `${other}-9` }], { position: beginning, others: `${other}-9` }],
   [
     'a cluster that knows where this one was',
     [{ id: `${other}-9`, others: `${own}-20,${before}-3` }],
-    { place: 20, others: `${other}-9,${before}-3` },
+    { position: 20, others: `${other}-9,${before}-3` },
   ],
   [
     'a cluster of version 0.3.0, which does not say where this one was',
     [{ id: `${own}-20` }, { id: `${other}-8` }, { id: `${other}-9` }],
-    { place: 20, others: `${other}-9` },
+    { position: 20, others: `${other}-9` },
   ],
-  ['the one that it continues, which was behind', [{ id: `${before}-40` }], { place: 40, others: `${before}-40` }],
-  ['the one that it continues, which had more', [{ id: `${before}-90` }], { place: 50, others: `${before}-90` }],
+  ['the one that it continues, which was behind', [{ id: `${before}-40` }], { position: 40, others: `${before}-40` }],
+  ['the one that it continues, which had more', [{ id: `${before}-90` }], { position: 50, others: `${before}-90` }],
 ])('waits for its turn after %s', async (_, messages, expected) => {
   const { clock, end } = reading(messages);
   expect(await end()).toBeNull();

@@ -133,8 +133,13 @@ test('a new leader makes a span of the time without one, and of nobody else', ()
   traceLeaders({ id: n1, clock, cluster, traces: { add: (span) => void spans.push(span) } });
   for (; nowMs < 40_000; nowMs += 1_000) for (const fire of due.splice(0)) fire();
   expect(spans).toMatchObject([
-    { name: 'election', endMs: 20_000, tookMs: 400, attributes: { 'quorate.leader.before': 'n2', 'quorate.term': 4 } },
-    { name: 'hand-over', endMs: 30_000, tookMs: 30, attributes: { 'quorate.why': 'stopping' } },
+    {
+      name: 'election',
+      endMs: 20_000,
+      durationMs: 400,
+      attributes: { 'quorate.leader.before': 'n2', 'quorate.term': 4 },
+    },
+    { name: 'hand-over', endMs: 30_000, durationMs: 30, attributes: { 'quorate.why': 'stopping' } },
   ]);
 });
 

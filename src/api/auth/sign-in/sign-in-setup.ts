@@ -30,7 +30,7 @@ export async function openSignIn(
   };
   const file = await WatchedFile.open(path, { ...options, flag: 'oidc', load, hasChanged: () => signIn.hasChanged() });
   return Object.assign(callbacks, {
-    people: signIn,
+    userResolver: signIn,
     file,
     createRoutes: (authorizer: FileAuthorizer): SignInPlugin => {
       const plugin: SignInPlugin = async (server, { audit }) => {
@@ -39,7 +39,7 @@ export async function openSignIn(
         await deviceRoutes(server, routeOptions);
         serveResourceMetadata(server, signIn);
       };
-      // Fastify then passes the root instance instead of an encapsulated one.
+      // Disables plugin encapsulation, so that Fastify passes the root instance.
       return Object.assign(plugin, { [Symbol.for('skip-override')]: true });
     },
   });

@@ -38,7 +38,7 @@ async function enter(token: string, role: Role): Promise<string> {
 /** Changes a file, and lets the node look at all of them. */
 async function change(path: string, text: string): Promise<void> {
   writeFileSync(path, text);
-  for (const one of auth.files) await one.look();
+  for (const one of auth.files) await one.reload();
 }
 const edited = (path: string, edit: (file: { people: object[] }) => object): string =>
   JSON.stringify(edit(JSON.parse(readFileSync(path, 'utf8')) as { people: object[] }));
