@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { storedState } from '../src/cli/offline/stored-state.ts';
+import { readStoredHardState } from '../src/cli/offline/stored-state.ts';
 import { openRealPlatform } from '../src/platform/real/platform.ts';
 import { getVoterSets, listReplicas } from '../src/raft/configuration.ts';
 import { getQuorumSize } from '../src/raft/quorum.ts';
@@ -65,7 +65,7 @@ async function readData(id: string, dataDir: string): Promise<LocalData> {
   // The log is opened first, because its lock tells whether a node is running.
   const log = await disk.openKeyValue('log');
   try {
-    const state = await storedState(disk);
+    const state = await readStoredHardState(disk);
     const record = await log.get(baseKey);
     const base = record === undefined ? null : decodeBaseRecord(record);
     const founding = base && { index: base.configurationIndex, configuration: base.configuration };

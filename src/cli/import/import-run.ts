@@ -1,6 +1,6 @@
 /**
- * One run of `quorate import`: reads sources, sends what they hold, notes how far it came, and says what was left out. One
- * damaged line, span or file costs only itself, and is named.
+ * One run of `quorate import`: reads the sources, sends their spans, checkpoints its progress, and reports what was
+ * skipped. A corrupt line, span or file is reported, and does not affect the rest.
  */
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
@@ -9,213 +9,220 @@ import { hourMs, MiB } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { sanitize } from '../output/terminal-text.ts';
-import type { Period } from './known-stores.ts';
-import { Note } from './notes.ts';
-import { type Piece, readPieces } from './read-pieces.ts';
-import { periodsLeft, type RunningStore } from './running-store.ts';
+import type { Period } from './store-adapters.ts';
+import { CheckpointFile } from './checkpoint-file.ts';
+import { type InputRecord, readRecords } from './read-records.ts';
+import { getRemainingPeriods, type StoreReader } from './store-reader.ts';
 import { SpanSender } from './send-spans.ts';
-import { count, PieceError, translate, type Translated } from './to-otlp.ts';
-import { SourceError, unpacked } from './unpack.ts';
+import { incrementCount, RecordError, translateRecords, type Translation } from './to-otlp.ts';
+import { SourceError, decodeInput } from './decode-input.ts';
 
-/** How long the cluster, or a program, may be away. */
-export const awayMsMax = 600_000;
-/** Pieces that are translated together. */
-const togetherBytes = MiB;
+/** How long the import keeps retrying while the cluster or the source is unavailable. */
+export const maxOutageMs = 600_000;
+/** The maximum size of a batch of records that are translated together. */
+const batchBytes = MiB;
 const chunkBytes = MiB;
-/** Faults of one source that are shown. */
-const faultsShown = 5;
+/** The maximum number of problems that are printed for one source. */
+const maxReportedProblems = 5;
 
-export interface File {
-  /** `-` is the standard input. */
+export interface InputFile {
+  /** `-` stands for stdin. */
   readonly path: string;
   readonly bytes: number;
   readonly changedAtMs: number;
-  /** Not a pipe. */
+  /** False for a pipe. */
   readonly isFile: boolean;
 }
 
-/** How much of a file is acknowledged. */
-interface Place {
+/** How much of a file has been acknowledged. The fields are the keys of the checkpoint file. */
+interface FilePosition {
+  /** The number of acknowledged records. */
   readonly pieces: number;
-  /** Of all these pieces, one behind the other. Another file has another one. */
+  /** The CRC-32 of these records concatenated, which detects that the file was replaced. */
   readonly checksum: number;
-  /** Those of the file, once it was read to its end. */
+  /** The file's size and modification time, set once it has been read to its end. */
   readonly bytes?: number;
   readonly changedAtMs?: number;
 }
-const start: Place = { pieces: 0, checksum: 0 };
+const startPosition: FilePosition = { pieces: 0, checksum: 0 };
 
-/** A checkpoint. `hasLosses` lets a resumed import fail for what an interrupted one skipped. */
+/** `hasLosses` makes a resumed import fail if the interrupted one skipped data. */
 type Checkpoint<Position> = Position & { readonly hasLosses?: boolean };
 
-const counted = (number: number | string, what: string): string =>
-  `${number} ${what}${String(number) === '1' ? '' : 's'}`;
+const formatCount = (number: number | string, noun: string): string =>
+  `${number} ${noun}${String(number) === '1' ? '' : 's'}`;
 
 export class ImportRun {
   readonly #url: string;
   readonly #clusterId: string | null;
   readonly #bar = new ProgressBar();
   readonly #sender: SpanSender;
-  readonly #others = new Map<string, number>();
+  readonly #otherSignals = new Map<string, number>();
   readonly #warnings = new Map<string, number>();
-  readonly #notes: { write(): void; remove(): void }[] = [];
-  #faults = 0;
-  /** Pieces that could not be translated. */
+  readonly #checkpointFiles: { write(): void; remove(): void }[] = [];
+  #problems = 0;
+  /** The number of records that could not be translated. */
   #unreadable = 0;
-  #source: RunningStore | null = null;
+  #source: StoreReader | null = null;
   #hadLosses = false;
-  #goesOn = false;
-  /** When a wait for the cluster was told last. */
-  #toldAtMs = -Infinity;
+  #isResumed = false;
+  /** When a wait for the cluster was last reported. */
+  #waitReportedAtMs = -Infinity;
 
   constructor(url: string, clusterId: string | null) {
     this.#url = url;
     this.#clusterId = clusterId;
-    this.#sender = new SpanSender({ url, awayMsMax, onWait: (why) => this.#tellWait(why) });
+    this.#sender = new SpanSender({ url, maxOutageMs, onWait: (reason) => this.#reportWait(reason) });
   }
 
-  async files(files: readonly File[]): Promise<void> {
-    const total = files.reduce((sum, { bytes }) => sum + bytes, 0);
+  async importFiles(importFiles: readonly InputFile[]): Promise<void> {
+    const total = importFiles.reduce((sum, { bytes }) => sum + bytes, 0);
     let done = 0;
-    for (const file of files) {
-      await this.#file(file, (bytes) => this.#show(file.path, done + bytes, total));
+    for (const file of importFiles) {
+      await this.#importFile(file, (bytes) => this.#showProgress(file.path, done + bytes, total));
       done += file.bytes;
     }
     await this.#sender.flush();
   }
 
-  async #file(file: File, progress: (bytes: number) => void): Promise<void> {
+  async #importFile(file: InputFile, progress: (bytes: number) => void): Promise<void> {
     const { path, bytes, changedAtMs, isFile } = file;
     const name = path === '-' ? 'The standard input' : path;
-    const note = this.#note<Checkpoint<Place>>(path === '-' ? path : resolve(path));
-    const before: Checkpoint<Place> = note.read() ?? start;
-    if (isFile && before.bytes === bytes && before.changedAtMs === changedAtMs) {
-      this.#resume(before);
+    const checkpointFile = this.#openCheckpointFile<Checkpoint<FilePosition>>(path === '-' ? path : resolve(path));
+    const saved: Checkpoint<FilePosition> = checkpointFile.read() ?? startPosition;
+    if (isFile && saved.bytes === bytes && saved.changedAtMs === changedAtMs) {
+      this.#resume(saved);
       return;
     }
-    let place = start;
-    const fault = this.#faultsOf(name);
-    const read = async function* (this: void): AsyncGenerator<Piece, void, undefined> {
-      let taken = 0;
+    let position = startPosition;
+    const reportProblem = this.#createProblemReporter(name);
+    const read = async function* (this: void): AsyncGenerator<InputRecord, void, undefined> {
+      let bytesRead = 0;
       const stream = path === '-' ? process.stdin : createReadStream(path, { highWaterMark: chunkBytes });
       const chunks = async function* (): AsyncGenerator<Buffer, void, undefined> {
         for await (const chunk of stream as AsyncIterable<Buffer>) {
           yield chunk;
-          progress((taken += chunk.length));
+          progress((bytesRead += chunk.length));
         }
       };
-      yield* readPieces(unpacked(chunks()));
+      yield* readRecords(decodeInput(chunks()));
     };
-    const pending = new Together(async (pieces, then) => this.#send(pieces, fault, then));
+    const batcher = new RecordBatcher(async (records, onAcknowledged) =>
+      this.#send(records, reportProblem, onAcknowledged),
+    );
     try {
-      for await (const piece of read()) {
-        if (piece.fault !== null) {
-          if (place.pieces >= before.pieces) fault(piece.where, piece.fault);
+      for await (const record of read()) {
+        if (record.problem !== null) {
+          if (position.pieces >= saved.pieces) reportProblem(record.location, record.problem);
           continue;
         }
-        const reached: Place = { pieces: place.pieces + 1, checksum: crc32(piece.bytes, place.checksum) };
-        place = reached;
-        if (reached.pieces > before.pieces) await pending.add(piece, () => note.reached(this.#checkpoint(reached)));
-        else if (reached.pieces === before.pieces) {
-          if (reached.checksum !== before.checksum) break;
-          this.#resume(before);
+        const reached: FilePosition = { pieces: position.pieces + 1, checksum: crc32(record.bytes, position.checksum) };
+        position = reached;
+        if (reached.pieces > saved.pieces)
+          await batcher.add(record, () => checkpointFile.advance(this.#createCheckpoint(reached)));
+        else if (reached.pieces === saved.pieces) {
+          if (reached.checksum !== saved.checksum) break;
+          this.#resume(saved);
         }
       }
     } catch (error) {
       if (!(error instanceof SourceError) && !(error instanceof Error && 'syscall' in error)) throw error;
-      fault('', error instanceof SourceError ? error.message : `cannot be read (${error.message})`);
+      reportProblem('', error instanceof SourceError ? error.message : `cannot be read (${error.message})`);
     }
-    const isOther =
-      place.pieces < before.pieces || (place.pieces === before.pieces && place.checksum !== before.checksum);
-    if (isOther) {
-      note.remove();
-      if (isFile) return this.#file(file, progress);
+    const hasChanged =
+      position.pieces < saved.pieces || (position.pieces === saved.pieces && position.checksum !== saved.checksum);
+    if (hasChanged) {
+      checkpointFile.remove();
+      if (isFile) return this.#importFile(file, progress);
       throw new CommandError(
         `${name} is not what it was when its import was stopped. Run the command again: it begins with the first trace.`,
       );
     }
-    await pending.flush();
-    if (place.pieces === 0 && fault.count === 0) this.#tell(`${name} is empty.`);
+    await batcher.flush();
+    if (position.pieces === 0 && reportProblem.count === 0) this.#warn(`${name} is empty.`);
     await this.#sender.add([], () => {
-      note.reached(this.#checkpoint({ ...place, ...(isFile ? { bytes, changedAtMs } : {}) }));
-      note.write();
+      checkpointFile.advance(this.#createCheckpoint({ ...position, ...(isFile ? { bytes, changedAtMs } : {}) }));
+      checkpointFile.write();
     });
   }
 
-  async store(store: RunningStore, from: string, lastMs: number): Promise<void> {
-    const { name } = store;
-    const note = this.#note<Checkpoint<Period>>(from);
-    const before = note.read();
+  async importStore(importStore: StoreReader, from: string, lastMs: number): Promise<void> {
+    const { name } = importStore;
+    const checkpointFile = this.#openCheckpointFile<Checkpoint<Period>>(from);
+    const saved = checkpointFile.read();
     const nowMs = Date.now();
-    // Some clocks are ahead.
-    const whole = { fromMs: nowMs - lastMs, toMs: nowMs + hourMs };
-    // Newer traces can still get spans, so the next import asks for them again.
-    const sureMs = nowMs - hourMs;
-    this.#source = store;
-    if (before !== null) this.#resume(before);
-    const fault = this.#faultsOf(name);
-    const pending = new Together(async (pieces, then) => this.#send(pieces, fault, then));
+    // Allow for clocks that run ahead.
+    const fullPeriod = { fromMs: nowMs - lastMs, toMs: nowMs + hourMs };
+    // Newer traces may still receive spans, so a resumed import fetches them again.
+    const completeBeforeMs = nowMs - hourMs;
+    this.#source = importStore;
+    if (saved !== null) this.#resume(saved);
+    const reportProblem = this.#createProblemReporter(name);
+    const batcher = new RecordBatcher(async (records, onAcknowledged) =>
+      this.#send(records, reportProblem, onAcknowledged),
+    );
     let reportedGaps = 0;
-    for (const period of periodsLeft(whole, before)) {
-      const isNewer = before !== null && period.toMs === whole.toMs;
-      const done = async (downToMs: number): Promise<void> => {
-        await pending.flush();
+    for (const period of getRemainingPeriods(fullPeriod, saved)) {
+      const isNewer = saved !== null && period.toMs === fullPeriod.toMs;
+      const onProgress = async (downToMs: number): Promise<void> => {
+        await batcher.flush();
         await this.#sender.flush();
-        this.#show(
+        this.#showProgress(
           `${name}, down to ${new Date(downToMs).toISOString()}`,
-          whole.toMs - downToMs,
-          whole.toMs - whole.fromMs,
+          fullPeriod.toMs - downToMs,
+          fullPeriod.toMs - fullPeriod.fromMs,
         );
-        for (const gap of [...store.gaps].slice(reportedGaps)) fault('', gap);
-        reportedGaps = store.gaps.size;
-        if (!isNewer) note.reached(this.#checkpoint({ fromMs: downToMs, toMs: sureMs }));
-        else if (downToMs === period.fromMs) note.reached(this.#checkpoint({ fromMs: before.fromMs, toMs: sureMs }));
+        for (const gap of [...importStore.gaps].slice(reportedGaps)) reportProblem('', gap);
+        reportedGaps = importStore.gaps.size;
+        if (!isNewer) checkpointFile.advance(this.#createCheckpoint({ fromMs: downToMs, toMs: completeBeforeMs }));
+        else if (downToMs === period.fromMs)
+          checkpointFile.advance(this.#createCheckpoint({ fromMs: saved.fromMs, toMs: completeBeforeMs }));
       };
-      for await (const piece of store.traces(period, done)) await pending.add(piece, () => undefined);
+      for await (const record of importStore.readTraces(period, onProgress)) await batcher.add(record, () => undefined);
     }
   }
 
   #resume({ hasLosses = false }: Checkpoint<object>): void {
-    this.#goesOn = true;
+    this.#isResumed = true;
     this.#hadLosses ||= hasLosses;
   }
 
-  #checkpoint<Position extends object>(position: Position): Checkpoint<Position> {
+  #createCheckpoint<Position extends object>(position: Position): Checkpoint<Position> {
     return { ...position, hasLosses: this.#hasLosses };
   }
 
   get #hasLosses(): boolean {
-    return this.#hadLosses || this.#faults + this.#sender.rejected.size > 0;
+    return this.#hadLosses || this.#problems + this.#sender.rejected.size > 0;
   }
 
-  /** Ends the process after a signal. */
+  /** Saves the checkpoints and exits. Called on a signal. */
   stop(): void {
-    this.interrupted();
-    this.#tell('Stopped. Run the same command again: it goes on here.');
+    this.saveCheckpoints();
+    this.#warn('Stopped. Run the same command again: it goes on here.');
     process.exit(130);
   }
 
-  interrupted(): void {
+  saveCheckpoints(): void {
     this.#bar.clear();
-    for (const note of this.#notes) note.write();
+    for (const checkpointFile of this.#checkpointFiles) checkpointFile.write();
   }
 
-  /** Says what was sent, and what was not. */
-  end(): void {
+  /** Removes the checkpoints, and reports what was sent and what was skipped. */
+  finish(): void {
     this.#bar.clear();
-    for (const note of this.#notes) note.remove();
+    for (const checkpointFile of this.#checkpointFiles) checkpointFile.remove();
     const { spans, traces, rejected } = this.#sender;
-    const rest = this.#goesOn ? ' An import that was stopped had sent the others.' : '';
+    const resumeNote = this.#isResumed ? ' An import that was stopped had sent the others.' : '';
     process.stdout.write(
       spans === 0
-        ? `Nothing was sent to ${this.#url}.${rest}\n`
-        : `${counted(spans, 'span')} of ${counted(traces, 'trace')} ${spans === 1 ? 'was' : 'were'} sent to ${this.#url}.${rest}\n`,
+        ? `Nothing was sent to ${this.#url}.${resumeNote}\n`
+        : `${formatCount(spans, 'span')} of ${formatCount(traces, 'trace')} ${spans === 1 ? 'was' : 'were'} sent to ${this.#url}.${resumeNote}\n`,
     );
     if (this.#source !== null) {
       const { name, counts } = this.#source;
       const skipped = counts.missing + this.#unreadable;
       process.stdout.write(
-        `Found ${counted(counts.found, 'trace')} in ${name}: ${counts.found - skipped} imported, ${skipped} skipped.\n`,
+        `Found ${formatCount(counts.found, 'trace')} in ${name}: ${counts.found - skipped} imported, ${skipped} skipped.\n`,
       );
     }
     if (this.#hadLosses)
@@ -223,104 +230,114 @@ export class ImportRun {
         'The interrupted import skipped some data. Run the command again to retry everything and list what is missing.\n',
       );
     for (const [warning, warnedSpans] of this.#warnings)
-      process.stdout.write(`Warning: ${counted(warnedSpans, 'span')} had ${warning}.\n`);
+      process.stdout.write(`Warning: ${formatCount(warnedSpans, 'span')} had ${warning}.\n`);
     for (const [reason, rejectedSpans] of rejected)
-      process.stdout.write(`Rejected: ${counted(rejectedSpans, 'span')}, because ${sanitize(reason)}.\n`);
-    for (const [signal, exports] of this.#others)
-      process.stdout.write(`Left out: ${counted(exports, 'export')} with ${signal}. Quorate stores traces.\n`);
+      process.stdout.write(`Rejected: ${formatCount(rejectedSpans, 'span')}, because ${sanitize(reason)}.\n`);
+    for (const [signal, exports] of this.#otherSignals)
+      process.stdout.write(`Left out: ${formatCount(exports, 'export')} with ${signal}. Quorate stores traces.\n`);
     if (this.#hasLosses) process.exitCode = 1;
   }
 
-  #note<Kept extends object>(source: string): Note<Kept> {
-    const note = new Note<Kept>(source, this.#clusterId);
-    this.#notes.push(note);
-    return note;
+  #openCheckpointFile<State extends object>(source: string): CheckpointFile<State> {
+    const checkpointFile = new CheckpointFile<State>(source, this.#clusterId);
+    this.#checkpointFiles.push(checkpointFile);
+    return checkpointFile;
   }
 
-  async #send(pieces: readonly Piece[], fault: (where: string, what: string) => void, then: () => void): Promise<void> {
-    const translated: Translated[] = [];
+  async #send(
+    records: readonly InputRecord[],
+    reportProblem: (location: string, problem: string) => void,
+    onAcknowledged: () => void,
+  ): Promise<void> {
+    const translated: Translation[] = [];
     try {
-      translated.push(translate(pieces));
+      translated.push(translateRecords(records));
     } catch (error) {
-      if (!(error instanceof PieceError)) throw error;
-      // One by one, to name the right one.
-      for (const piece of pieces) {
+      if (!(error instanceof RecordError)) throw error;
+      // Retry the records individually, to find the invalid ones.
+      for (const record of records) {
         try {
-          translated.push(translate([piece]));
+          translated.push(translateRecords([record]));
         } catch (reason) {
-          if (!(reason instanceof PieceError)) throw reason;
+          if (!(reason instanceof RecordError)) throw reason;
           this.#unreadable += 1;
-          fault(piece.where, reason.message);
+          reportProblem(record.location, reason.message);
         }
       }
     }
-    for (const { rejected, others, warnings, truncated } of translated) {
+    for (const { rejected, otherSignalCounts, warnings, truncated } of translated) {
       for (const traceId of truncated)
-        fault(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
-      for (const [warning, spans] of warnings) count(this.#warnings, warning, spans);
-      for (const [reason, spans] of rejected) count(this.#sender.rejected, reason, spans);
-      for (const [signal, exports] of others) count(this.#others, signal, exports);
+        reportProblem(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
+      for (const [warning, spans] of warnings) incrementCount(this.#warnings, warning, spans);
+      for (const [reason, spans] of rejected) incrementCount(this.#sender.rejected, reason, spans);
+      for (const [signal, exports] of otherSignalCounts) incrementCount(this.#otherSignals, signal, exports);
     }
     await this.#sender.add(
       translated.flatMap(({ requests }) => requests),
-      then,
+      onAcknowledged,
     );
   }
 
-  /** Names what cannot be read of a source. */
-  #faultsOf(name: string): ((where: string, what: string) => void) & { readonly count: number } {
-    const told = (where: string, what: string): void => {
-      this.#faults += 1;
-      told.count += 1;
-      if (told.count <= faultsShown) this.#tell(where === '' ? `${name} ${what}.` : `${name}, ${where}: ${what}.`);
-      else if (told.count === faultsShown + 1) this.#tell(`${name} has more such places, which are left out, too.`);
+  /** Returns a function that reports and counts the unreadable parts of a source. */
+  #createProblemReporter(name: string): ((location: string, problem: string) => void) & { readonly count: number } {
+    const report = (location: string, problem: string): void => {
+      this.#problems += 1;
+      report.count += 1;
+      if (report.count <= maxReportedProblems)
+        this.#warn(location === '' ? `${name} ${problem}.` : `${name}, ${location}: ${problem}.`);
+      else if (report.count === maxReportedProblems + 1)
+        this.#warn(`${name} has more such places, which are left out, too.`);
     };
-    told.count = 0;
-    return told;
+    report.count = 0;
+    return report;
   }
 
-  #tell(message: string): void {
+  #warn(message: string): void {
     this.#bar.clear();
     process.stderr.write(`${sanitize(message)}\n`);
   }
 
-  #tellWait(why: string): void {
+  #reportWait(reason: string): void {
     const nowMs = performance.now();
-    if (nowMs - this.#toldAtMs < 30_000) return;
-    this.#toldAtMs = nowMs;
-    this.#tell(`${why.replace(/\.$/, '')}. The import waits, and goes on by itself.`);
+    if (nowMs - this.#waitReportedAtMs < 30_000) return;
+    this.#waitReportedAtMs = nowMs;
+    this.#warn(`${reason.replace(/\.$/, '')}. The import waits, and goes on by itself.`);
   }
 
-  #show(what: string, done: number, total: number): void {
-    const text = `${this.#sender.spans} spans sent: ${sanitize(what)}`;
+  #showProgress(label: string, done: number, total: number): void {
+    const text = `${this.#sender.spans} spans sent: ${sanitize(label)}`;
     if (total > 0) this.#bar.show(text, done, total);
     else this.#bar.showStatus(text);
   }
 }
 
-/** Gathers small pieces of one form. */
-class Together {
-  readonly #send: (pieces: readonly Piece[], then: () => void) => Promise<void>;
-  #pieces: Piece[] = [];
+/** Batches small records of the same format. */
+class RecordBatcher {
+  readonly #send: (records: readonly InputRecord[], onAcknowledged: () => void) => Promise<void>;
+  #records: InputRecord[] = [];
   #bytes = 0;
-  #then = (): void => undefined;
+  #onAcknowledged = (): void => undefined;
 
-  constructor(send: (pieces: readonly Piece[], then: () => void) => Promise<void>) {
+  constructor(send: (records: readonly InputRecord[], onAcknowledged: () => void) => Promise<void>) {
     this.#send = send;
   }
 
-  /** `then` is called once this piece, and all before it, are acknowledged. */
-  async add(piece: Piece, then: () => void): Promise<void> {
-    if (this.#pieces[0]?.form !== piece.form || this.#bytes + piece.bytes.length > togetherBytes) await this.flush();
-    this.#pieces.push(piece);
-    this.#bytes += piece.bytes.length;
-    this.#then = then;
+  /**
+   * `onAcknowledged` is called once this record and all earlier ones are acknowledged. Only the last callback of a
+   * batch runs.
+   */
+  async add(record: InputRecord, onAcknowledged: () => void): Promise<void> {
+    if (this.#records[0]?.format !== record.format || this.#bytes + record.bytes.length > batchBytes)
+      await this.flush();
+    this.#records.push(record);
+    this.#bytes += record.bytes.length;
+    this.#onAcknowledged = onAcknowledged;
   }
 
   async flush(): Promise<void> {
-    const [pieces, then] = [this.#pieces, this.#then];
-    this.#pieces = [];
+    const [records, onAcknowledged] = [this.#records, this.#onAcknowledged];
+    this.#records = [];
     this.#bytes = 0;
-    if (pieces.length > 0) await this.#send(pieces, then);
+    if (records.length > 0) await this.#send(records, onAcknowledged);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Traces in the JSON of Jaeger's first API as OTLP: the opposite of src/api/jaeger/v1-trace.ts. What Jaeger writes as a tag,
- * and OTLP has a field for, goes back into that field. Times of Jaeger are in us.
+ * Converts traces from the JSON of Jaeger's v1 API to OTLP, the inverse of src/api/jaeger/v1-trace.ts. Tags that
+ * correspond to an OTLP field are moved back into that field. Jaeger's times are in microseconds.
  */
 import { storedService } from '../../api/jaeger/service-names.ts';
 import { nsPerUs } from '../../common/units.ts';
@@ -36,7 +36,7 @@ export interface JaegerSpan extends Tagged {
   readonly duration?: string | number;
   readonly logs?: readonly { readonly timestamp: string | number; readonly fields?: readonly Tag[] | null }[] | null;
   readonly processID?: string;
-  /** In place of `processID`, where spans are stored one by one. */
+  /** Replaces `processID` in formats that store each span separately. */
   readonly process?: Process;
   readonly warnings?: readonly string[] | null;
 }
@@ -45,38 +45,38 @@ export interface JaegerTrace {
   readonly processes?: Readonly<Record<string, Process>> | null;
 }
 
-/** Under these names, Jaeger and older Collectors write the scope. */
+/** The tags in which Jaeger and older Collectors store the instrumentation scope. */
 const scopeTags = {
   name: ['otel.scope.name', 'otel.library.name'],
   version: ['otel.scope.version', 'otel.library.version'],
 };
-/** An attribute in which a stock Jaeger stores its remarks about a span. */
-const storedWarnings = '@jaeger@warnings';
-/** Jaeger compares clocks each time it shows a trace. It does not store these remarks. */
-const clockRemark = /clock skew adjustment|timestamps were adjusted by/;
+/** The attribute in which Jaeger itself stores its warnings about a span. */
+const warningsAttribute = '@jaeger@warnings';
+/** Jaeger generates clock skew warnings each time it serves a trace, and does not store them. */
+const clockSkewWarningPattern = /clock skew adjustment|timestamps were adjusted by/;
 const statusCodes = new Map<string, number>([
   ['OK', statusCode.ok],
   ['ERROR', statusCode.error],
 ]);
 
-/** ResourceSpans, one for each process and scope. */
-export function otlpOfJaeger({ spans, processes }: JaegerTrace): JsonObject[] {
+/** Returns one ResourceSpans for each combination of process and scope. */
+export function convertJaegerTrace({ spans, processes }: JaegerTrace): JsonObject[] {
   const groups = new Map<
     string,
     { readonly resource: JsonObject; readonly scope: JsonObject; readonly spans: JsonValue[] }
   >();
   for (const span of spans) {
     const process = span.process ?? processes?.[span.processID ?? ''] ?? {};
-    const tags = new Tags(listTags(span));
-    const scope = { name: tags.takeText(scopeTags.name), version: tags.takeText(scopeTags.version) };
+    const tags = new TagList(listTags(span));
+    const scope = { name: tags.extractString(scopeTags.name), version: tags.extractString(scopeTags.version) };
     const key = JSON.stringify([span.processID ?? process, scope]);
-    const group = groups.get(key) ?? { resource: resourceOf(process), scope, spans: new Array<JsonValue>() };
+    const group = groups.get(key) ?? { resource: convertProcess(process), scope, spans: new Array<JsonValue>() };
     groups.set(key, group);
-    group.spans.push(otlpSpan(span, tags));
+    group.spans.push(convertSpan(span, tags));
   }
-  return [...groups.values()].map(({ resource, scope, spans: own }) => ({
+  return [...groups.values()].map(({ resource, scope, spans: groupSpans }) => ({
     resource,
-    scopeSpans: [{ scope, spans: own }],
+    scopeSpans: [{ scope, spans: groupSpans }],
   }));
 }
 
@@ -89,67 +89,77 @@ const listTags = ({ tags, tag }: Tagged): Tag[] => [
 export const isMarkedTruncated = ({ warnings }: JaegerSpan): boolean =>
   warnings?.some((text) => /showing first \d+ spans only/.test(text)) === true;
 
-function resourceOf(process: Process): JsonObject {
+function convertProcess(process: Process): JsonObject {
   const service = storedService(process.serviceName ?? '');
-  const name = service === '' ? [] : [attributeOf({ key: 'service.name', value: service })];
-  return { attributes: [...name, ...listTags(process).map(attributeOf)] };
+  const name = service === '' ? [] : [convertTag({ key: 'service.name', value: service })];
+  return { attributes: [...name, ...listTags(process).map(convertTag)] };
 }
 
-function otlpSpan(span: JaegerSpan, tags: Tags): JsonObject {
-  const movedNs = clockMoveOf(span.warnings ?? []);
-  const startNs = nsOf(span.startTime) - movedNs;
+function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
+  const adjustmentNs = parseClockAdjustmentNs(span.warnings ?? []);
+  const startNs = parseMicrosToNs(span.startTime) - adjustmentNs;
   const endNs = startNs + parseDurationNs(span.duration ?? 0);
   const traceId = span.traceID.padStart(32, '0');
-  const links = (span.references ?? []).map((one) => ({
-    isChild: one.refType !== 'FOLLOWS_FROM',
-    traceId: one.traceID.padStart(32, '0'),
-    spanId: one.spanID.padStart(16, '0'),
+  const links = (span.references ?? []).map((reference) => ({
+    isChild: reference.refType !== 'FOLLOWS_FROM',
+    traceId: reference.traceID.padStart(32, '0'),
+    spanId: reference.spanID.padStart(16, '0'),
   }));
   const inTrace = links.filter((link) => link.traceId === traceId);
-  // As Jaeger does, a span without another parent belongs to the one that it follows.
+  // As in Jaeger, a span without a CHILD_OF reference becomes a child of the span that it follows.
   const parent = inTrace.find(({ isChild }) => isChild) ?? inTrace[0];
   const parentSpanId = parent?.spanId ?? (span.parentSpanID ?? '').padStart(16, '0');
-  const warnings = (span.warnings ?? []).filter((text) => !clockRemark.test(text));
-  const kind = spanKinds.findIndex((name) => name === tags.text('span.kind'));
-  if (kind > 0) tags.take('span.kind');
+  const warnings = (span.warnings ?? []).filter((text) => !clockSkewWarningPattern.test(text));
+  const kind = spanKinds.findIndex((name) => name === tags.getString('span.kind'));
+  if (kind > 0) tags.remove('span.kind');
   return {
     traceId,
     spanId: span.spanID.padStart(16, '0'),
-    traceState: tags.takeText(['w3c.tracestate']),
+    traceState: tags.extractString(['w3c.tracestate']),
     parentSpanId: /^0*$/.test(parentSpanId) ? '' : parentSpanId,
     name: span.operationName ?? '',
     kind: Math.max(kind, 0),
     startTimeUnixNano: String(startNs),
     endTimeUnixNano: String(endNs < 0n ? 0n : endNs),
-    status: statusOf(tags),
+    status: extractStatus(tags),
     attributes: [
-      ...tags.left.map(attributeOf),
+      ...tags.remaining.map(convertTag),
       ...(warnings.length === 0
         ? []
         : [
-            { key: storedWarnings, value: { arrayValue: { values: warnings.map((text) => ({ stringValue: text })) } } },
+            {
+              key: warningsAttribute,
+              value: { arrayValue: { values: warnings.map((text) => ({ stringValue: text })) } },
+            },
           ]),
     ],
     events: (span.logs ?? []).map(({ timestamp, fields }) => {
-      const all = new Tags(fields ?? []);
-      const name = all.takeText(['event']);
-      return { timeUnixNano: String(nsOf(timestamp) - movedNs), name, attributes: all.left.map(attributeOf) };
+      const fieldTags = new TagList(fields ?? []);
+      const name = fieldTags.extractString(['event']);
+      return {
+        timeUnixNano: String(parseMicrosToNs(timestamp) - adjustmentNs),
+        name,
+        attributes: fieldTags.remaining.map(convertTag),
+      };
     }),
     links: links
       .filter((link) => link !== parent || !link.isChild)
       .map(({ isChild, ...ids }) => ({
         ...ids,
-        attributes: isChild ? [attributeOf({ key: 'opentracing.ref_type', value: 'child_of' })] : [],
+        attributes: isChild ? [convertTag({ key: 'opentracing.ref_type', value: 'child_of' })] : [],
       })),
   };
 }
 
-/** By how much Jaeger has moved the span, because it took two clocks for different: `... adjusted by -1m2.5s`. */
-function clockMoveOf(warnings: readonly string[]): bigint {
-  const [, sign = '', length = ''] =
-    warnings.map((text) => /timestamps were adjusted by (-?)([\d.a-zµ]+)/.exec(text)).find((found) => found !== null) ??
+/**
+ * Returns the shift that Jaeger's clock skew adjustment applied to the span, from a warning such as
+ * `... adjusted by -1m2.5s`.
+ */
+function parseClockAdjustmentNs(warnings: readonly string[]): bigint {
+  const [, sign = '', duration = ''] =
+    warnings.map((text) => /timestamps were adjusted by (-?)([\d.a-zµ]+)/.exec(text)).find((match) => match !== null) ??
     [];
-  const parts = length.matchAll(/([\d.]+)([a-zµ]+)/g);
+  const parts = duration.matchAll(/([\d.]+)([a-zµ]+)/g);
   const ns = parts.reduce(
     (sum, [, count, unit = '']) => sum + Number(count) * Number(durationUnits.get(unit) ?? 0n),
     0,
@@ -157,44 +167,44 @@ function clockMoveOf(warnings: readonly string[]): bigint {
   return BigInt(Math.round(ns)) * (sign === '' ? 1n : -1n);
 }
 
-function statusOf(tags: Tags): JsonObject {
-  const named = statusCodes.get(tags.text('otel.status_code').toUpperCase());
-  if (named !== undefined) tags.take('otel.status_code');
-  const code = named ?? (tags.text('error') === 'true' ? 2 : 0);
-  // Of a failed span, Jaeger writes this tag by itself.
-  if (code === statusCode.error && tags.text('error') === 'true') tags.take('error');
-  return { code, message: code === 0 ? '' : tags.takeText(['otel.status_description']) };
+function extractStatus(tags: TagList): JsonObject {
+  const explicitCode = statusCodes.get(tags.getString('otel.status_code').toUpperCase());
+  if (explicitCode !== undefined) tags.remove('otel.status_code');
+  const code = explicitCode ?? (tags.getString('error') === 'true' ? 2 : 0);
+  // Jaeger derives this tag from the status.
+  if (code === statusCode.error && tags.getString('error') === 'true') tags.remove('error');
+  return { code, message: code === 0 ? '' : tags.extractString(['otel.status_description']) };
 }
 
-/** The tags of a span that are not in a field yet. */
-class Tags {
-  readonly left: Tag[];
+/** The tags that have not yet been moved into an OTLP field. */
+class TagList {
+  readonly remaining: Tag[];
 
   constructor(tags: readonly Tag[]) {
-    this.left = [...tags];
+    this.remaining = [...tags];
   }
 
-  /** '' if there is none. */
-  text(key: string): string {
-    const value = this.left.find((tag) => tag.key === key)?.value ?? '';
+  /** Returns '' if the tag is absent. */
+  getString(key: string): string {
+    const value = this.remaining.find((tag) => tag.key === key)?.value ?? '';
     return typeof value === 'string' ? value : JSON.stringify(value);
   }
 
-  take(key: string): void {
-    const at = this.left.findIndex((tag) => tag.key === key);
-    if (at !== -1) this.left.splice(at, 1);
+  remove(key: string): void {
+    const index = this.remaining.findIndex((tag) => tag.key === key);
+    if (index !== -1) this.remaining.splice(index, 1);
   }
 
-  /** The text of the first of these tags. */
-  takeText(keys: readonly string[]): string {
-    const found = this.left.find(({ key, value }) => keys.includes(key) && typeof value === 'string');
-    if (found === undefined) return '';
-    this.take(found.key);
-    return found.value as string;
+  /** Removes the first string tag with one of these keys, and returns its value, or '' if there is none. */
+  extractString(keys: readonly string[]): string {
+    const match = this.remaining.find(({ key, value }) => keys.includes(key) && typeof value === 'string');
+    if (match === undefined) return '';
+    this.remove(match.key);
+    return match.value as string;
   }
 }
 
-function nsOf(us: string | number): bigint {
+function parseMicrosToNs(us: string | number): bigint {
   const text = String(us);
   if (!/^\d{1,17}$/.test(text)) throw new SyntaxError('a time must be a whole number of microseconds');
   return BigInt(text) * nsPerUs;
@@ -204,15 +214,15 @@ function nsOf(us: string | number): bigint {
 function parseDurationNs(us: string | number): bigint {
   const text = String(us);
   const signed = /^-?\d{1,20}$/.test(text) ? BigInt.asIntN(64, BigInt(text)) : 0n;
-  return signed < 0n ? signed * nsPerUs : nsOf(us);
+  return signed < 0n ? signed * nsPerUs : parseMicrosToNs(us);
 }
 
-/** A number without a type is an integer if it is whole. */
-function attributeOf({ key, type, value }: Tag): JsonObject {
+/** A number without a declared type becomes an integer if it has no fraction. */
+function convertTag({ key, type, value }: Tag): JsonObject {
   const text = typeof value === 'string' ? value : JSON.stringify(value ?? '');
-  const isWhole = /^-?\d{1,19}$/.test(text);
-  const kind = (type ?? (typeof value === 'number' ? (isWhole ? 'int64' : 'float64') : typeof value)).toLowerCase();
-  if (kind === 'int64' && isWhole) return { key, value: { intValue: text } };
+  const isInteger = /^-?\d{1,19}$/.test(text);
+  const kind = (type ?? (typeof value === 'number' ? (isInteger ? 'int64' : 'float64') : typeof value)).toLowerCase();
+  if (kind === 'int64' && isInteger) return { key, value: { intValue: text } };
   if (['float64', 'int64'].includes(kind) && text !== '' && (text === 'NaN' || !Number.isNaN(Number(text))))
     return { key, value: { doubleValue: text } };
   if (kind.startsWith('bool') && ['true', 'false'].includes(text))

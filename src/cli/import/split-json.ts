@@ -1,34 +1,38 @@
 /**
- * Cuts JSON text into pieces while it is read, so that a file of many GB takes little memory. A piece is an element of the
- * lists in which Jaeger, Tempo, Zipkin and the Collector put traces. A value without such a list is one piece.
+ * Splits streamed JSON into records, so that a file of many gigabytes needs little memory. A record is an element of a
+ * list in which Jaeger, Tempo, Zipkin or the Collector puts traces. A value without such a list is a single record.
  *
- * A value can take one line or many. A line that was cut costs only itself: the beginning of another export ends it.
+ * A value may span any number of lines. A truncated line affects no other line, because the splitter resynchronizes at
+ * the start of the next export.
  */
 import { MiB } from '../../common/units.ts';
-export interface JsonPiece {
+export interface JsonRecord {
   readonly text: Buffer;
-  /** Where it begins, from 1. */
+  /** The line on which the record starts, counted from 1. */
   readonly line: number;
-  /** Why there is no text. */
-  readonly fault: string | null;
+  /** Why the record is unusable, or null if it is usable. */
+  readonly problem: string | null;
 }
 
-/** Names of lists of traces, and of objects around them. */
+/** The keys of lists of traces, and of the objects that wrap such lists. */
 const listNames = new Set(['data', 'batches', 'resourceSpans', 'resource_spans', 'traces']);
 const objectNames = new Set(['trace', 'result', 'data']);
-const nestingMax = 8;
-/** JavaScript has no longer texts. */
-export const pieceBytesMax = 256 * MiB;
+const maxEnvelopeDepth = 8;
+/** Keeps a record within the maximum length of a JavaScript string. */
+export const maxRecordBytes = 256 * MiB;
 
 const lookBackBytes = 8;
-const exportBegins = Buffer.from('{"resourceSpans"');
+const exportPrefix = Buffer.from('{"resourceSpans"');
 const [quote, backslash, newline] = [0x22, 0x5c, 0x0a];
 const [openBrace, closeBrace, openBracket, closeBracket] = [0x7b, 0x7d, 0x5b, 0x5d];
-/** What may stand between values: spaces, commas, the mark of JSON text sequences, and zeros of a file that was cut while it grew. */
-const between = [0, 0x09, 0x0a, 0x0d, 0x1e, 0x20, 0x2c];
-const isBetween = Uint8Array.from({ length: 256 }, (_, byte) => Number(between.includes(byte)));
-/** Longer than the name of any list. */
-const nameBytesMax = 64;
+/**
+ * The bytes allowed between values: whitespace, commas, the record separator of JSON text sequences, and the NUL bytes
+ * of a file that was truncated while it was being written.
+ */
+const separators = [0, 0x09, 0x0a, 0x0d, 0x1e, 0x20, 0x2c];
+const separatorTable = Uint8Array.from({ length: 256 }, (_, byte) => Number(separators.includes(byte)));
+/** Longer than any key in `listNames` or `objectNames`. */
+const maxNameBytes = 64;
 /** How the envelope of a response reports that traces or spans are missing from it. */
 const incompleteMarkers = [
   [/"status"\s*:\s*"PARTIAL"/, 'Tempo truncated this trace, so part of it is missing'],
@@ -37,184 +41,189 @@ const incompleteMarkers = [
 export const [[, truncatedByTempo]] = incompleteMarkers;
 
 export class JsonSplitter {
-  #found: JsonPiece[] = [];
-  /** The end of the last chunk: another export may begin there. */
+  #records: JsonRecord[] = [];
+  /** The tail of the previous chunk, held back because an export prefix may straddle two chunks. */
   #carried: Buffer = Buffer.alloc(0);
   #line = 1;
-  /** The lists of traces around the cursor, and the objects around them. */
-  #around: ('list' | 'object')[] = [];
-  /** Brackets that are open inside a piece, or inside another value. */
-  #nested = 0;
-  #isInPiece = false;
+  /** The stack of trace lists and wrapper objects that enclose the cursor. */
+  #containers: ('list' | 'object')[] = [];
+  /** The number of open brackets within a record, or within another value that is not a container. */
+  #depth = 0;
+  #isInRecord = false;
   #isInString = false;
   #isEscaped = false;
-  /** The rest of this line is no JSON. */
-  #isStrange = false;
-  /** The text of the piece so far. */
-  #piece = new Text();
-  /** The text of the outermost value, without pieces. */
-  #rest = new Text();
-  #hasPieces = false;
-  /** The last string outside all pieces. It is the name of what comes next. */
+  /** Set after invalid JSON, until the end of the line. */
+  #isSkippingLine = false;
+  /** The text of the current record so far. */
+  #record = new RecordBuffer();
+  /** The text of the outermost value, excluding its records. */
+  #envelope = new RecordBuffer();
+  #hasRecords = false;
+  /** The last string outside any record, which is the key of the next value. */
   #name = '';
   #nameParts: Buffer[] = [];
-  /** The last character that is no space. */
-  #last = '';
+  /** The last character that is not whitespace. */
+  #lastCharacter = '';
 
-  /** The pieces that end in `chunk`. */
-  add(chunk: Uint8Array): readonly JsonPiece[] {
+  /** Returns the records that end in `chunk`. */
+  add(chunk: Uint8Array): readonly JsonRecord[] {
     const bytes = Buffer.concat([this.#carried, chunk]);
-    const end = Math.max(0, bytes.length - exportBegins.length);
+    const end = Math.max(0, bytes.length - exportPrefix.length);
     this.#carried = bytes.subarray(end);
-    return this.#take(bytes, end);
+    return this.#consume(bytes, end);
   }
 
-  /** The last pieces. */
-  end(): readonly JsonPiece[] {
-    const found = [...this.#take(this.#carried, this.#carried.length)];
-    if (this.#isOpen) found.push(this.#cut('the file ends in the middle of a value'));
-    return found;
+  /** Returns the remaining records at the end of the input. */
+  end(): readonly JsonRecord[] {
+    const records = [...this.#consume(this.#carried, this.#carried.length)];
+    if (this.#isOpen) records.push(this.#discardOpenValue('the file ends in the middle of a value'));
+    return records;
   }
 
-  /** Looks at bytes[0, end). */
-  #take(bytes: Buffer, end: number): readonly JsonPiece[] {
-    for (let at = 0; at < end;) {
-      const next = bytes.indexOf(exportBegins, at + 1);
-      const until = next === -1 || next > end ? end : next;
-      const scanned = bytes.subarray(at, until);
+  /** Scans `bytes[0, end)`, and returns the completed records. */
+  #consume(bytes: Buffer, end: number): readonly JsonRecord[] {
+    for (let offset = 0; offset < end;) {
+      const next = bytes.indexOf(exportPrefix, offset + 1);
+      const segmentEnd = next === -1 || next > end ? end : next;
+      const scanned = bytes.subarray(offset, segmentEnd);
       this.#scan(scanned);
-      this.#last = /\S(?=\s*$)/.exec(scanned.toString('latin1', scanned.length - lookBackBytes))?.[0] ?? this.#last;
-      at = until;
-      if (until === next) this.#isStrange = false;
-      // An export can also be the value of a name, as in the answers of Tempo.
-      if (until === next && (this.#isInString || (this.#nested > 0 && this.#last !== ':')))
-        this.#found.push(this.#cut('the value breaks off, and another one begins'));
+      this.#lastCharacter =
+        /\S(?=\s*$)/.exec(scanned.toString('latin1', scanned.length - lookBackBytes))?.[0] ?? this.#lastCharacter;
+      offset = segmentEnd;
+      if (segmentEnd === next) this.#isSkippingLine = false;
+      // An export may also be nested as a member's value, as in Tempo's responses.
+      if (segmentEnd === next && (this.#isInString || (this.#depth > 0 && this.#lastCharacter !== ':')))
+        this.#records.push(this.#discardOpenValue('the value breaks off, and another one begins'));
     }
-    const found = this.#found;
-    this.#found = [];
-    return found;
+    const records = this.#records;
+    this.#records = [];
+    return records;
   }
 
   get #isOpen(): boolean {
-    return this.#around.length > 0 || this.#nested > 0 || this.#isInString;
+    return this.#containers.length > 0 || this.#depth > 0 || this.#isInString;
   }
 
-  /** Drops the value that is open. */
-  #cut(fault: string): JsonPiece {
-    const { line } = this.#isInPiece ? this.#piece : this.#rest;
-    this.#around = [];
-    this.#nested = 0;
-    this.#isInPiece = false;
+  /** Discards the incomplete value, and returns a record that reports the problem. */
+  #discardOpenValue(problem: string): JsonRecord {
+    const { line } = this.#isInRecord ? this.#record : this.#envelope;
+    this.#containers = [];
+    this.#depth = 0;
+    this.#isInRecord = false;
     this.#isInString = false;
     this.#isEscaped = false;
-    this.#piece = new Text();
-    this.#rest = new Text();
-    this.#hasPieces = false;
-    return { text: Buffer.alloc(0), line, fault };
+    this.#record = new RecordBuffer();
+    this.#envelope = new RecordBuffer();
+    this.#hasRecords = false;
+    return { text: Buffer.alloc(0), line, problem };
   }
 
   #scan(bytes: Buffer): void {
-    /** Bytes before it are in a text already, or in none. */
+    /** Bytes before this offset have already been buffered or skipped. */
     let from = 0;
-    for (let at = 0; at < bytes.length; at += 1) {
+    for (let offset = 0; offset < bytes.length; offset += 1) {
       if (this.#isInString) {
-        const end = this.#stringEnd(bytes, at);
-        if (this.#nested === 0) this.#nameParts.push(Buffer.from(bytes.subarray(at, Math.min(end, at + nameBytesMax))));
+        const end = this.#findStringEnd(bytes, offset);
+        if (this.#depth === 0)
+          this.#nameParts.push(Buffer.from(bytes.subarray(offset, Math.min(end, offset + maxNameBytes))));
         if (end === bytes.length) break;
-        if (this.#nested === 0) this.#name = Buffer.concat(this.#nameParts).toString();
+        if (this.#depth === 0) this.#name = Buffer.concat(this.#nameParts).toString();
         this.#isInString = false;
-        at = end;
+        offset = end;
         continue;
       }
-      const byte = bytes[at] as number;
+      const byte = bytes[offset] as number;
       if (byte === newline) {
         this.#line += 1;
-        this.#isStrange = false;
-      } else if (this.#isStrange) {
-        const lineEnd = bytes.indexOf(newline, at);
-        at = (lineEnd === -1 ? bytes.length : lineEnd) - 1;
-      } else if (isBetween[byte] === 1) {
-        while (at + 1 < bytes.length && bytes[at + 1] === byte) at += 1;
+        this.#isSkippingLine = false;
+      } else if (this.#isSkippingLine) {
+        const lineEnd = bytes.indexOf(newline, offset);
+        offset = (lineEnd === -1 ? bytes.length : lineEnd) - 1;
+      } else if (separatorTable[byte] === 1) {
+        while (offset + 1 < bytes.length && bytes[offset + 1] === byte) offset += 1;
       } else if (byte === quote && this.#isOpen) {
         this.#isInString = true;
         this.#nameParts = [];
       } else if (byte === openBrace || byte === openBracket) {
-        if (this.#nested > 0) this.#nested += 1;
-        else from = this.#open(bytes, at, from);
+        if (this.#depth > 0) this.#depth += 1;
+        else from = this.#open(bytes, offset, from);
       } else if (byte === closeBrace || byte === closeBracket) {
-        if (this.#nested > 1) this.#nested -= 1;
-        else from = this.#close(bytes, at, from);
-      } else if (this.#around.length === 0) {
-        this.#isStrange = true;
-        this.#found.push({ text: Buffer.alloc(0), line: this.#line, fault: 'this is no trace in JSON' });
+        if (this.#depth > 1) this.#depth -= 1;
+        else from = this.#close(bytes, offset, from);
+      } else if (this.#containers.length === 0) {
+        this.#isSkippingLine = true;
+        this.#records.push({ text: Buffer.alloc(0), line: this.#line, problem: 'this is no trace in JSON' });
       }
     }
-    if (this.#isInPiece) this.#piece.add(bytes.subarray(from));
-    else if (this.#around.at(-1) === 'object') this.#rest.add(bytes.subarray(from));
+    if (this.#isInRecord) this.#record.add(bytes.subarray(from));
+    else if (this.#containers.at(-1) === 'object') this.#envelope.add(bytes.subarray(from));
   }
 
-  /** Where the string ends that goes on at `at`: the place of its quote, or the end of the bytes. */
-  #stringEnd(bytes: Buffer, at: number): number {
-    let from = at;
+  /**
+   * Returns the offset of the closing quote of the string that continues at `offset`, or `bytes.length` if there is
+   * none.
+   */
+  #findStringEnd(bytes: Buffer, offset: number): number {
+    let from = offset;
     if (this.#isEscaped) {
       this.#isEscaped = false;
       from += 1;
     }
     for (;;) {
-      const found = bytes.indexOf(quote, from);
-      const end = found === -1 ? bytes.length : found;
+      const quoteOffset = bytes.indexOf(quote, from);
+      const end = quoteOffset === -1 ? bytes.length : quoteOffset;
       let slashes = 0;
       while (end - slashes > from && bytes[end - slashes - 1] === backslash) slashes += 1;
-      if (found === -1) this.#isEscaped = slashes % 2 === 1;
-      if (found === -1 || slashes % 2 === 0) return end;
+      if (quoteOffset === -1) this.#isEscaped = slashes % 2 === 1;
+      if (quoteOffset === -1 || slashes % 2 === 0) return end;
       from = end + 1;
     }
   }
 
-  #open(bytes: Buffer, at: number, from: number): number {
-    const isList = bytes[at] === openBracket;
-    const outer = this.#around.at(-1);
+  #open(bytes: Buffer, offset: number, from: number): number {
+    const isList = bytes[offset] === openBracket;
+    const outer = this.#containers.at(-1);
     if (outer === undefined) {
-      this.#rest = new Text(this.#line);
-      this.#hasPieces = false;
+      this.#envelope = new RecordBuffer(this.#line);
+      this.#hasRecords = false;
     }
-    const isAround =
+    const isContainer =
       outer === undefined || (outer === 'list' ? isList : (isList ? listNames : objectNames).has(this.#name));
-    if (isAround && this.#around.length < nestingMax) {
-      this.#around.push(isList ? 'list' : 'object');
-      if (!isList) return outer === 'object' ? from : at;
-      if (outer !== 'list') this.#rest.add(bytes.subarray(outer === 'object' ? from : at, at + 1));
-      return at + 1;
+    if (isContainer && this.#containers.length < maxEnvelopeDepth) {
+      this.#containers.push(isList ? 'list' : 'object');
+      if (!isList) return outer === 'object' ? from : offset;
+      if (outer !== 'list') this.#envelope.add(bytes.subarray(outer === 'object' ? from : offset, offset + 1));
+      return offset + 1;
     }
-    this.#nested = 1;
+    this.#depth = 1;
     if (outer !== 'list') return from;
-    this.#isInPiece = true;
-    this.#hasPieces = true;
-    this.#piece = new Text(this.#line);
-    return at;
+    this.#isInRecord = true;
+    this.#hasRecords = true;
+    this.#record = new RecordBuffer(this.#line);
+    return offset;
   }
 
-  #close(bytes: Buffer, at: number, from: number): number {
-    if (this.#nested === 1) {
-      this.#nested = 0;
-      if (!this.#isInPiece) return from;
-      this.#isInPiece = false;
-      this.#piece.add(bytes.subarray(from, at + 1));
-      this.#found.push(this.#piece.piece);
-      return at + 1;
+  #close(bytes: Buffer, offset: number, from: number): number {
+    if (this.#depth === 1) {
+      this.#depth = 0;
+      if (!this.#isInRecord) return from;
+      this.#isInRecord = false;
+      this.#record.add(bytes.subarray(from, offset + 1));
+      this.#records.push(this.#record.record);
+      return offset + 1;
     }
-    const closed = this.#around.pop();
+    const closed = this.#containers.pop();
     if (closed === undefined) return from;
-    const outer = this.#around.at(-1);
+    const outer = this.#containers.at(-1);
     if (closed === 'object' && outer !== undefined) return from;
-    if (outer !== 'list') this.#rest.add(bytes.subarray(closed === 'list' ? at : from, at + 1));
-    if (outer !== undefined) return at + 1;
-    const envelope = this.#rest.piece;
-    const fault = this.#hasPieces ? findIncompleteMarker(envelope.text) : null;
-    if (!this.#hasPieces) this.#found.push(envelope);
-    else if (fault !== null) this.#found.push({ text: Buffer.alloc(0), line: envelope.line, fault });
-    this.#rest = new Text();
-    return at + 1;
+    if (outer !== 'list') this.#envelope.add(bytes.subarray(closed === 'list' ? offset : from, offset + 1));
+    if (outer !== undefined) return offset + 1;
+    const envelope = this.#envelope.record;
+    const problem = this.#hasRecords ? findIncompleteMarker(envelope.text) : null;
+    if (!this.#hasRecords) this.#records.push(envelope);
+    else if (problem !== null) this.#records.push({ text: Buffer.alloc(0), line: envelope.line, problem });
+    this.#envelope = new RecordBuffer();
+    return offset + 1;
   }
 }
 
@@ -223,7 +232,7 @@ function findIncompleteMarker(envelope: Buffer): string | null {
   return incompleteMarkers.find(([marker]) => marker.test(text))?.[1] ?? null;
 }
 
-class Text {
+class RecordBuffer {
   readonly line: number;
   #parts: Buffer[] = [];
   #bytes = 0;
@@ -234,16 +243,16 @@ class Text {
 
   add(part: Buffer): void {
     this.#bytes += part.length;
-    if (this.#bytes > pieceBytesMax) this.#parts = [];
+    if (this.#bytes > maxRecordBytes) this.#parts = [];
     else if (part.length > 0) this.#parts.push(part);
   }
 
-  get piece(): JsonPiece {
-    const isTooLarge = this.#bytes > pieceBytesMax;
+  get record(): JsonRecord {
+    const isTooLarge = this.#bytes > maxRecordBytes;
     return {
       text: Buffer.concat(this.#parts),
       line: this.line,
-      fault: isTooLarge ? `one value has more than ${pieceBytesMax / 1024 ** 2} MiB` : null,
+      problem: isTooLarge ? `one value has more than ${maxRecordBytes / 1024 ** 2} MiB` : null,
     };
   }
 }

@@ -7,9 +7,9 @@ import { decodeTextFile } from '../../platform/text-file.ts';
 import { CommandError } from '../command.ts';
 
 const timeoutMs = 60_000;
-const waitMs = 2_000;
+const retryDelayMs = 2_000;
 
-interface StoreAnswer {
+interface StoreResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Buffer;
@@ -24,53 +24,53 @@ const messageTooLarge = 'larger than max';
 const resumeAdvice = 'Check --from and --from-headers, then run the same command again to resume.';
 
 export class StoreClient {
-  /** Without a user and a password. */
+  /** The base URL, without credentials. */
   readonly url: string;
   readonly #headers: Readonly<Record<string, string>>;
-  readonly #awayMsMax: number;
-  /** It answered once, so the address is right. */
-  #isKnown = false;
+  readonly #maxOutageMs: number;
+  /** Failures are retried only after a first response has confirmed the address. */
+  #hasResponded = false;
 
-  constructor(url: string, headers: Readonly<Record<string, string>>, awayMsMax: number) {
+  constructor(url: string, headers: Readonly<Record<string, string>>, maxOutageMs: number) {
     const { username, password } = new URL(url);
-    const login = Buffer.from(decodeURIComponent(`${username}:${password}`)).toString('base64');
+    const credentials = Buffer.from(decodeURIComponent(`${username}:${password}`)).toString('base64');
     this.url = url.replace(/\/\/[^/]*@/, '//');
-    this.#headers = { ...(username === '' ? {} : { authorization: `Basic ${login}` }), ...headers };
-    this.#awayMsMax = awayMsMax;
+    this.#headers = { ...(username === '' ? {} : { authorization: `Basic ${credentials}` }), ...headers };
+    this.#maxOutageMs = maxOutageMs;
   }
 
-  /** The answer, whatever its status. Throws CommandError. */
-  async ask(path: string, accept = 'application/json'): Promise<StoreAnswer> {
-    const sinceMs = performance.now();
+  /** Retries transient failures, and returns any other response regardless of its status. Throws CommandError. */
+  async request(path: string, accept = 'application/json'): Promise<StoreResponse> {
+    const startMs = performance.now();
     for (;;) {
-      let why: string;
+      let reason: string;
       try {
-        const answer = await fetch(this.url + path, {
+        const response = await fetch(this.url + path, {
           headers: { ...this.#headers, accept },
           signal: AbortSignal.timeout(timeoutMs),
         });
-        const { status, headers, redirected } = answer;
-        const body = Buffer.from(await answer.arrayBuffer());
+        const { status, headers, redirected } = response;
+        const body = Buffer.from(await response.arrayBuffer());
         if (![429, 500, 502, 503, 504].includes(status) || body.includes(messageTooLarge)) {
-          this.#isKnown = true;
+          this.#hasResponded = true;
           return { status, headers, body, redirected };
         }
-        why = `it answered ${status}`;
+        reason = `it answered ${status}`;
       } catch (error) {
         const { cause, message } = error as Error;
-        why = cause instanceof Error && cause.message !== '' ? cause.message : message;
+        reason = cause instanceof Error && cause.message !== '' ? cause.message : message;
       }
-      if (!this.#isKnown || performance.now() - sinceMs > this.#awayMsMax)
+      if (!this.#hasResponded || performance.now() - startMs > this.#maxOutageMs)
         throw new CommandError(
-          `${this.url} cannot be read (${why}). Check --from, and run the same command again: it goes on where it was.`,
+          `${this.url} cannot be read (${reason}). Check --from, and run the same command again: it goes on where it was.`,
         );
-      await delay(waitMs);
+      await delay(retryDelayMs);
     }
   }
 
   /** Returns a successful response, or null for 404. Throws CommandError for anything else, including a login page. */
-  async get(path: string, accept?: string): Promise<StoreAnswer | null> {
-    const response = await this.ask(path, accept);
+  async get(path: string, accept?: string): Promise<StoreResponse | null> {
+    const response = await this.request(path, accept);
     const { status, headers, body, redirected } = response;
     if (status === 404) return null;
     if (status === 200 || status === 206) {
@@ -86,13 +86,16 @@ export class StoreClient {
     throw new CommandError(`${message} ${resumeAdvice}`);
   }
 
-  /** Returns a search result. Throws CommandError if it is absent or malformed, which must never pass for "no traces". */
-  async list<Body>(path: string, schema: ZodType<Body>): Promise<StoreAnswer & { readonly value: Body }> {
+  /**
+   * Returns a search result. Throws CommandError if it is absent or malformed, which must never be mistaken for "no
+   * traces".
+   */
+  async list<Body>(path: string, schema: ZodType<Body>): Promise<StoreResponse & { readonly value: Body }> {
     const response = await this.get(path);
-    const parsed = schema.safeParse(response && jsonIn(response.body));
+    const parsed = schema.safeParse(response && tryParseJson(response.body));
     if (response !== null && parsed.success) return { ...response, value: parsed.data };
-    const got = response === null ? '404' : `an unexpected response (${response.body.toString('utf8', 0, 100)})`;
-    throw new CommandError(`${this.#describe(path)} returned ${got} instead of a list. ${resumeAdvice}`);
+    const actual = response === null ? '404' : `an unexpected response (${response.body.toString('utf8', 0, 100)})`;
+    throw new CommandError(`${this.#describe(path)} returned ${actual} instead of a list. ${resumeAdvice}`);
   }
 
   #describe(path: string): string {
@@ -100,8 +103,8 @@ export class StoreClient {
   }
 }
 
-/** null if it is no JSON. */
-export function jsonIn(body: Buffer): unknown {
+/** Returns null if the body is not valid JSON. */
+export function tryParseJson(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString()) as unknown;
   } catch {
@@ -109,8 +112,11 @@ export function jsonIn(body: Buffer): unknown {
   }
 }
 
-/** Headers from a file with one in each line, for example `X-Scope-OrgID: shop`. Throws ConfigError, which never quotes it. */
-export function headersIn(file: string | null): Readonly<Record<string, string>> {
+/**
+ * Reads a file with one header per line, such as `X-Scope-OrgID: shop`. Throws ConfigError, which never quotes the
+ * file.
+ */
+export function readHeadersFile(file: string | null): Readonly<Record<string, string>> {
   if (file === null) return {};
   let text: string;
   try {
@@ -121,12 +127,12 @@ export function headersIn(file: string | null): Readonly<Record<string, string>>
     );
   }
   return Object.fromEntries(
-    text.split(/\r?\n/).flatMap((line, at) => {
+    text.split(/\r?\n/).flatMap((line, index) => {
       if (line.trim() === '') return [];
       const [, name, value = ''] = /^([\w-]+)\s*:\s*([\x20-\x7E]*?)\s*$/.exec(line) ?? [];
       if (name !== undefined) return [[name, value]];
       throw new ConfigError(
-        `--from-headers: line ${at + 1} of ${file} is no header. Write it as in "X-Scope-OrgID: shop".`,
+        `--from-headers: line ${index + 1} of ${file} is no header. Write it as in "X-Scope-OrgID: shop".`,
       );
     }),
   );

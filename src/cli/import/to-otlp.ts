@@ -1,4 +1,4 @@
-/** Turns pieces of files into OTLP exports, whichever program wrote them. */
+/** Translates input records into OTLP export requests, whichever program wrote them. */
 import { translatingSpans, zipkinKinds } from '../../api/zipkin/take-spans.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { enumValuesByName, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
@@ -9,56 +9,60 @@ import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import { runToCompletion } from '../../platform/executor.ts';
-import { isMarkedTruncated, type JaegerSpan, type JaegerTrace, otlpOfJaeger } from './jaeger-traces.ts';
-import type { Piece } from './read-pieces.ts';
+import { isMarkedTruncated, type JaegerSpan, type JaegerTrace, convertJaegerTrace } from './jaeger-traces.ts';
+import type { InputRecord } from './read-records.ts';
 
-/** One sentence: why a piece holds no spans. */
-export class PieceError extends Error {
-  override readonly name = 'PieceError';
+/** A record cannot be translated into spans. The message gives the reason. */
+export class RecordError extends Error {
+  override readonly name = 'RecordError';
 }
 
-export interface Translated {
+export interface Translation {
   /** ExportTraceServiceRequests. */
   readonly requests: readonly Uint8Array[];
-  /** Spans that cannot be sent, by the reason. */
+  /** The number of spans that cannot be sent, by reason. */
   readonly rejected: ReadonlyMap<string, number>;
-  /** Exports without traces, by what they hold. */
-  readonly others: ReadonlyMap<string, number>;
-  /** Spans that are sent with a changed value, by the change. */
+  /** The number of exports of other signals, by signal. */
+  readonly otherSignalCounts: ReadonlyMap<string, number>;
+  /** The number of spans that are sent with a modified value, by modification. */
   readonly warnings: ReadonlyMap<string, number>;
   /** IDs of traces that their source marked as truncated. */
   readonly truncated: ReadonlySet<string>;
 }
 
-const exportBegins = /^\s*\{\s*"resourceSpans"/;
-/** How an element of `resourceSpans` begins. */
-const resourceBegins = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibrarySpans|schemaUrl)"/;
+const exportStartPattern = /^\s*\{\s*"resourceSpans"/;
+/** Matches the start of an element of `resourceSpans`. */
+const resourceStartPattern = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibrarySpans|schemaUrl)"/;
 
-/** What these pieces hold, which come from one file. Throws PieceError. */
-export function translate(pieces: readonly Piece[]): Translated {
-  const [first] = pieces;
-  const found: Sorted = {
+/** Translates records that have the same source and format. Throws RecordError. */
+export function translateRecords(records: readonly InputRecord[]): Translation {
+  const [first] = records;
+  const collected: CollectedSpans = {
     otlp: [],
     zipkin: [],
     rejected: new Map(),
-    others: new Map(),
+    otherSignalCounts: new Map(),
     warnings: new Map(),
     truncated: new Set(),
   };
-  const sure = (requests: readonly Uint8Array[]): Translated => ({ ...found, requests });
-  if (first?.form === 'protobuf') return sure(pieces.map(({ bytes }) => fromProtobuf(bytes, found)));
-  if (pieces.every(({ bytes }) => exportBegins.test(bytes.toString('latin1', 0, 64)))) {
-    const exports = pieces.map(({ bytes }) => fromOtlpJson(bytes)).filter((one) => one !== null);
-    if (exports.length === pieces.length) return sure(exports);
+  const toTranslation = (requests: readonly Uint8Array[]): Translation => ({ ...collected, requests });
+  if (first?.format === 'protobuf') return toTranslation(records.map(({ bytes }) => fromProtobuf(bytes, collected)));
+  if (records.every(({ bytes }) => exportStartPattern.test(bytes.toString('latin1', 0, 64)))) {
+    const exports = records.map(({ bytes }) => fromOtlpJson(bytes)).filter((request) => request !== null);
+    if (exports.length === records.length) return toTranslation(exports);
   }
-  const text = Buffer.concat(pieces.flatMap(({ bytes }, at) => (at === 0 ? [bytes] : [Buffer.from(','), bytes])));
-  const otlp = resourceBegins.test(text.toString('latin1', 0, 64))
+  const text = Buffer.concat(
+    records.flatMap(({ bytes }, index) => (index === 0 ? [bytes] : [Buffer.from(','), bytes])),
+  );
+  const otlp = resourceStartPattern.test(text.toString('latin1', 0, 64))
     ? fromOtlpJson(Buffer.concat([Buffer.from('{"resourceSpans":['), text, Buffer.from(']}')]))
     : null;
-  return sure(otlp === null ? fromValues(parse(`[${text.toString()}]`) as JsonValue[], found) : [otlp]);
+  return toTranslation(
+    otlp === null ? fromValues(parseJsonLossless(`[${text.toString()}]`) as JsonValue[], collected) : [otlp],
+  );
 }
 
-/** null if this is not exactly the JSON of OTLP. */
+/** The fast path. Returns null unless the text is strictly valid OTLP JSON. */
 function fromOtlpJson(text: Buffer): Uint8Array | null {
   try {
     const { request, hint, ignoredKey } = decodeJsonExport(text);
@@ -69,10 +73,10 @@ function fromOtlpJson(text: Buffer): Uint8Array | null {
   }
 }
 
-/** Numbers that JavaScript would round stay text. */
-function parse(text: string): unknown {
-  const isExact = !/[\s:[,]-?(?:9\d{15}|\d{17})/.test(text);
-  const exact = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
+/** Keeps integers that JavaScript would round as strings. */
+function parseJsonLossless(text: string): unknown {
+  const hasOnlySafeIntegers = !/[\s:[,]-?(?:9\d{15}|\d{17})/.test(text);
+  const reviveLargeInteger = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
     typeof value === 'number' &&
     Number.isInteger(value) &&
     !Number.isSafeInteger(value) &&
@@ -80,103 +84,107 @@ function parse(text: string): unknown {
       ? context?.source
       : value;
   try {
-    return JSON.parse(text, isExact ? undefined : exact) as unknown;
+    return JSON.parse(text, hasOnlySafeIntegers ? undefined : reviveLargeInteger) as unknown;
   } catch (error) {
-    throw new PieceError(`this is not JSON (${(error as Error).message.replace(/, ?".*/s, '')})`);
+    throw new RecordError(`this is not JSON (${(error as Error).message.replace(/, ?".*/s, '')})`);
   }
 }
 
 const otherSignals = { resourceMetrics: 'metrics', resourceLogs: 'log lines', resourceProfiles: 'profiles' };
 
-function fromValues(values: readonly JsonValue[], found: Sorted): Uint8Array[] {
-  for (const value of values) sort(value, found);
+function fromValues(values: readonly JsonValue[], collected: CollectedSpans): Uint8Array[] {
+  for (const value of values) collectValue(value, collected);
   const requests: Uint8Array[] = [];
-  if (found.otlp.length > 0) requests.push(write({ resourceSpans: found.otlp }));
-  if (found.zipkin.length > 0) requests.push(...fromZipkin(found.zipkin, found.rejected));
-  for (const span of found.zipkin) for (const change of listZipkinChanges(span)) count(found.warnings, change);
+  if (collected.otlp.length > 0) requests.push(encodeTraces({ resourceSpans: collected.otlp }));
+  if (collected.zipkin.length > 0) requests.push(...fromZipkin(collected.zipkin, collected.rejected));
+  for (const span of collected.zipkin)
+    for (const change of listZipkinChanges(span)) incrementCount(collected.warnings, change);
   return requests;
 }
 
-interface Sorted {
+interface CollectedSpans {
   /** ResourceSpans. */
   readonly otlp: JsonValue[];
   readonly zipkin: JsonObject[];
   readonly rejected: Map<string, number>;
-  readonly others: Map<string, number>;
+  readonly otherSignalCounts: Map<string, number>;
   readonly warnings: Map<string, number>;
   readonly truncated: Set<string>;
 }
 
-export const count = (counts: Map<string, number>, name: string, more = 1): unknown =>
-  counts.set(name, (counts.get(name) ?? 0) + more);
+export const incrementCount = (counts: Map<string, number>, name: string, amount = 1): unknown =>
+  counts.set(name, (counts.get(name) ?? 0) + amount);
 
-function sort(value: JsonValue | null, found: Sorted): void {
+function collectValue(value: JsonValue | null, collected: CollectedSpans): void {
   if (Array.isArray(value)) {
-    for (const one of value) sort(one, found);
+    for (const item of value) collectValue(item, collected);
     return;
   }
-  if (typeof value !== 'object' || value === null) throw new PieceError('this is no trace');
+  if (typeof value !== 'object' || value === null) throw new RecordError('this is no trace');
   const list = value['resourceSpans'] ?? value['resource_spans'] ?? value['batches'];
-  const around = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
-  if (Array.isArray(list)) found.otlp.push(...list.map((one) => canonical(resourceSpans, one, found)));
+  const wrapped = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
+  if (Array.isArray(list)) collected.otlp.push(...list.map((item) => canonicalize(resourceSpans, item, collected)));
   else if (Array.isArray(value['spans']) && ('traceID' in value || 'processes' in value))
-    addJaeger(value as unknown as JaegerTrace, found);
-  else if ('spanID' in value && 'traceID' in value) addJaeger({ spans: [value as unknown as JaegerSpan] }, found);
+    addJaeger(value as unknown as JaegerTrace, collected);
+  else if ('spanID' in value && 'traceID' in value) addJaeger({ spans: [value as unknown as JaegerSpan] }, collected);
   else if (['scopeSpans', 'scope_spans', 'instrumentationLibrarySpans'].some((name) => name in value))
-    found.otlp.push(canonical(resourceSpans, value, found));
-  else if ('traceId' in value && 'id' in value) found.zipkin.push(value);
-  else if (typeof around === 'object' && around !== null && !('schema' in value)) sort(around, found);
-  else explain(value, found);
+    collected.otlp.push(canonicalize(resourceSpans, value, collected));
+  else if ('traceId' in value && 'id' in value) collected.zipkin.push(value);
+  else if (typeof wrapped === 'object' && wrapped !== null && !('schema' in value)) collectValue(wrapped, collected);
+  else handleValueWithoutSpans(value, collected);
 }
 
-/** Of something that holds no spans. */
-function explain(value: JsonObject, { others }: Sorted): void {
+/** Counts another signal, ignores an empty response, and throws RecordError for anything else. */
+function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: CollectedSpans): void {
   const signal = Object.entries(otherSignals).find(([name]) => name in value)?.[1];
   if (signal !== undefined) {
-    count(others, signal);
+    incrementCount(otherSignalCounts, signal);
     return;
   }
   const names = Object.keys(value);
   const [error] = Array.isArray(value['errors']) ? (value['errors'] as JsonObject[]) : [];
-  if (error !== undefined) throw new PieceError(`this is an error message: ${JSON.stringify(error['msg'])}`);
-  // Answers without a trace.
+  if (error !== undefined) throw new RecordError(`this is an error message: ${JSON.stringify(error['msg'])}`);
+  // An empty query response.
   if (
     names.every((name) =>
       ['trace', 'result', 'data', 'traces', 'total', 'limit', 'offset', 'errors', 'metrics'].includes(name),
     )
   )
     return;
-  throw new PieceError(describeUnsupported(value));
+  throw new RecordError(describeUnsupported(value));
 }
 
-function addJaeger(trace: JaegerTrace, found: Sorted): void {
+function addJaeger(trace: JaegerTrace, collected: CollectedSpans): void {
   try {
-    found.otlp.push(...otlpOfJaeger(trace));
-    for (const span of trace.spans) if (isMarkedTruncated(span)) found.truncated.add(span.traceID);
+    collected.otlp.push(...convertJaegerTrace(trace));
+    for (const span of trace.spans) if (isMarkedTruncated(span)) collected.truncated.add(span.traceID);
   } catch (error) {
-    // One odd span costs only itself.
+    // Retry the spans individually, so that only the invalid ones are rejected.
     if (trace.spans.length === 1) {
-      count(found.rejected, error instanceof SyntaxError ? error.message : 'a span of Jaeger lacks an id or a time');
+      incrementCount(
+        collected.rejected,
+        error instanceof SyntaxError ? error.message : 'a span of Jaeger lacks an id or a time',
+      );
       return;
     }
-    for (const span of trace.spans) addJaeger({ ...trace, spans: [span] }, found);
+    for (const span of trace.spans) addJaeger({ ...trace, spans: [span] }, collected);
   }
 }
 
-function write(traces: JsonObject): Uint8Array {
+function encodeTraces(traces: JsonObject): Uint8Array {
   try {
     return writeObject(tracesData, traces);
   } catch (error) {
-    throw new PieceError(`a value is not what OTLP has there (${(error as Error).message})`);
+    throw new RecordError(`a value is not what OTLP has there (${(error as Error).message})`);
   }
 }
 
-/** What the translation drops or replaces in a Zipkin span. */
+/** Lists what the translation drops or replaces in a Zipkin span. */
 function listZipkinChanges({ kind, timestamp, duration, shared }: JsonObject): string[] {
   const isNumber = (value: unknown): boolean => ['number', 'string'].includes(typeof value) && Number(value) >= 0;
   const isKnownKind =
     typeof kind === 'string' && ['', 'INTERNAL', ...Object.keys(zipkinKinds)].includes(kind.toUpperCase());
-  // A server that shares the span of its client needs no time of its own.
+  // A server span that shares its ID with the client span needs no timestamp.
   const hasTime = timestamp == null ? shared === true : isNumber(timestamp);
   return [
     ...(kind == null || isKnownKind ? [] : ['an unrecognized kind, which was dropped']),
@@ -186,31 +194,31 @@ function listZipkinChanges({ kind, timestamp, duration, shared }: JsonObject): s
 }
 
 function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>): Uint8Array[] {
-  const startOf = new Map<JsonValue | undefined, JsonValue>();
+  const traceStarts = new Map<JsonValue | undefined, JsonValue>();
   for (const { traceId, timestamp } of spans)
-    if (timestamp !== undefined && Number(timestamp) < Number(startOf.get(traceId) ?? Infinity))
-      startOf.set(traceId, timestamp);
-  // A server that shares the span of its client may have no time.
+    if (timestamp !== undefined && Number(timestamp) < Number(traceStarts.get(traceId) ?? Infinity))
+      traceStarts.set(traceId, timestamp);
+  // A shared server span may lack a timestamp, so use the start of its trace.
   const timed = spans.map((span) =>
-    span['timestamp'] == null && startOf.has(span['traceId']) && !Array.isArray(span['annotations'])
-      ? { ...span, timestamp: startOf.get(span['traceId']) as JsonValue }
+    span['timestamp'] == null && traceStarts.has(span['traceId']) && !Array.isArray(span['annotations'])
+      ? { ...span, timestamp: traceStarts.get(span['traceId']) as JsonValue }
       : span,
   );
   try {
-    const found = runToCompletion(translatingSpans(Buffer.from(JSON.stringify(timed)), false, 0));
-    if (found.rejected.firstMessage !== null)
-      count(rejected, found.rejected.firstMessage.replace(/^span \d+: /, ''), found.rejected.count);
-    return found.spanCount === 0 ? [] : [found.request];
+    const translated = runToCompletion(translatingSpans(Buffer.from(JSON.stringify(timed)), false, 0));
+    if (translated.rejected.firstMessage !== null)
+      incrementCount(rejected, translated.rejected.firstMessage.replace(/^span \d+: /, ''), translated.rejected.count);
+    return translated.spanCount === 0 ? [] : [translated.request];
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (timed.length > 1) return timed.flatMap((span) => fromZipkin([span], rejected));
-    count(rejected, error.message.replace(/^span \d+: /, ''));
+    incrementCount(rejected, error.message.replace(/^span \d+: /, ''));
     return [];
   }
 }
 
-/** A message of OTLP, Tempo's answer around one, or a list of Zipkin's spans: all have something in field 1. */
-function fromProtobuf(bytes: Buffer, found: Sorted): Uint8Array {
+/** Accepts an OTLP message, a Tempo response that wraps one, or a Zipkin span list. All three use field 1. */
+function fromProtobuf(bytes: Buffer, collected: CollectedSpans): Uint8Array {
   if (hasSpans(bytes)) return bytes;
   const reader = new WireReader(bytes);
   reader.readTag();
@@ -220,21 +228,21 @@ function fromProtobuf(bytes: Buffer, found: Sorted): Uint8Array {
   try {
     const { request, rejected } = runToCompletion(translatingSpans(bytes, true, 0));
     if (rejected.firstMessage !== null)
-      count(found.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
+      incrementCount(collected.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
     return request;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    throw new PieceError('this is no message with spans of OTLP, Tempo or Zipkin');
+    throw new RecordError('this is no message with spans of OTLP, Tempo or Zipkin');
   }
 }
 
 function hasSpans(bytes: Uint8Array): boolean {
-  const walked = walk(bytes);
+  const walked = tryWalkExport(bytes);
   return walked !== null && walked.spanCount > 0;
 }
 
-/** null if the bytes are no export. The columns are valid until the next call. */
-export function walk(bytes: Uint8Array): WalkedExport | null {
+/** Returns null if the bytes are not an OTLP export. The returned columns are valid only until the next call. */
+export function tryWalkExport(bytes: Uint8Array): WalkedExport | null {
   try {
     return walkExportSync(bytes, noSpanLimits);
   } catch (error) {
@@ -243,49 +251,53 @@ export function walk(bytes: Uint8Array): WalkedExport | null {
   }
 }
 
-const oldNames = new Map([
+const legacyFieldNames = new Map([
   ['instrumentationLibrarySpans', 'scopeSpans'],
   ['instrumentationLibrary', 'scope'],
 ]);
 
-/** The JSON of protobuf's own libraries, which Tempo writes, as that of OTLP: ids are base64 there, and enums have names. */
-function canonical(message: MessageSchema, value: JsonValue | null, found: Sorted): JsonObject {
+/**
+ * Converts standard protobuf JSON, which Tempo writes, to OTLP JSON. The standard mapping has base64 IDs and named
+ * enums.
+ */
+function canonicalize(message: MessageSchema, value: JsonValue | null, collected: CollectedSpans): JsonObject {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new PieceError(`${message.name} must be an object`);
+    throw new RecordError(`${message.name} must be an object`);
   const object: JsonObject = {};
-  for (const [given, inner] of Object.entries(value) as [string, JsonValue | null][]) {
-    const camel = given.replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
-    const isOld = message === resourceSpans || message === scopeSpans;
-    const name = (isOld ? oldNames.get(camel) : undefined) ?? camel;
-    const field = message.fields.find((one) => one.name === name);
+  for (const [key, inner] of Object.entries(value) as [string, JsonValue | null][]) {
+    const camel = key.replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
+    const mayHaveLegacyNames = message === resourceSpans || message === scopeSpans;
+    const name = (mayHaveLegacyNames ? legacyFieldNames.get(camel) : undefined) ?? camel;
+    const field = message.fields.find((candidate) => candidate.name === name);
     if (field === undefined || inner === null) continue;
-    const one = (item: JsonValue): JsonValue => {
-      if (field.message !== null) return canonical(field.message, item, found);
+    const convert = (item: JsonValue): JsonValue => {
+      if (field.message !== null) return canonicalize(field.message, item, collected);
       // Grafana's download puts maps and arrays into stringValue.
       if (field.type === 'string' && typeof item !== 'string') return JSON.stringify(item);
-      if (field.type === 'id') return hexId(item as string, name === 'traceId' ? 32 : 16);
+      if (field.type === 'id') return toHexId(item as string, name === 'traceId' ? 32 : 16);
       return field.type === 'enum' ? (enumValuesByName.get(item as string) ?? item) : item;
     };
-    if (field.message === spanSchema) object[name] = [inner].flat().flatMap((item) => canonicalSpan(item, found) ?? []);
-    else object[name] = field.repeated && Array.isArray(inner) ? inner.map(one) : one(inner);
+    if (field.message === spanSchema)
+      object[name] = [inner].flat().flatMap((item) => canonicalizeSpan(item, collected) ?? []);
+    else object[name] = field.repeated && Array.isArray(inner) ? inner.map(convert) : convert(inner);
   }
   return object;
 }
 
-/** Returns null for a span with an invalid value, so that the value costs no other span. */
-function canonicalSpan(value: JsonValue | null, found: Sorted): JsonObject | null {
+/** Returns null for a span with an invalid value, so that the other spans are still imported. */
+function canonicalizeSpan(value: JsonValue | null, collected: CollectedSpans): JsonObject | null {
   try {
-    const span = canonical(spanSchema, value, found);
+    const span = canonicalize(spanSchema, value, collected);
     writeObject(spanSchema, span);
     return span;
   } catch {
-    count(found.rejected, 'a field has a value of the wrong type for OTLP');
+    incrementCount(collected.rejected, 'a field has a value of the wrong type for OTLP');
     return null;
   }
 }
 
-/** Short ids lack zeros in front. */
-function hexId(text: string, digits: number): string {
+/** Accepts a hex or base64 ID, and restores omitted leading zeros. */
+function toHexId(text: string, digits: number): string {
   if (text === '') return text;
   return (
     /^[\da-f]+$/i.test(text) && text.length <= digits ? text : Buffer.from(text, 'base64').toString('hex')

@@ -1,7 +1,7 @@
 /**
- * Collects the deletions, the legal holds and the archive from a backup. Deletions and holds do not roll back with `--until`, so this also
- * reads the entries after the restored ones. It reads those before them only if the backup's files `archive` and `deletions` do not
- * suffice, as in a backup by Quorate 0.6.0 or older.
+ * Collects the deletions, the legal holds and the archive from a backup. Deletions and holds do not roll back with
+ * `--until`, so this also reads the entries after the restored range. It reads those before the range only if the
+ * backup's `archive` and `deletions` files are insufficient, as in a backup by Quorate 0.6.0 or older.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
@@ -10,8 +10,8 @@ import type { BaseRecord } from '../../store/log/base-record.ts';
 import { type DeletionList, addMissingDeletions } from '../../store/log/deletion-list.ts';
 import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombstone-record.ts';
 import type { FindEntry } from '../../store/log/journal-chain.ts';
-import { type BackupFile, openFile } from './backup-file.ts';
-import { type CarriedState, incompleteJournal } from './compliance-state.ts';
+import { type BackupFile, openBackupFile } from './backup-file.ts';
+import { type CarriedState, incompleteJournalMessage } from './compliance-state.ts';
 import { filterHolds, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
 
 export interface BackupStateOptions {
@@ -19,59 +19,63 @@ export interface BackupStateOptions {
   /** The entries after `base` up to `end` are restored. */
   readonly base: BaseRecord;
   readonly end: LogIndex;
-  /** The entries in the backup's file `archive`. */
+  /** The entries in the backup's `archive` file. */
   readonly journal: readonly Entry[];
   readonly deletions: DeletionList | null;
 }
 
 export class BackupState {
   readonly #options: BackupStateOptions;
-  /** By hash. */
+  /** Keyed by entry hash. */
   readonly #archiveEntries = new Map<string, Entry>();
-  readonly #erasures = new Map<LogIndex, TombstonePart>();
+  readonly #tombstones = new Map<LogIndex, TombstonePart>();
   readonly #losses: string[] = [];
 
   constructor(options: BackupStateOptions) {
     this.#options = options;
-    for (const entry of options.journal) this.take(entry);
+    for (const entry of options.journal) this.add(entry);
   }
 
   /** Call this with every restored entry. */
-  take(entry: Entry): void {
+  add(entry: Entry): void {
     const { kind, index, hash } = entry;
-    // The payload is a view of a much larger buffer.
+    // Copy the payload, because it is a view of a much larger buffer.
     const copyPayload = (): Uint8Array => new Uint8Array(entry.payload);
     if (kind === 'archive') this.#archiveEntries.set(hash, { ...entry, payload: copyPayload() });
-    if (kind === 'erase') this.#erasures.set(index, { ...decodeTombstoneRecord(copyPayload()), index, hash });
+    if (kind === 'erase') this.#tombstones.set(index, { ...decodeTombstoneRecord(copyPayload()), index, hash });
   }
 
-  /** `losses` lists what cannot be preserved, in sentences, apart from incomplete holds. */
+  /** `losses` describes what cannot be preserved, except for an incomplete list of holds. */
   async finish(): Promise<CarriedState & { readonly losses: readonly string[] }> {
     const { base, end, deletions: listed } = this.#options;
     await this.#scan(({ last }) => last > end);
     let archive = await this.#readArchive();
-    const erasedTo = base.facts?.erased?.newest.index ?? 0;
-    const isListed = this.#erasures.has(erasedTo as LogIndex) || (listed?.parts.at(-1)?.index ?? 0) >= erasedTo;
+    const tombstonedTo = base.facts?.erased?.newest.index ?? 0;
+    const isListed =
+      this.#tombstones.has(tombstonedTo as LogIndex) || (listed?.parts.at(-1)?.index ?? 0) >= tombstonedTo;
     if (!isListed || (archive !== null && !(archive.hasAllHolds && archive.chain?.isComplete === true))) {
       await this.#scan(({ first }) => first <= base.position.index);
       archive = await this.#readArchive();
     }
-    const erasures = [...this.#erasures.values()].toSorted((a, b) => a.index - b.index);
-    const { parts } = addMissingDeletions(listed ?? { clusterId: base.clusterId, atMs: 0, parts: [] }, erasures);
-    const isRelisted = (listed?.parts.length ?? 0) > 0 || erasures.some(({ index }) => index > end);
-    if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournal);
+    const tombstones = [...this.#tombstones.values()].toSorted((a, b) => a.index - b.index);
+    const { parts } = addMissingDeletions(listed ?? { clusterId: base.clusterId, atMs: 0, parts: [] }, tombstones);
+    const needsNewJournal = (listed?.parts.length ?? 0) > 0 || tombstones.some(({ index }) => index > end);
+    if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournalMessage);
     return {
       archive: archive && { ...archive, holds: filterHolds(archive.holds, parts) },
-      deletions: isRelisted ? parts : null,
+      deletions: needsNewJournal ? parts : null,
       losses: this.#losses,
     };
   }
 
-  /** Damage outside the restored entries does not prevent a restore: `--until` is the way around it. */
-  async #scan(isWanted: (file: BackupFile) => boolean): Promise<void> {
-    for (const file of this.#options.files.filter(isWanted))
+  /**
+   * Corruption outside the restored range does not prevent a restore, because `--until` is how operators work around
+   * it.
+   */
+  async #scan(predicate: (file: BackupFile) => boolean): Promise<void> {
+    for (const file of this.#options.files.filter(predicate))
       try {
-        for await (const entry of (await openFile(file, null)).entries) this.take(entry);
+        for await (const entry of (await openBackupFile(file, null)).entries) this.add(entry);
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
         this.#losses.push(`deletions and holds that only ${file.name} records: ${error.message}`);
@@ -81,11 +85,11 @@ export class BackupState {
   #readArchive(): Promise<InheritedArchive | null> {
     const { base, end } = this.#options;
     const stored = base.facts?.archive;
-    const facts = [
+    const states = [
       ...[...this.#archiveEntries.values()].map(toArchiveState),
       ...(stored === undefined ? [] : [stored]),
     ];
     const find: FindEntry = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
-    return readInheritedArchive(facts, { base: base.position.index, end }, find);
+    return readInheritedArchive(states, { base: base.position.index, end }, find);
   }
 }

@@ -1,4 +1,7 @@
-/** The deletions, the legal holds and the archive in the directories of stopped nodes, and what a recovery carries over from them. */
+/**
+ * Reads the deletions, legal holds and archive state from the directories of stopped nodes, and determines what a
+ * recovery carries over.
+ */
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { RaftLog } from '../../raft/log.ts';
 import { type ArchiveState, asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
@@ -9,7 +12,7 @@ import { type TombstonePart, type TombstoneRecord, groupCompleteDeletions } from
 import type { FindEntry } from '../../store/log/journal-chain.ts';
 import { entryKey, parseJournalKey, journalKey } from '../../store/log/log-keys.ts';
 import { filterHolds, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
-import { readStoredEntry, readStoredErasures } from './stored-deletions.ts';
+import { readStoredEntry, readStoredTombstones } from './stored-deletions.ts';
 
 export interface ComplianceState {
   /** Null if there never was an archive. */
@@ -26,7 +29,7 @@ export interface CarriedState {
   readonly deletions: readonly TombstoneRecord[] | null;
 }
 
-/** `end` is the last entry of the log. The base can name an `archive` entry after it, if it came from the leader. */
+/** `end` is the last index of the log. A base that came from the leader may refer to an `archive` entry after it. */
 export async function readComplianceState(
   log: KeyValueStore,
   base: BaseRecord,
@@ -36,17 +39,20 @@ export async function readComplianceState(
     const copy = await readStoredEntry(log, journalKey(index));
     return copy?.hash === hash ? copy : readStoredEntry(log, entryKey(index));
   };
-  const facts = [await findNewestArchiveFact(log, base), base.facts?.archive].filter((fact) => fact != null);
-  const { parts, missing } = await readStoredErasures(log, base);
+  const states = [await findNewestArchiveState(log, base), base.facts?.archive].filter((state) => state != null);
+  const { parts, missing } = await readStoredTombstones(log, base);
   return {
-    archive: await readInheritedArchive(facts, { base: base.position.index, end }, find),
+    archive: await readInheritedArchive(states, { base: base.position.index, end }, find),
     deletions: groupCompleteDeletions(parts).flat(),
     hasAllDeletions: missing === null,
   };
 }
 
-/** The keys of the journal's copies show where the log has had `archive` entries. Some of those were truncated. */
-async function findNewestArchiveFact(log: KeyValueStore, base: BaseRecord): Promise<ArchiveState | null> {
+/**
+ * The keys of the journal show at which indexes the log has had `archive` entries, some of which may since have been
+ * truncated.
+ */
+async function findNewestArchiveState(log: KeyValueStore, base: BaseRecord): Promise<ArchiveState | null> {
   const range = { gte: journalKey(asIndex(base.position.index + 1)), lt: journalKey(asIndex(Number.MAX_SAFE_INTEGER)) };
   for (const key of await log.keys({ ...range, reverse: true })) {
     const entry = await readStoredEntry(log, entryKey(parseJournalKey(key)));
@@ -62,46 +68,46 @@ interface Source {
 
 export interface CarryOver extends CarriedState {
   readonly deletionCount: number;
-  /** What cannot be preserved, in sentences. */
+  /** Messages that describe what cannot be preserved. */
   readonly losses: readonly string[];
 }
 
-/** Takes the state of `chosen`, and adds the deletions and holds that it lacks from the other directories. */
+/** Starts from the state of `chosen`, and adds the deletions and holds that only the other directories have. */
 export function planCarryOver(sources: readonly Source[], chosen: Source): CarryOver {
-  const own = chosen.compliance;
+  const chosenState = chosen.compliance;
   const others = sources.filter((source) => source !== chosen);
   const current = [
-    own,
-    ...others.filter(({ end }) => RaftLog.isUpToDate(end, chosen.end)).map((one) => one.compliance),
+    chosenState,
+    ...others.filter(({ end }) => RaftLog.isUpToDate(end, chosen.end)).map((item) => item.compliance),
   ];
   // An older log may have released holds or uncommitted deletions, so it only fills gaps.
-  const statesFor = (isComplete: boolean): readonly ComplianceState[] =>
-    isComplete ? current : [own, ...others.map(({ compliance }) => compliance)];
+  const selectStates = (isComplete: boolean): readonly ComplianceState[] =>
+    isComplete ? current : [chosenState, ...others.map(({ compliance }) => compliance)];
   const hasAllDeletions = current.some((state) => state.hasAllDeletions);
   const hasAllHolds = current.some(({ archive }) => archive?.hasAllHolds ?? true);
 
-  const lists = statesFor(hasAllDeletions).map(({ deletions }) => ({ clusterId: '', atMs: 0, parts: deletions }));
+  const lists = selectStates(hasAllDeletions).map(({ deletions }) => ({ clusterId: '', atMs: 0, parts: deletions }));
   const deletions = mergeDeletionLists(lists)?.parts ?? [];
-  const isRelisted = !own.hasAllDeletions || deletions.length > own.deletions.length;
-  const archives = statesFor(hasAllHolds).flatMap(({ archive }) => archive ?? []);
+  const needsNewJournal = !chosenState.hasAllDeletions || deletions.length > chosenState.deletions.length;
+  const archives = selectStates(hasAllHolds).flatMap(({ archive }) => archive ?? []);
   const [first] = archives;
   // If the archive began after the end of the chosen log, none of that log is known to be archived.
-  const archive = own.archive ?? (first === undefined ? null : { ...first, chain: null, to: asIndex(0) });
+  const archive = chosenState.archive ?? (first === undefined ? null : { ...first, chain: null, to: asIndex(0) });
   const holds = filterHolds(
-    archives.flatMap((one) => one.holds),
+    archives.flatMap((item) => item.holds),
     deletions,
   );
   return {
     archive: archive && { ...archive, holds, hasAllHolds },
-    deletions: isRelisted ? deletions : null,
+    deletions: needsNewJournal ? deletions : null,
     deletionCount: groupCompleteDeletions(deletions).length,
     losses: [
       ...(hasAllDeletions ? [] : ['deletions: the given directories lack a part of the list of deleted traces']),
       ...(hasAllHolds ? [] : ['legal holds: the given directories lack a part of the list of holds']),
-      ...(archive === null || archive.chain?.isComplete === true ? [] : [incompleteJournal]),
+      ...(archive === null || archive.chain?.isComplete === true ? [] : [incompleteJournalMessage]),
     ],
   };
 }
 
-export const incompleteJournal =
+export const incompleteJournalMessage =
   'the list of archived files is incomplete: the other files are not readable until `quorate archive take-over` has adopted them, and existing checkpoints do not verify new proofs';

@@ -33,30 +33,30 @@ const defaultSettings: ArchiveSettings = { everyMs: 3_600_000, keep: [] };
 const filesPerEntry = 500;
 
 /**
- * Returns the archive as of the entry `end`, with the holds of both that time and the newest fact. `facts` are those that are known, in any
- * order. Returns null if there are none.
+ * Returns the archive as of the entry `end`, with the holds of both that time and the newest state. `states` may be in
+ * any order. Returns null if it is empty.
  */
 export async function readInheritedArchive(
-  facts: readonly ArchiveState[],
+  states: readonly ArchiveState[],
   { base, end }: { readonly base: LogIndex; readonly end: LogIndex },
   find: FindEntry,
 ): Promise<InheritedArchive | null> {
-  const sorted = facts.toSorted((a, b) => a.newest.index - b.newest.index);
-  const [newest, atEnd] = [sorted.at(-1), sorted.findLast((fact) => fact.newest.index <= end)];
+  const sorted = states.toSorted((a, b) => a.newest.index - b.newest.index);
+  const [newest, stateAtEnd] = [sorted.at(-1), sorted.findLast((state) => state.newest.index <= end)];
   if (newest === undefined) return null;
   const latest = await readArchiveAt(newest, find);
   // The archive began later, or its earlier entries are not available.
-  if (atEnd === undefined) return { ...latest, chain: null, to: base };
-  if (atEnd === newest) return latest;
-  const restored = await readArchiveAt(atEnd, find);
+  if (stateAtEnd === undefined) return { ...latest, chain: null, to: base };
+  if (stateAtEnd === newest) return latest;
+  const restored = await readArchiveAt(stateAtEnd, find);
   const holds = [...restored.holds, ...findMissingHolds(restored.holds, latest.holds)];
   return { ...restored, holds, hasAllHolds: latest.hasAllHolds };
 }
 
-async function readArchiveAt(fact: ArchiveState, find: FindEntry): Promise<InheritedArchive> {
-  const newest = await find(fact.newest);
-  if (newest?.hash !== fact.newest.hash) {
-    const { to, holdsBack } = fact;
+async function readArchiveAt(state: ArchiveState, find: FindEntry): Promise<InheritedArchive> {
+  const newest = await find(state.newest);
+  if (newest?.hash !== state.newest.hash) {
+    const { to, holdsBack } = state;
     return { chain: null, to, holdsBack, settings: defaultSettings, holds: [], hasAllHolds: false };
   }
   const chain = await readJournalChain(newest, find);
@@ -66,8 +66,8 @@ async function readArchiveAt(fact: ArchiveState, find: FindEntry): Promise<Inher
 }
 
 /**
- * Returns the distinct holds whose traces are not deleted. A hold that was released after the end of the log stays in force otherwise:
- * releasing it again is easy, while an expired trace is gone.
+ * Returns the distinct holds whose traces are not deleted. Any other hold stays in force even if it was released after
+ * the end of the log: releasing it again is easy, but an expired trace cannot be recovered.
  */
 export function filterHolds(holds: readonly Hold[], deletions: readonly TombstoneRecord[]): readonly Hold[] {
   const deleted = toTraceSet(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
@@ -91,8 +91,8 @@ export function appendInheritance(
   const inherit = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;
   previous = appended.append('archive', encodeArchiveRecord({ ...common, ...inherit, previous }));
   const files = isContinued ? [] : listInheritedFiles(archive);
-  for (let at = 0; at < files.length; at += filesPerEntry) {
-    const adopt = { what: 'adopt', names: [], files: files.slice(at, at + filesPerEntry) } as const;
+  for (let offset = 0; offset < files.length; offset += filesPerEntry) {
+    const adopt = { what: 'adopt', names: [], files: files.slice(offset, offset + filesPerEntry) } as const;
     previous = appended.append('archive', encodeArchiveRecord({ ...common, ...adopt, previous }));
   }
   if (holds.length > 0 || (chain?.holdsEntries.length ?? 0) > 0)

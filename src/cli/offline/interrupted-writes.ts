@@ -1,6 +1,6 @@
 /**
- * Recognizes the states that a crash leaves between the steps of a write that spans several stores. The log, the hard state and the
- * index then disagree although none is damaged, and the next start completes the write.
+ * Recognizes the states that a crash leaves between the steps of a write that spans several stores. The log, the hard
+ * state and the index then disagree although none is corrupt, and the next start completes the write.
  *
  * Each state is accepted only with the evidence that its write leaves behind, so that `verify` still reports lost data.
  */
@@ -17,31 +17,35 @@ import { listReplacedMarkers } from '../../store/log/replaced-entries.ts';
 import { readStoredEntry } from './stored-deletions.ts';
 
 export interface StoredNode {
-  /** The store of the log. */
+  /** The key-value store that holds the log. */
   readonly keyValue: KeyValueStore;
   readonly log: Pick<LogVerifier, 'base' | 'last'>;
   readonly state: HardState | null;
 }
 
-/** The founding record is written before the hard state names the cluster, and no entry is written in between. */
-export const isFoundingInterrupted = ({ log, state }: StoredNode): boolean =>
+/**
+ * Bootstrap writes the base record before it stores the cluster ID in the hard state, and appends no entry in between.
+ */
+export const isBootstrapInterrupted = ({ log, state }: StoredNode): boolean =>
   state?.clusterId === null && log.last === 0;
 
 /**
- * Whether a new leader has replaced the tail that the hard state promises. The log is written first, so the promise is briefly that of
- * the old tail. Only uncommitted entries can be replaced.
+ * Whether a new leader has replaced the durable tail that the hard state records. The log is written first, so the hard
+ * state briefly records the old tail. Only uncommitted entries can be replaced.
  */
-export async function isPromiseReplaced(node: StoredNode): Promise<boolean> {
+export async function isDurableTailReplaced(node: StoredNode): Promise<boolean> {
   const { keyValue, log, state } = node;
-  if (state === null || state.promised.index <= state.commit || (await holds(node, state.promised))) return false;
+  if (state === null || state.promised.index <= state.commit || (await containsEntry(node, state.promised)))
+    return false;
   const { promised, commit } = state;
   const tail = log.last === log.base.position.index ? log.base.position : await readEntry(keyValue, log.last);
   if (tail === null) return false;
   if (tail.term > promised.term) return true;
-  // A leader can also replace entries by older ones (figure 8 of the Raft paper). The batch that does so leaves a note, and ends with
-  // an entry or a base. A log that was cut because of damage has such a note too, but nothing in the place of its entries.
-  const notes = (await listReplacedMarkers(keyValue).catch(ignoreDamage)) ?? [];
-  return notes.some(
+  // A leader can also replace entries with entries of an older term (figure 8 of the Raft paper). The batch that does
+  // so records the replaced range, and ends with an entry or a base. A log that was truncated because of corruption
+  // also has such a record, but nothing replaces its entries.
+  const replacedRanges = (await listReplacedMarkers(keyValue).catch(ignoreCorruption)) ?? [];
+  return replacedRanges.some(
     ({ first, last }) =>
       first > commit &&
       first <= promised.index &&
@@ -56,46 +60,46 @@ export async function isPromiseReplaced(node: StoredNode): Promise<boolean> {
  */
 export async function isIndexAhead(node: StoredNode, { applied, hash }: FlushRecord): Promise<boolean> {
   const { state } = node;
-  if (state === null || applied <= state.commit || (await holds(node, { index: applied, hash }))) return false;
-  return (await holds(node, state.promised)) || isPromiseReplaced(node);
+  if (state === null || applied <= state.commit || (await containsEntry(node, { index: applied, hash }))) return false;
+  return (await containsEntry(node, state.promised)) || isDurableTailReplaced(node);
 }
 
 /**
- * Whether the node has yet to finish removing the traces that were deleted up to this entry. It rewrites blocks first and their index
- * windows afterward, so until then the index may describe a block as it was.
+ * Whether the node has yet to finish purging the traces that were deleted up to this entry. It rewrites blocks first
+ * and their index windows afterward, so until then the index may describe a block's previous contents.
  */
-export async function isCleaningPending({ keyValue }: StoredNode, erasedTo: LogIndex): Promise<boolean> {
+export async function isPurgePending({ keyValue }: StoredNode, tombstonedTo: LogIndex): Promise<boolean> {
   const record = await keyValue
     .get(purgeKey)
     .then((stored) => (stored === undefined ? null : decodePurgeRecord(stored)))
-    .catch(ignoreDamage);
-  return getPurgedIndex(record) < erasedTo;
+    .catch(ignoreCorruption);
+  return getPurgedIndex(record) < tombstonedTo;
 }
 
 /**
- * Whether the `erase` entry at `index` is missing because the node has yet to fetch it. A node that is behind installs the leader's
- * base first, and then requests the trimmed entries that the base names.
+ * Whether the `erase` entry at `index` is missing because the node has yet to fetch it. A lagging node installs the
+ * leader's base first, and then requests the trimmed entries that the base refers to.
  */
-export async function isErasureUnfetched(node: StoredNode, index: LogIndex): Promise<boolean> {
+export async function isTombstoneUnfetched(node: StoredNode, index: LogIndex): Promise<boolean> {
   const { keyValue, log } = node;
-  if (index > log.base.position.index || !(await isCleaningPending(node, index))) return false;
+  if (index > log.base.position.index || !(await isPurgePending(node, index))) return false;
   const key = journalKey(index, 'erase');
-  // An intact copy with another hash is that of a replaced entry.
+  // An intact copy with a different hash belongs to a replaced entry.
   return (await keyValue.get(key)) === undefined || (await readStoredEntry(keyValue, key)) !== null;
 }
 
-/** An entry below the base has expired, and counts as held. */
-async function holds({ keyValue, log }: StoredNode, { index, hash }: EntryRef): Promise<boolean> {
+/** An entry below the base has expired, and counts as present. */
+async function containsEntry({ keyValue, log }: StoredNode, { index, hash }: EntryRef): Promise<boolean> {
   const { position } = log.base;
   if (index < position.index) return true;
   return (index === position.index ? position : await readEntry(keyValue, index))?.hash === hash;
 }
 
 const readEntry = (keyValue: KeyValueStore, index: LogIndex): Promise<Entry | null> =>
-  readStoredEntry(keyValue, entryKey(index)).catch(ignoreDamage);
+  readStoredEntry(keyValue, entryKey(index)).catch(ignoreCorruption);
 
-/** Damage is no evidence of a crash. The other checks report it. */
-function ignoreDamage(error: unknown): null {
+/** Corruption is not evidence of a crash, and the other checks report it. */
+function ignoreCorruption(error: unknown): null {
   if (error instanceof DiskError || error instanceof CorruptionError) return null;
   throw error;
 }

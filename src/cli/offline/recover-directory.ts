@@ -1,17 +1,18 @@
 /**
- * Makes a stopped node's directory the only voter of a new cluster, in this order:
+ * Turns a stopped node's directory into the only voter of a new cluster, in two steps:
  *
- *   1. one synced batch of the log: the base record of the new cluster, the entries that carry over deletions, holds and
- *      the archive, and a configuration entry. That entry makes the new incarnation the only voter, and names the old
- *      cluster and the old replica
- *   2. the hard state of the new incarnation, synced
+ * 1. Write one synced batch to the log: the base record of the new cluster, the entries that carry over deletions,
+ *    holds and the archive, and a configuration entry. That entry makes the new incarnation the only voter, and records
+ *    the old cluster and the old replica.
+ * 2. Write and sync the hard state of the new incarnation.
  *
- * Before 1 the directory belongs to the old cluster. Between 1 and 2 no node starts with it, and a second call finishes
- * what the entry says. All entries of the log are kept: any of them may have been acknowledged.
+ * Before step 1, the directory belongs to the old cluster. Between the steps, no node can start on it, and a second
+ * call completes the recovery from the configuration entry. All log entries are kept, because any of them may have been
+ * acknowledged.
  *
- * It is another cluster because old voters may hold other entries at the same indices, so they must never be counted with
- * the recovered one; the handshake already refuses nodes of other clusters. The epoch in its id lets every node say that a
- * stranger is from before the recovery, without a new field in any format.
+ * The cluster gets a new ID because the old voters may hold different entries at the same indexes, and so must never
+ * form a quorum with the recovered node. The handshake already rejects nodes of other clusters. The epoch in the ID
+ * lets a node report that a rejected peer predates the recovery, without a new field in any format.
  */
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -43,78 +44,80 @@ import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/l
 import { AppendedEntries } from './appended-entries.ts';
 import { type CarriedState, readComplianceState } from './compliance-state.ts';
 import { appendInheritance } from './inherited-archive.ts';
-import { openWholeLog, type RecoverySource, requireBase, sourceOf } from './recovery-source.ts';
+import { openVerifiedLog, type RecoverySource, requireBase, buildRecoverySource } from './recovery-source.ts';
 
-export interface Recovered {
+export interface RecoveryResult {
   readonly clusterId: string;
   readonly replica: ReplicaId;
-  /** The last entry that was kept. */
-  readonly kept: LogPosition;
+  /** The last entry retained from the old cluster. */
+  readonly lastRetained: LogPosition;
 }
 
 /**
- * Rejects with a sentence, before anything is changed, when the directory no longer is as `expected` says. Without `given`, the new cluster
- * inherits the state that this directory has.
+ * Rejects before changing anything if the directory no longer matches `expected`. Without `carriedState`, the new
+ * cluster inherits the state of this directory.
  */
 export async function recoverDirectory(
   { disk, clock, random }: Pick<Platform, 'disk' | 'clock' | 'random'>,
-  expected: Pick<RecoverySource, 'where' | 'end' | 'clusterId' | 'ownBlocks'>,
-  given?: CarriedState,
-): Promise<Recovered> {
-  // The log first: its lock keeps a node from starting meanwhile.
+  expected: Pick<RecoverySource, 'directory' | 'end' | 'clusterId' | 'localBlocks'>,
+  carriedState?: CarriedState,
+): Promise<RecoveryResult> {
+  // Open the log first, because its lock prevents a node from starting in the meantime.
   const keyValue = await disk.openKeyValue('log');
   const slots = await disk.openSlotFile('hard-state', hardStateSlots);
   try {
     const hardState = await HardStateFile.open(slots);
-    const log = await openWholeLog(keyValue, hardState.state);
-    const source = await sourceOf(log, {
+    const log = await openVerifiedLog(keyValue, hardState.state);
+    const source = await buildRecoverySource(log, {
       state: hardState.state,
-      where: expected.where,
-      ownBlocks: expected.ownBlocks,
+      directory: expected.directory,
+      localBlocks: expected.localBlocks,
     });
     if (source.end.hash !== expected.end.hash || source.clusterId !== expected.clusterId)
-      throw new Error(`${expected.where} has changed in the meantime: run \`quorate recover\` again`);
-    const unique = (): string => Buffer.from(random.bytes(16)).toString('hex');
-    const old = requireBase(log);
+      throw new Error(`${expected.directory} has changed in the meantime: run \`quorate recover\` again`);
+    const randomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
+    const oldBase = requireBase(log);
     const raises = log.opened.formatLevelEntries.map(getRequiredFormatLevel);
-    const level = Math.max(old.formatLevel, hardState.state?.formatLevel ?? 1, ...raises);
-    if (source.unfinished === null) {
-      const carried = given ?? {
-        archive: (await readComplianceState(keyValue, old, log.last.index)).archive,
+    const level = Math.max(oldBase.formatLevel, hardState.state?.formatLevel ?? 1, ...raises);
+    if (source.interruptedRecovery === null) {
+      const carried = carriedState ?? {
+        archive: (await readComplianceState(keyValue, oldBase, log.last.index)).archive,
         deletions: null,
       };
-      const clusterId = deriveRecoveredClusterId(source.clusterId, unique().slice(0, 16));
+      const clusterId = deriveRecoveredClusterId(source.clusterId, randomHex().slice(0, 16));
       const nowMs = clock.nowMs();
-      // The entries have a term of their own, above every term that this directory has seen.
+      // The new entries get a term above every term that this directory has seen.
       const term = asTerm(Math.max(log.last.term, source.state?.term ?? 0, source.state?.promised.term ?? 0) + 1);
       const appended = new AppendedEntries(log.last, { term, timeMs: Math.max(log.lastTimeMs, nowMs) });
-      if (levelFor(carried) > level) appended.append('format-level', encodeFormatLevel(levelFor(carried)));
+      if (getCarriedFormatLevel(carried) > level)
+        appended.append('format-level', encodeFormatLevel(getCarriedFormatLevel(carried)));
       appended.appendDeletions(carried.deletions ?? []);
       if (carried.archive !== null)
         appendInheritance(appended, carried.archive, { previousCluster: source.clusterId, cluster: clusterId, nowMs });
-      const entry = appended.append('configuration', encodeRecovery(source, unique()));
-      const configuration = createVoterConfiguration(configurationIn(entry).voters);
-      const base = { ...old, clusterId, configuration, facts: factsForNewCluster(old, carried) };
+      const entry = appended.append('configuration', encodeRecovery(source, randomHex()));
+      const configuration = createVoterConfiguration(readConfiguration(entry).voters);
+      const base = { ...oldBase, clusterId, configuration, facts: deriveNewClusterMetadata(oldBase, carried) };
       await keyValue.batch(
         [
           { type: 'put', key: baseKey, value: encodeBaseRecord(base) },
           ...(carried.archive?.chain?.entries ?? []).map(
-            (one) => ({ type: 'put', key: journalKey(one.index), value: encodeEntry(one) }) as const,
+            (journalEntry) =>
+              ({ type: 'put', key: journalKey(journalEntry.index), value: encodeEntry(journalEntry) }) as const,
           ),
-          ...appended.entries.flatMap(putEntry),
+          ...appended.entries.flatMap(toPutOperations),
         ],
         { sync: true },
       );
       return await finishRecovery(hardState, {
         clusterId,
         entry,
-        kept: source.end,
-        level: Math.max(level, levelFor(carried)),
+        lastRetained: source.end,
+        level: Math.max(level, getCarriedFormatLevel(carried)),
       });
     }
     const entry = await log.read(log.last.index);
-    const kept = (await log.positionAt(asIndex(entry.index - 1))) ?? source.end;
-    return await finishRecovery(hardState, { clusterId: source.clusterId, entry, kept, level });
+    const lastRetained = (await log.positionAt(asIndex(entry.index - 1))) ?? source.end;
+    return await finishRecovery(hardState, { clusterId: source.clusterId, entry, lastRetained, level });
   } finally {
     await keyValue.close();
     await slots.close();
@@ -122,34 +125,37 @@ export async function recoverDirectory(
 }
 
 /**
- * Without the facts that appended entries replace. The base of a backup may name a later entry than the log has, which would hide those of
- * the new cluster.
+ * Drops the log metadata that the appended entries replace. The base of a backup may refer to an entry beyond the end
+ * of the log, which would shadow the entries of the new cluster.
  */
-function factsForNewCluster({ facts }: BaseRecord, { deletions }: CarriedState): LogMetadata | undefined {
+function deriveNewClusterMetadata({ facts }: BaseRecord, { deletions }: CarriedState): LogMetadata | undefined {
   if (facts === undefined) return undefined;
   const { archive: _, erased, ...others } = facts;
   return toStoredMetadata(deletions === null && erased !== undefined ? { ...others, erased } : others);
 }
 
-/** The format level that the carried entries need. */
-function levelFor({ archive, deletions }: CarriedState): number {
+/** Returns the format level that the carried entries require. */
+function getCarriedFormatLevel({ archive, deletions }: CarriedState): number {
   if (archive !== null) return formatLevelOfTakeOver;
   return deletions === null ? 1 : formatLevelOfDeletion;
 }
 
-/** A journal's entry also gets its copy, by which the node knows the state before it has read its log up to there. */
-function putEntry(entry: Entry): readonly KeyValueOperation[] {
+/**
+ * A journal entry is also stored under its journal key, so that the node has this state before it has replayed the log
+ * that far.
+ */
+function toPutOperations(entry: Entry): readonly KeyValueOperation[] {
   const kind = getJournalKind(entry);
   const keys = [entryKey(entry.index), ...(kind === null ? [] : [journalKey(entry.index, kind)])];
   return keys.map((key) => ({ type: 'put', key, value: encodeEntry(entry) }));
 }
 
-const configurationIn = (entry: Entry): Configuration => decodeConfiguration(entry.payload).configuration;
+const readConfiguration = (entry: Entry): Configuration => decodeConfiguration(entry.payload).configuration;
 
-/** The payload of the configuration entry that makes the new incarnation the only voter. */
+/** Encodes the configuration entry that makes the new incarnation the only voter. */
 function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array {
   const { replica, state, configuration } = source;
-  if (replica === null || state === null) throw new Error(`${source.where} does not say which node it belongs to`);
+  if (replica === null || state === null) throw new Error(`${source.directory} does not say which node it belongs to`);
   const node = toNodeId(replica);
   const address = configuration.configuration.addresses[node];
   const addresses: Configuration['addresses'] = address === undefined ? {} : { [node]: address };
@@ -163,12 +169,17 @@ function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array
   );
 }
 
-/** Step 2: writes the hard state of the new incarnation. It promises a log that ends with the recovery entry. */
+/** Step 2: writes the hard state of the new incarnation, whose durable tail is the recovery entry. */
 async function finishRecovery(
   hardState: HardStateFile,
-  { clusterId, entry, kept, level }: { clusterId: string; entry: Entry; kept: LogPosition; level: number },
-): Promise<Recovered> {
-  const configuration = configurationIn(entry);
+  {
+    clusterId,
+    entry,
+    lastRetained,
+    level,
+  }: { clusterId: string; entry: Entry; lastRetained: LogPosition; level: number },
+): Promise<RecoveryResult> {
+  const configuration = readConfiguration(entry);
   const [replica] = configuration.voters;
   if (replica === undefined) throw new Error('a recovery leaves one voter');
   await hardState.reinitialize({
@@ -184,5 +195,5 @@ async function finishRecovery(
     formatLevel: level,
     formatLevelWritten: Math.max(level, hardState.state?.formatLevelWritten ?? 1),
   });
-  return { clusterId, replica, kept };
+  return { clusterId, replica, lastRetained };
 }

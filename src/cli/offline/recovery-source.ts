@@ -1,6 +1,6 @@
 /**
- * What the directory of a stopped node tells `quorate recover`: which replica it was, what it promised, what its log
- * holds. Opening a log cuts off its damaged end, and LevelDB rewrites files, so pass a copy
+ * Reads what `quorate recover` needs from the directory of a stopped node: its replica ID, its durable tail and the
+ * extent of its log. Opening a log truncates a corrupt tail, and LevelDB rewrites files, so pass a copy
  * (src/platform/real/directory-copy.ts).
  */
 import { openOwnLog, localStores } from '../../replication/ap/own-log.ts';
@@ -12,51 +12,53 @@ import { decodeConfiguration, type RecoveryOrigin } from '../../store/log/config
 import type { HardState } from '../../store/log/hard-state.ts';
 import type { Hole } from '../../store/log/verified-tail.ts';
 import { type ComplianceState, readComplianceState } from './compliance-state.ts';
-import { storedState } from './stored-state.ts';
+import { readStoredHardState } from './stored-state.ts';
 
 export interface RecoverySource {
-  /** Its directory. */
-  readonly where: string;
-  /** null where no member has this incarnation: its hard state is lost, or it was never a member. */
+  readonly directory: string;
+  /** Null if no member has this incarnation, because the hard state is lost or the node was never a member. */
   readonly replica: ReplicaId | null;
   readonly state: HardState | null;
   readonly clusterId: string;
   /** The last entry of the intact log. */
   readonly end: LogPosition;
   readonly endTimeMs: number;
-  /** What was wrong behind it, or null. */
-  readonly cut: string | null;
-  /** Damaged entries below the end. */
+  /** Why the log was truncated at `end`, or null if it was not. */
+  readonly truncationReason: string | null;
+  /** Corrupt entries before `end`. */
   readonly holes: readonly Hole[];
-  /** Whether the log holds what the hard state promised (rule A2). */
-  readonly holdsPromise: boolean;
+  /** Whether the log contains the durable tail that the hard state records (rule A2). */
+  readonly hasDurableTail: boolean;
   /** The newest configuration, committed or not. */
   readonly configuration: IndexedConfiguration;
-  /** Blocks that the node acknowledged in mode ap, and that the others may lack. */
-  readonly ownBlocks: number;
-  /** The mark of an interrupted recovery of this directory, or null. */
-  readonly unfinished: RecoveryOrigin | null;
+  /** The number of blocks that the node acknowledged in AP mode, and that the other nodes may lack. */
+  readonly localBlocks: number;
+  /** The marker left by an interrupted recovery of this directory, or null. */
+  readonly interruptedRecovery: RecoveryOrigin | null;
 }
 
-/** Reads the whole log. Rejects with a sentence when there is none. */
+/** Reads the whole log. Rejects if there is no log. */
 export async function readRecoverySource(
   disk: Disk,
-  where: string,
+  directory: string,
 ): Promise<RecoverySource & { readonly compliance: ComplianceState }> {
   const keyValue = await disk.openKeyValue('log');
   try {
-    const state = await storedState(disk);
-    const log = await openWholeLog(keyValue, state);
-    const ownBlocks = state?.own == null ? 0 : await countOwnBlocks(disk);
-    const source = await sourceOf(log, { state, where, ownBlocks });
+    const state = await readStoredHardState(disk);
+    const log = await openVerifiedLog(keyValue, state);
+    const localBlocks = state?.own == null ? 0 : await countLocalBlocks(disk);
+    const source = await buildRecoverySource(log, { state, directory, localBlocks });
     return { ...source, compliance: await readComplianceState(keyValue, requireBase(log), log.last.index) };
   } finally {
     await keyValue.close();
   }
 }
 
-/** Opens the log and verifies all of it: after a recovery, no other node can repair damage that is found later. */
-export function openWholeLog(
+/**
+ * Opens the log and verifies all of it, because after a recovery no other node can repair corruption that is found
+ * later.
+ */
+export function openVerifiedLog(
   keyValue: Awaited<ReturnType<Disk['openKeyValue']>>,
   state: HardState | null,
 ): Promise<BlockLog> {
@@ -69,50 +71,53 @@ export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
   return base;
 }
 
-async function countOwnBlocks(disk: Disk): Promise<number> {
+async function countLocalBlocks(disk: Disk): Promise<number> {
   const log = await openOwnLog(await disk.openKeyValue(localStores.log));
   const blocks = log.last.index - (log.base?.position.index ?? 0);
   await log.close();
   return blocks;
 }
 
-export async function sourceOf(
+export async function buildRecoverySource(
   log: BlockLog,
-  { state, where, ownBlocks }: Pick<RecoverySource, 'state' | 'where' | 'ownBlocks'>,
+  { state, directory, localBlocks }: Pick<RecoverySource, 'state' | 'directory' | 'localBlocks'>,
 ): Promise<RecoverySource> {
   const { base, opened } = log;
   if (base === null) {
-    const why = opened.reason ?? 'it never belonged to a cluster';
-    throw new Error(`${where} has no log to recover from (${why}): give the directory of another node`);
+    const reason = opened.reason ?? 'it never belonged to a cluster';
+    throw new Error(`${directory} has no log to recover from (${reason}): give the directory of another node`);
   }
   const decoded = opened.configurations.map(({ index, payload }) => ({ index, ...decodeConfiguration(payload) }));
-  const inBase: IndexedConfiguration = { index: base.configurationIndex, configuration: base.configuration };
-  const known: readonly IndexedConfiguration[] = [
-    inBase,
+  const baseConfiguration: IndexedConfiguration = { index: base.configurationIndex, configuration: base.configuration };
+  const configurations: readonly IndexedConfiguration[] = [
+    baseConfiguration,
     ...(state?.configuration ? [state.configuration] : []),
     ...decoded,
   ];
-  const [configuration = inBase] = known.toSorted((left, right) => right.index - left.index);
+  const [configuration = baseConfiguration] = configurations.toSorted((a, b) => b.index - a.index);
   const newest = decoded.at(-1);
   const mark = newest?.index === log.last.index ? newest.recovery : null;
-  const unfinished = mark !== null && mark.clusterId === state?.clusterId ? mark : null;
+  const interruptedRecovery = mark !== null && mark.clusterId === state?.clusterId ? mark : null;
   return {
-    where,
-    replica: unfinished?.replica ?? (state === null ? null : replicaIn(known, state.incarnation)),
+    directory,
+    replica: interruptedRecovery?.replica ?? (state === null ? null : findReplica(configurations, state.incarnation)),
     state,
     clusterId: base.clusterId,
     end: log.last,
     endTimeMs: log.lastTimeMs,
-    cut: opened.reason,
+    truncationReason: opened.reason,
     holes: opened.holes,
-    holdsPromise: state !== null && (await log.contains(state.promised)),
+    hasDurableTail: state !== null && (await log.contains(state.promised)),
     configuration: { index: configuration.index, configuration: configuration.configuration },
-    ownBlocks,
-    unfinished,
+    localBlocks,
+    interruptedRecovery,
   };
 }
 
-function replicaIn(known: readonly { readonly configuration: Configuration }[], incarnation: string): ReplicaId | null {
-  const replicas = known.flatMap(({ configuration }) => listReplicas(configuration));
+function findReplica(
+  configurations: readonly { readonly configuration: Configuration }[],
+  incarnation: string,
+): ReplicaId | null {
+  const replicas = configurations.flatMap(({ configuration }) => listReplicas(configuration));
   return replicas.find((replica) => replica.endsWith(`#${incarnation}`)) ?? null;
 }

@@ -1,7 +1,7 @@
 /**
- * Rebuilds the index of a stopped node from its log, up to the commit index of the hard state. Later entries are not
- * known to be committed; the next start applies them. It can be stopped at any time: what is flushed by then is a valid
- * index, and the next start continues from there.
+ * Rebuilds the index of a stopped node from its log, up to the commit index in the hard state. Later entries are not
+ * known to be committed, and the next start applies them. It can be interrupted at any time: whatever has been flushed
+ * is a valid index, and the next start continues from there.
  */
 import { localStores } from '../../replication/ap/own-log.ts';
 import { limits } from '../../common/limits.ts';
@@ -15,28 +15,28 @@ import { getEntryStats } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import { TraceIndex } from '../../store/index/trace-index.ts';
 import { openIndexStore } from '../../store/index/trace-indexer.ts';
-import { storedState } from './stored-state.ts';
+import { readStoredHardState } from './stored-state.ts';
 
 export interface ReindexOptions {
   readonly platform: Platform;
   readonly progress?: (index: LogIndex, last: LogIndex) => void;
-  /** Checked between two steps. */
-  readonly stopped: () => boolean;
-  /** The most entries of one step. */
-  readonly entriesAtOnce?: number;
+  /** Checked between batches. */
+  readonly shouldStop: () => boolean;
+  /** The maximum number of entries in a batch. */
+  readonly batchSize?: number;
 }
 
-export interface Reindexed {
+export interface ReindexResult {
   readonly indexedTo: LogIndex;
   /** The last entry that a complete run indexes. */
   readonly last: LogIndex;
 }
 
-/** Rejects with one sentence when the directory is in use, or has no log to make an index from. */
-export async function reindexDirectory(options: ReindexOptions): Promise<Reindexed> {
+/** Rejects if the directory is in use, or if its log is missing, incomplete or corrupt. */
+export async function reindexDirectory(options: ReindexOptions): Promise<ReindexResult> {
   const { disk } = options.platform;
   const keyValue = await disk.openKeyValue('log');
-  const state = await storedState(disk);
+  const state = await readStoredHardState(disk);
   const durableTail = state && { tail: state.promised, commit: state.commit };
   let log: BlockLog;
   try {
@@ -50,7 +50,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
       throw new Error(
         'the log lacks entries that this node had confirmed: start the node. It gets them from the other nodes, and rebuilds its index by itself',
       );
-    // A start makes the index of the own log anew, from what is left there.
+    // The next start rebuilds the index of the local log from its remaining blocks.
     await disk.destroyKeyValue(localStores.index);
     return await replay(log, state, options);
   } catch (error) {
@@ -67,8 +67,8 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
 async function replay(
   log: BlockLog,
   { incarnation, commit }: HardState,
-  { platform, progress, stopped, entriesAtOnce = Infinity }: ReindexOptions,
-): Promise<Reindexed> {
+  { platform, progress, shouldStop, batchSize = Infinity }: ReindexOptions,
+): Promise<ReindexResult> {
   const { disk, clock, executor, codec } = platform;
   if (log.base === null) throw new Error('this data directory has no log, so there is nothing to index');
   const { clusterId, position } = log.base;
@@ -85,8 +85,8 @@ async function replay(
   const last = asIndex(Math.max(position.index, Math.min(commit, log.last.index)));
   try {
     await index.reset({ applied: position.index, hash: position.hash });
-    while (index.applied < last && !stopped()) {
-      const end = asIndex(Math.min(last, index.applied + entriesAtOnce));
+    while (index.applied < last && !shouldStop()) {
+      const end = asIndex(Math.min(last, index.applied + batchSize));
       for (const entry of await log.readRange(asIndex(index.applied + 1), end, limits.appendBytesMax)) {
         const block = readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true });
         index.apply(entry.index, entry.hash, block, getEntryStats(entry));

@@ -1,7 +1,7 @@
 /**
- * Makes the data directory of one node from a backup: a cluster of its own, with everything that the old cluster had at
- * the chosen entry. It writes the log as a node of the old cluster would have it, and then does what `quorate recover` does
- * with such a directory. So the nodes of the old cluster are strangers to it. `disk` is empty.
+ * Restores a backup into the data directory of a new single-node cluster, with everything that the old cluster had at
+ * the chosen entry. It writes the log as a node of the old cluster would have had it, and then applies the procedure of
+ * `quorate recover`, so the new cluster rejects the nodes of the old one. `disk` must be empty.
  */
 import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
@@ -16,23 +16,26 @@ import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
 import { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/log-keys.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
-import { type BackupFile, openFile } from './backup-file.ts';
+import { type BackupFile, openBackupFile } from './backup-file.ts';
 import { BackupState } from './backup-state.ts';
 import type { CarriedState } from './compliance-state.ts';
-import { type Recovered, recoverDirectory } from './recover-directory.ts';
+import { type RecoveryResult, recoverDirectory } from './recover-directory.ts';
 
-/** The last entry that is restored: its index, or the time until which it was written. null: the last of the backup. */
-export type Until = { readonly index: number } | { readonly timeMs: number } | null;
+/**
+ * Selects the last entry to restore, by its index or by the time up to which entries were written. Null restores the
+ * whole backup.
+ */
+export type RestorePoint = { readonly index: number } | { readonly timeMs: number } | null;
 
 export interface RestoreOptions {
   readonly platform: Pick<Platform, 'disk' | 'clock' | 'random'>;
-  /** Not empty, and `inOrder`. */
+  /** Must be nonempty and in log order (`sortBackupFiles`). */
   readonly files: readonly BackupFile[];
   readonly node: NodeId;
-  readonly until: Until;
-  /** Traces that were deleted, maybe after `until`: they are not restored. Null: nobody knows of any. */
+  readonly until: RestorePoint;
+  /** Deleted traces, which are not restored even if they were deleted after `until`. Null if none are known. */
   readonly deletions?: DeletionList | null;
-  /** The entries in the backup's file `archive`. */
+  /** The entries in the backup's `archive` file. */
   readonly journal?: readonly Entry[];
   /** Restores even if legal holds may be missing. */
   readonly acceptLoss?: boolean;
@@ -40,19 +43,19 @@ export interface RestoreOptions {
   readonly progress?: (index: LogIndex, last: LogIndex) => void;
 }
 
-export interface Restored extends Recovered, CarriedState {
-  /** What could not be preserved, in sentences. */
+export interface RestoreResult extends RecoveryResult, CarriedState {
+  /** Messages that describe what could not be preserved. */
   readonly losses: readonly string[];
-  /** The first entry that was restored. Those before it had expired. */
+  /** The first restored entry. Earlier ones had expired. */
   readonly first: LogIndex;
   /** When the last entry was written. */
   readonly endTimeMs: number;
 }
 
-const missingHolds = 'the backup lacks the list of legal holds, so held traces could expire or be deleted';
+const missingHoldsMessage = 'the backup lacks the list of legal holds, so held traces could expire or be deleted';
 
-/** Rejects with a sentence when the backup does not reach `until`, and with `DamagedError` at the first wrong byte. */
-export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
+/** Rejects if `until` is outside the backup, and with `CorruptionError` at the first corrupt byte. */
+export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
   const { platform, node, files, journal = [], deletions = null, acceptLoss = false } = options;
   const range = await findRange(options);
   const { base, end } = range;
@@ -62,7 +65,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   const lacksHolds = carried.archive?.hasAllHolds === false;
   if (lacksHolds && !acceptLoss)
     throw new Error(
-      `${missingHolds}: put the backup's file \`archive\` back if it had one, or restore with --accept-loss and place the holds again`,
+      `${missingHoldsMessage}: put the backup's file \`archive\` back if it had one, or restore with --accept-loss and place the holds again`,
     );
   const incarnation = Buffer.from(platform.random.bytes(16)).toString('hex');
   const hardState = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
@@ -84,34 +87,40 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   });
   await hardState.close();
   // This reads the whole log once more.
-  const expected = { where: 'the restored directory', end: getPosition(end), clusterId: base.clusterId, ownBlocks: 0 };
+  const expected = {
+    directory: 'the restored directory',
+    end: getPosition(end),
+    clusterId: base.clusterId,
+    localBlocks: 0,
+  };
   const recovered = await recoverDirectory(platform, expected, carried);
-  const losses = [...(lacksHolds ? [missingHolds] : []), ...carried.losses];
+  const losses = [...(lacksHolds ? [missingHoldsMessage] : []), ...carried.losses];
   return { ...recovered, ...carried, losses, first: (base.position.index + 1) as LogIndex, endTimeMs: end.timeMs };
 }
 
-interface Range {
+interface RestoreRange {
   readonly base: BaseRecord;
   readonly end: Entry;
 }
 
-const isWithin = ({ index, timeMs }: Entry, until: Until): boolean =>
+const isWithin = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
   until === null || ('index' in until ? index <= until.index : timeMs <= until.timeMs);
 
 /**
- * The last entry, and the base as of that entry. The newest trim before it names that base, so the files are read from the
- * last one backwards until one has a trim. What the cluster had trimmed by then is not restored.
+ * Finds the last entry to restore, and the base as of that entry. The newest trim up to that entry defines the base, so
+ * the files are scanned backward until one contains a trim. Entries that the cluster had trimmed by then are not
+ * restored.
  */
-async function findRange({ files, until }: RestoreOptions): Promise<Range> {
-  const [begins, ends] = [files[0]?.first ?? 0, files.at(-1)?.last ?? 0];
-  if (until !== null && 'index' in until && until.index > ends)
-    throw new Error(`the backup ends with entry ${ends}: give that one, or an earlier one, to --until`);
+async function findRange({ files, until }: RestoreOptions): Promise<RestoreRange> {
+  const [firstIndex, lastIndex] = [files[0]?.first ?? 0, files.at(-1)?.last ?? 0];
+  if (until !== null && 'index' in until && until.index > lastIndex)
+    throw new Error(`the backup ends with entry ${lastIndex}: give that one, or an earlier one, to --until`);
   let end: Entry | null = null;
   let base: BaseRecord | null = null;
   let clusterId: string | null = null;
-  for (const [at, file] of [...files.entries()].toReversed()) {
+  for (const [fileIndex, file] of [...files.entries()].toReversed()) {
     if (until !== null && 'index' in until && file.first > until.index) continue;
-    const opened = await openFile(file, files[at - 1] ?? null);
+    const opened = await openBackupFile(file, files[fileIndex - 1] ?? null);
     let [last, trim] = [null, null] as [Entry | null, Entry | null];
     for await (const entry of opened.entries) {
       if (!isWithin(entry, until)) break;
@@ -124,67 +133,72 @@ async function findRange({ files, until }: RestoreOptions): Promise<Range> {
     base = { ...opened.base, clusterId };
     if (trim === null) continue;
     const trimmed = decodeTrim(trim.payload);
-    // The files before it may have been deleted.
-    if (trimmed.position.index + 1 >= begins) return { base: { ...trimmed, clusterId }, end };
+    // This base is usable only if the backup has all entries after it, because older files may have been deleted.
+    if (trimmed.position.index + 1 >= firstIndex) return { base: { ...trimmed, clusterId }, end };
   }
   if (end === null || base === null)
-    throw new Error(`the backup begins with entry ${begins}, which was written after --until: give a later --until`);
+    throw new Error(
+      `the backup begins with entry ${firstIndex}, which was written after --until: give a later --until`,
+    );
   return { base, end };
 }
 
-/** Writes the entries after the base, and the base last: without it there is no log. */
+/** Writes the entries first and the base last, because the log is not valid without a base. */
 async function writeLog(
   { platform: { disk }, files, progress, deletions = null }: RestoreOptions,
-  { base: found, end }: Range,
+  { base: backupBase, end }: RestoreRange,
   state: BackupState,
 ): Promise<{ level: number; modeEpoch: number }> {
-  const isListed = deletions !== null && deletions.parts.length > 0;
-  const base = baseOf(found, isListed);
+  const hasDeletionList = deletions !== null && deletions.parts.length > 0;
+  const base = prepareBase(backupBase, hasDeletionList);
   const keyValue = await disk.openKeyValue('log');
-  const facts = new LogMetadataTracker();
-  facts.merge(base.facts);
+  const metadata = new LogMetadataTracker();
+  metadata.merge(base.facts);
   let level = base.formatLevel;
   let batch: KeyValueOperation[] = [];
   let bytes = 0;
-  const write = async (): Promise<void> => {
+  const flush = async (): Promise<void> => {
     if (batch.length > 0) await keyValue.batch(batch, { sync: true });
     [batch, bytes] = [[], 0];
   };
   const put = (entry: Entry): void => {
     const value = encodeEntry(entry);
     batch.push({ type: 'put', key: entryKey(entry.index), value });
-    // By this copy, the node hides the traces from its start on, and not only once it has read its log up to here.
+    // This journal copy lets the node hide deleted traces from startup, before it has replayed the log this far.
     const kind = getJournalKind(entry);
     if (kind !== null) batch.push({ type: 'put', key: journalKey(entry.index, kind), value });
     bytes += value.length;
   };
   try {
-    for (const [at, file] of files.entries()) {
+    for (const [fileIndex, file] of files.entries()) {
       if (file.last <= base.position.index || file.first > end.index) continue;
-      for await (const entry of (await openFile(file, files[at - 1] ?? null)).entries) {
+      for await (const entry of (await openBackupFile(file, files[fileIndex - 1] ?? null)).entries) {
         if (entry.index <= base.position.index) continue;
         if (entry.index > end.index) break;
-        facts.apply(entry);
+        metadata.apply(entry);
         level = Math.max(level, getRequiredFormatLevel(entry));
-        state.take(entry);
+        state.add(entry);
         put(entry);
         if (bytes < limits.logBatchBytesMax) continue;
-        await write();
+        await flush();
         progress?.(entry.index, end.index);
       }
     }
     batch.push({ type: 'put', key: baseKey, value: encodeBaseRecord(base) });
-    await write();
-    return { level, modeEpoch: facts.current.modeEpoch };
+    await flush();
+    return { level, modeEpoch: metadata.current.modeEpoch };
   } finally {
     await keyValue.close();
   }
 }
 
-/** The `erase` entries that the old cluster had trimmed are not in the backup, but in its list of deletions. */
-function baseOf(base: BaseRecord, isListed: boolean): BaseRecord {
-  if (base.facts?.erased === undefined && !isListed) return base;
-  if (!isListed)
+/**
+ * The `erase` entries that the old cluster had trimmed are not in the backup's log files, so they must come from its
+ * list of deletions.
+ */
+function prepareBase(base: BaseRecord, hasDeletionList: boolean): BaseRecord {
+  if (base.facts?.erased === undefined && !hasDeletionList) return base;
+  if (!hasDeletionList)
     throw new Error(
       'traces were deleted in this cluster, and the backup lacks its file `deletions`, so they would come back: put that file back, or give --deletions FILE',
     );

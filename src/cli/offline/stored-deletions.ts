@@ -1,4 +1,7 @@
-/** The deleted traces that a stopped node knows of: it keeps every `erase` entry for ever, also when the log is trimmed. */
+/**
+ * Reads the deletions of a stopped node. A node keeps every `erase` (tombstone) entry permanently, even when its log is
+ * trimmed.
+ */
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
@@ -9,11 +12,11 @@ import { walkHashChain } from '../../store/log/hash-chain.ts';
 import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
 
 /** Returns the `erase` entries in log order. If `missing` is not null, that entry and all before it are absent. */
-export async function readStoredErasures(
+export async function readStoredTombstones(
   log: KeyValueStore,
   base: BaseRecord,
 ): Promise<{ readonly parts: readonly TombstonePart[]; readonly missing: LogIndex | null }> {
-  const { links, stoppedAt } = await walkHashChain<TombstonePart>(await newestErase(log, base), {
+  const { links, stoppedAt } = await walkHashChain<TombstonePart>(await findNewestTombstone(log, base), {
     read: async ({ index, hash }) => {
       const entry = await readStoredEntry(log, journalKey(index, 'erase'));
       return entry?.hash === hash ? { ...decodeTombstoneRecord(entry.payload), index, hash } : null;
@@ -23,8 +26,11 @@ export async function readStoredErasures(
   return { parts: links, missing: stoppedAt?.index ?? null };
 }
 
-/** That of the log, or else the newest one that was trimmed. A copy of an entry that was truncated may still be there, too. */
-async function newestErase(log: KeyValueStore, base: BaseRecord): Promise<EntryRef> {
+/**
+ * Returns the newest `erase` entry in the log, or else the newest trimmed one. Ignores journal copies of entries that
+ * were truncated.
+ */
+async function findNewestTombstone(log: KeyValueStore, base: BaseRecord): Promise<EntryRef> {
   const keys = await log.keys({
     gte: journalKey(asIndex(base.position.index + 1), 'erase'),
     lt: journalEnd,
@@ -37,7 +43,7 @@ async function newestErase(log: KeyValueStore, base: BaseRecord): Promise<EntryR
   return base.facts?.erased?.newest ?? emptyLog;
 }
 
-/** Returns null if the entry is absent or damaged. */
+/** Returns null if the entry is absent or corrupt. */
 export async function readStoredEntry(log: KeyValueStore, key: Uint8Array): Promise<Entry | null> {
   const record = await log.get(key);
   try {

@@ -1,8 +1,8 @@
 /**
- * Checks the data directory of a stopped node: the hard state, the log and the index, and each against the others. It
- * reports what it finds and repairs nothing. It opens the stores, which changes them, so pass a copy.
+ * Checks the data directory of a stopped node: the hard state, the log and the index, each alone and against the
+ * others. It reports findings, and repairs nothing. Opening the stores modifies them, so pass a copy.
  *
- * What a crash leaves behind is not a finding (interrupted-writes.ts).
+ * A state that a crash can leave behind is not a finding (interrupted-writes.ts).
  */
 import { localStores } from '../../replication/ap/own-log.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -17,25 +17,25 @@ import type { HardState } from '../../store/log/hard-state.ts';
 import { IndexCheck } from '../../store/index/index-check.ts';
 import { LogVerifier } from '../../store/log/log-verifier.ts';
 import {
-  isCleaningPending,
-  isErasureUnfetched,
-  isFoundingInterrupted,
+  isPurgePending,
+  isTombstoneUnfetched,
+  isBootstrapInterrupted,
   isIndexAhead,
-  isPromiseReplaced,
+  isDurableTailReplaced,
   type StoredNode,
 } from './interrupted-writes.ts';
-import { readStoredErasures } from './stored-deletions.ts';
-import { storedState } from './stored-state.ts';
+import { readStoredTombstones } from './stored-deletions.ts';
+import { readStoredHardState } from './stored-state.ts';
 
 export interface VerifyOptions {
   readonly disk: Disk;
   readonly codec: Codec;
-  readonly found: (finding: Finding) => void;
+  readonly onFinding: (finding: Finding) => void;
   /** Called after each entry of the log. */
   readonly progress?: (index: LogIndex, last: LogIndex) => void;
 }
 
-/** What was checked. */
+/** A summary of what was checked. The fields are keys of `quorate verify --json`. */
 export interface VerifiedDirectory {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
@@ -44,16 +44,20 @@ export interface VerifiedDirectory {
   readonly bytes: number;
   /** The last entry in the index. The next start applies the rest. */
   readonly indexedTo: LogIndex;
-  /** Blocks that the node acknowledged in mode ap, and that the others may lack. */
+  /** The number of blocks in the local log: acknowledged in AP mode, and possibly not yet replicated. */
   readonly ownBlocks: number;
-  /** Traces that were deleted; and the blocks that still have spans of them. The node takes them out when it runs. */
+  /** The number of deleted traces. */
   readonly deletedTraces: number;
+  /** The number of blocks that still contain spans of deleted traces. The node purges them when it runs. */
   readonly uncleanBlocks: number;
-  /** The node lacks older deletions, which the two counts above leave out. It fetches them from other nodes before it serves. */
+  /**
+   * Whether the node lacks older deletions, which the two counts above then omit. It fetches them from its peers before
+   * it serves requests.
+   */
   readonly lacksDeletions: boolean;
 }
 
-const problems = {
+const hardStateProblemMessages = {
   none: null,
   fresh: null,
   'copy damaged': 'one of two copies is damaged; the next start of the node repairs it',
@@ -64,9 +68,9 @@ const problems = {
 } as const;
 
 export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedDirectory> {
-  const { codec, found: onFinding } = options;
-  const state = await storedState(options.disk, (problem) => {
-    const what = problems[problem];
+  const { codec, onFinding } = options;
+  const state = await readStoredHardState(options.disk, (problem) => {
+    const what = hardStateProblemMessages[problem];
     if (what !== null) onFinding({ part: 'hard state', where: 'its copies', what });
   });
   const log = await openStore(options, 'log');
@@ -80,18 +84,28 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
           where: 'the base record',
           what: 'it is missing, although this node belongs to a cluster',
         });
-      const none = asIndex(0);
-      const nothing = { entries: 0, blocks: 0, bytes: 0, ownBlocks: 0, deletedTraces: 0, uncleanBlocks: 0 };
-      return { firstIndex: none, lastIndex: none, indexedTo: none, lacksDeletions: false, ...nothing };
+      const zeroIndex = asIndex(0);
+      const zeroCounts = { entries: 0, blocks: 0, bytes: 0, ownBlocks: 0, deletedTraces: 0, uncleanBlocks: 0 };
+      return {
+        firstIndex: zeroIndex,
+        lastIndex: zeroIndex,
+        indexedTo: zeroIndex,
+        lacksDeletions: false,
+        ...zeroCounts,
+      };
     }
     const indexCheck =
       index === null ? null : await IndexCheck.open({ keyValue: index, codec: options.codec, found: onFinding });
-    const ownBlocks = state?.own == null ? 0 : await checkOwnLog(options);
+    const ownBlocks = state?.own == null ? 0 : await checkLocalLog(options);
     const node = { keyValue: log, log: logCheck, state };
     const { deleted, lacksDeletions } = await checkDeletions(node, onFinding);
-    // Such an index is rebuilt at the next start, so there is nothing to compare.
-    const usedIndex = indexCheck !== null && (await isIndexAhead(node, indexCheck.flush)) ? null : indexCheck;
-    return { ...(await walk(logCheck, usedIndex, { node, deleted, ...options })), ownBlocks, lacksDeletions };
+    // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
+    const comparableIndex = indexCheck !== null && (await isIndexAhead(node, indexCheck.flush)) ? null : indexCheck;
+    return {
+      ...(await checkEntries(logCheck, comparableIndex, { node, deleted, ...options })),
+      ownBlocks,
+      lacksDeletions,
+    };
   } finally {
     await log?.close();
     await index?.close();
@@ -100,21 +114,21 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
 
 async function checkDeletions(
   node: StoredNode,
-  found: VerifyOptions['found'],
+  onFinding: VerifyOptions['onFinding'],
 ): Promise<{ readonly deleted: TombstoneTable; readonly lacksDeletions: boolean }> {
-  const { parts, missing } = await readStoredErasures(node.keyValue, node.log.base);
-  if (missing !== null && !(await isErasureUnfetched(node, missing)))
-    found({ part: 'log', where: `erase entry ${missing}`, what: 'it is missing from the list of deleted traces' });
+  const { parts, missing } = await readStoredTombstones(node.keyValue, node.log.base);
+  if (missing !== null && !(await isTombstoneUnfetched(node, missing)))
+    onFinding({ part: 'log', where: `erase entry ${missing}`, what: 'it is missing from the list of deleted traces' });
   const deleted = new TombstoneTable();
   for (const part of parts) deleted.apply(part);
   return { deleted, lacksDeletions: missing !== null };
 }
 
-/** Checks the blocks of the own log, and counts them. */
-async function checkOwnLog(options: VerifyOptions): Promise<number> {
+/** Checks the blocks of the local log, and returns their number. */
+async function checkLocalLog(options: VerifyOptions): Promise<number> {
   const keyValue = await openStore(options, localStores.log);
   try {
-    const { codec, found: onFinding } = options;
+    const { codec, onFinding } = options;
     const log = keyValue === null ? null : await LogVerifier.open({ keyValue, codec, onFinding, part: 'own log' });
     let blocks = 0;
     for await (const { checked } of log?.entries() ?? []) if (checked !== null) blocks += 1;
@@ -125,47 +139,47 @@ async function checkOwnLog(options: VerifyOptions): Promise<number> {
 }
 
 async function openStore(
-  { disk, found }: VerifyOptions,
+  { disk, onFinding }: VerifyOptions,
   name: 'log' | 'index' | typeof localStores.log,
 ): Promise<KeyValueStore | null> {
   try {
     return await disk.openKeyValue(name);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    found({
+    onFinding({
       part: name === localStores.log ? 'own log' : name,
       where: 'its store',
-      what: `it does not open: ${rootOf(error)}`,
+      what: `it does not open: ${getRootCauseMessage(error)}`,
     });
     return null;
   }
 }
 
-/** The message of the store itself, without the advice for a running node. */
-function rootOf(error: Error): string {
+/** Returns the store's own message, without the wrapping advice that is meant for a running node. */
+function getRootCauseMessage(error: Error): string {
   let { message } = error;
-  for (let at: unknown = error; at instanceof Error; at = at.cause) ({ message } = at);
+  for (let current: unknown = error; current instanceof Error; current = current.cause) ({ message } = current);
   return message;
 }
 
-async function walk(
+async function checkEntries(
   log: LogVerifier,
   index: IndexCheck | null,
   {
     node,
     deleted,
     codec,
-    found,
+    onFinding,
     progress,
   }: VerifyOptions & { readonly node: StoredNode; readonly deleted: TombstoneTable },
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
   const { state } = node;
-  const isCleaning = await isCleaningPending(node, deleted.newest);
+  const isPurging = await isPurgePending(node, deleted.newest);
   const positions = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
-  const asked = new Set([state?.promised.index, index?.flush.applied]);
+  const neededIndexes = new Set([state?.promised.index, index?.flush.applied]);
   let [entries, blocks, bytes, uncleanBlocks] = [0, 0, 0, 0];
-  for await (const { index: at, checked } of log.entries()) {
+  for await (const { index: entryIndex, checked } of log.entries()) {
     const entry = checked?.entry ?? null;
     if (entry !== null) {
       entries += 1;
@@ -173,17 +187,17 @@ async function walk(
       bytes += entry.payload.length;
       if (entry.kind === 'block' && withoutTraces(entry.payload, deleted, codec) !== entry.payload) uncleanBlocks += 1;
     }
-    if (asked.has(at)) positions.set(at, entry);
-    const isComparable = !isCleaning || entry?.rewritten === undefined;
-    await index?.take(at, entry, isComparable ? (checked?.block ?? null) : null);
-    progress?.(at, log.last);
+    if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
+    const isComparable = !isPurging || entry?.rewritten === undefined;
+    await index?.take(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
+    progress?.(entryIndex, log.last);
   }
   if (state === null) {
-    found({ part: 'hard state', where: 'the file', what: 'it is empty, although there is a log' });
-  } else if (!isFoundingInterrupted(node)) {
-    checkPromise(state, log, positions, found, await isPromiseReplaced(node));
+    onFinding({ part: 'hard state', where: 'the file', what: 'it is empty, although there is a log' });
+  } else if (!isBootstrapInterrupted(node)) {
+    checkDurableTail(state, log, positions, onFinding, await isDurableTailReplaced(node));
   }
-  if (index !== null) checkFlush(index, log, state, positions, found);
+  if (index !== null) checkFlush(index, log, state, positions, onFinding);
   return {
     firstIndex: asIndex(base.position.index + 1),
     lastIndex: log.last,
@@ -196,31 +210,31 @@ async function walk(
   };
 }
 
-function checkPromise(
+function checkDurableTail(
   state: HardState,
   log: LogVerifier,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
-  found: VerifyOptions['found'],
+  onFinding: VerifyOptions['onFinding'],
   isReplaced: boolean,
 ): void {
-  const tell = (where: string, what: string): void => found({ part: 'hard state', where, what });
+  const report = (where: string, what: string): void => onFinding({ part: 'hard state', where, what });
   const { promised, clusterId, commit } = state;
   if (clusterId !== log.base.clusterId)
-    tell('its cluster', `it names cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
+    report('its cluster', `it names cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
   if (isReplaced) return;
-  const isBelow = promised.index < log.base.position.index;
-  const held = positions.get(promised.index);
+  const isBelowBase = promised.index < log.base.position.index;
+  const stored = positions.get(promised.index);
   if (promised.index > log.last)
-    tell(
+    report(
       'the end of the log',
       `this node confirmed entries up to ${promised.index}, but the log ends at entry ${log.last}`,
     );
-  else if (!isBelow && held === null)
-    tell('the end of the log', `entry ${promised.index}, the last one that this node confirmed, is damaged`);
-  else if (!isBelow && (held?.hash !== promised.hash || held.term !== promised.term))
-    tell('the end of the log', `entry ${promised.index} of the log is not the one that this node confirmed`);
+  else if (!isBelowBase && stored === null)
+    report('the end of the log', `entry ${promised.index}, the last one that this node confirmed, is damaged`);
+  else if (!isBelowBase && (stored?.hash !== promised.hash || stored.term !== promised.term))
+    report('the end of the log', `entry ${promised.index} of the log is not the one that this node confirmed`);
   if (commit > Math.max(promised.index, log.base.position.index))
-    tell('its commit index', `${commit} is above ${promised.index}, the last entry that this node confirmed`);
+    report('its commit index', `${commit} is above ${promised.index}, the last entry that this node confirmed`);
 }
 
 function checkFlush(
@@ -228,15 +242,15 @@ function checkFlush(
   log: LogVerifier,
   state: HardState | null,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
-  found: VerifyOptions['found'],
+  onFinding: VerifyOptions['onFinding'],
 ): void {
-  const tell = (what: string): void => found({ part: 'index', where: 'the flush record', what });
+  const report = (what: string): void => onFinding({ part: 'index', where: 'the flush record', what });
   if (flush.clusterId !== log.base.clusterId)
-    tell(`the index belongs to cluster ${flush.clusterId}, but the log to ${log.base.clusterId}`);
+    report(`the index belongs to cluster ${flush.clusterId}, but the log to ${log.base.clusterId}`);
   else if (state !== null && flush.incarnation !== state.incarnation)
-    tell('the index belongs to another data directory');
+    report('the index belongs to another data directory');
   const applied = positions.get(flush.applied);
-  if (flush.applied > log.last) tell(`the index goes up to entry ${flush.applied}, but the log ends at ${log.last}`);
+  if (flush.applied > log.last) report(`the index goes up to entry ${flush.applied}, but the log ends at ${log.last}`);
   else if (applied != null && applied.hash !== flush.hash)
-    tell(`the index was made from another entry ${flush.applied} than the log has`);
+    report(`the index was made from another entry ${flush.applied} than the log has`);
 }

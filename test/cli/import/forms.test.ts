@@ -2,9 +2,9 @@
 import { Readable } from 'node:stream';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { readPieces } from '../../../src/cli/import/read-pieces.ts';
-import { PieceError, translate } from '../../../src/cli/import/to-otlp.ts';
-import { SourceError, unpacked } from '../../../src/cli/import/unpack.ts';
+import { readRecords } from '../../../src/cli/import/read-records.ts';
+import { RecordError, translateRecords } from '../../../src/cli/import/to-otlp.ts';
+import { SourceError, decodeInput } from '../../../src/cli/import/decode-input.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { iterateSpans } from '../../../src/otlp/read-trace.ts';
 import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
@@ -73,17 +73,17 @@ async function read(file: Uint8Array | string, chunkBytes = 1_000): Promise<Foun
   };
   const found: Found = { spans: [], faults: [] };
   try {
-    for await (const piece of readPieces(unpacked(chunks()))) {
-      if (piece.fault === null) {
+    for await (const piece of readRecords(decodeInput(chunks()))) {
+      if (piece.problem === null) {
         try {
-          const { requests, rejected, others, warnings, truncated } = translate([piece]);
+          const { requests, rejected, otherSignalCounts, warnings, truncated } = translateRecords([piece]);
           found.spans.push(...requests.flatMap((request) => [...iterateSpans(request)]));
-          found.faults.push(...rejected.keys(), ...others.keys(), ...warnings.keys(), ...truncated);
+          found.faults.push(...rejected.keys(), ...otherSignalCounts.keys(), ...warnings.keys(), ...truncated);
         } catch (error) {
-          if (!(error instanceof PieceError)) throw error;
-          found.faults.push(`${piece.where}: ${error.message}`);
+          if (!(error instanceof RecordError)) throw error;
+          found.faults.push(`${piece.location}: ${error.message}`);
         }
-      } else found.faults.push(`${piece.where}: ${piece.fault}`);
+      } else found.faults.push(`${piece.location}: ${piece.problem}`);
     }
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
@@ -300,7 +300,7 @@ test('of a packed file in another that breaks off, everything before the break c
   const bytesIn = async (file: Buffer): Promise<number> => {
     let bytes = 0;
     const reading = async (): Promise<void> => {
-      for await (const chunk of unpacked(Readable.from([file]))) bytes += chunk.length;
+      for await (const chunk of decodeInput(Readable.from([file]))) bytes += chunk.length;
     };
     await expect(reading()).rejects.toThrow(new SourceError('breaks off: its end is missing'));
     return bytes;

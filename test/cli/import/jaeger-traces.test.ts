@@ -1,6 +1,6 @@
 /** Recorded answers of Jaeger give back the spans that it was sent, but for what its JSON has no place for. */
 import { expect, test } from 'vitest';
-import { type JaegerTrace, otlpOfJaeger } from '../../../src/cli/import/jaeger-traces.ts';
+import { type JaegerTrace, convertJaegerTrace } from '../../../src/cli/import/jaeger-traces.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { type DecodedSpan, iterateSpans } from '../../../src/otlp/read-trace.ts';
 import { tracesData } from '../../../src/otlp/schema.ts';
@@ -13,7 +13,7 @@ const sent = readCorpus<{ readonly body: Json }>('input', 0).flatMap(({ body }) 
 const recorded = new Map(readCorpus<Exchange>('jaeger-v1', 0).map((one) => [one.name, one]));
 
 const spansOf = (trace: JaegerTrace): DecodedSpan[] => [
-  ...iterateSpans(writeObject(tracesData, { resourceSpans: otlpOfJaeger(trace) })),
+  ...iterateSpans(writeObject(tracesData, { resourceSpans: convertJaegerTrace(trace) })),
 ];
 
 /** Jaeger sorts attributes, and drops flags. */

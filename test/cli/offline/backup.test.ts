@@ -1,7 +1,13 @@
 /** Files of a backup: every wrong byte is noticed, and a restore leaves out what the cluster had trimmed. */
 import { describe, expect, test } from 'vitest';
-import { type BackupFile, checkFile, inOrder, nameOfFile, rangeOfFile } from '../../../src/cli/offline/backup-file.ts';
-import { restoreBackup, type Until } from '../../../src/cli/offline/restore-backup.ts';
+import {
+  type BackupFile,
+  checkBackupFile,
+  sortBackupFiles,
+  formatBackupFileName,
+  parseBackupFileName,
+} from '../../../src/cli/offline/backup-file.ts';
+import { restoreBackup, type RestorePoint } from '../../../src/cli/offline/restore-backup.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, emptyLog, type Entry, type LogBase } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
@@ -40,7 +46,7 @@ function fileOf(first: number, last: number, spoil = (bytes: Buffer): Buffer => 
   const bytes = spoil(Buffer.concat([start, ...held.map(encodeEntry)]));
   return {
     ...range,
-    name: nameOfFile(range),
+    name: formatBackupFileName(range),
     // In pieces that end anywhere.
     read: async function* () {
       for (let at = 0; at < bytes.length; at += 100) yield bytes.subarray(at, at + 100);
@@ -50,13 +56,13 @@ function fileOf(first: number, last: number, spoil = (bytes: Buffer): Buffer => 
 
 test('the name of a file says what it holds', () => {
   const { name, first, last, hash } = fileOf(2, 4);
-  expect(rangeOfFile(name)).toEqual({ first, last, hash });
-  expect(rangeOfFile('partial')).toBeNull();
+  expect(parseBackupFileName(name)).toEqual({ first, last, hash });
+  expect(parseBackupFileName('partial')).toBeNull();
 });
 
 test('a missing file is noticed', () => {
-  expect(inOrder([fileOf(5, 9), fileOf(1, 4)]).map(({ first }) => first)).toEqual([1, 5]);
-  expect(() => inOrder([fileOf(5, 9), fileOf(1, 3)])).toThrow(
+  expect(sortBackupFiles([fileOf(5, 9), fileOf(1, 4)]).map(({ first }) => first)).toEqual([1, 5]);
+  expect(() => sortBackupFiles([fileOf(5, 9), fileOf(1, 3)])).toThrow(
     /^the backup is not whole: 000000000005-.* does not follow/,
   );
 });
@@ -64,7 +70,7 @@ test('a missing file is noticed', () => {
 describe('a file', () => {
   const before = fileOf(1, 2);
   test('that is whole is taken', async () => {
-    expect(await checkFile(fileOf(3, 5), before)).toMatchObject({ entries: 3, endTimeMs: entries[4]?.timeMs });
+    expect(await checkBackupFile(fileOf(3, 5), before)).toMatchObject({ entries: 3, endTimeMs: entries[4]?.timeMs });
   });
 
   test('with any flipped bit is refused by its name', async () => {
@@ -74,7 +80,7 @@ describe('a file', () => {
         bytes.writeUInt8(bytes.readUInt8(at) ^ (1 << (at % 8)), at);
         return bytes;
       };
-      await expect(checkFile(fileOf(3, 5, flip), before), `byte ${at}`).rejects.toThrow(
+      await expect(checkBackupFile(fileOf(3, 5, flip), before), `byte ${at}`).rejects.toThrow(
         /^(the beginning|entry [345]) of 0{11}3-0{11}5\.\w+\.log is damaged/,
       );
     }
@@ -84,7 +90,7 @@ describe('a file', () => {
     const { length } = await readAll(fileOf(3, 5));
     for (let end = 0; end < length; end += 1)
       await expect(
-        checkFile(
+        checkBackupFile(
           fileOf(3, 5, (bytes) => bytes.subarray(0, end)),
           before,
         ),
@@ -93,7 +99,7 @@ describe('a file', () => {
 
   test('of another log is refused', async () => {
     const stranger = { ...before, hash: hashPayload(new Uint8Array(1)) };
-    await expect(checkFile(fileOf(3, 5), stranger)).rejects.toThrow('it does not follow the file before it');
+    await expect(checkBackupFile(fileOf(3, 5), stranger)).rejects.toThrow('it does not follow the file before it');
   });
 });
 
@@ -103,7 +109,7 @@ async function readAll(file: BackupFile): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-test.each<[what: string, files: readonly BackupFile[], until: Until, first: number, last: number]>([
+test.each<[what: string, files: readonly BackupFile[], until: RestorePoint, first: number, last: number]>([
   ['leaves out what had been trimmed', [fileOf(1, 4), fileOf(5, 9), fileOf(10, 10)], null, 6, 10],
   ['to an entry before the trim has all', [fileOf(1, 4), fileOf(5, 10)], { index: 7 }, 1, 7],
   ['to the trim itself', [fileOf(1, 4), fileOf(5, 10)], { index: 8 }, 6, 8],
@@ -116,7 +122,7 @@ test.each<[what: string, files: readonly BackupFile[], until: Until, first: numb
   const disk = new SimDiskState(random.fork('disk'));
   const platform = bootSimPlatform({ scheduler, disk, skew: new ClockSkew() }, random);
   const restored = await scheduler.complete(restoreBackup({ platform, files, node: asNodeId('n7'), until }));
-  expect(restored).toMatchObject({ first, kept: { index: last, hash: entries[last - 1]?.hash } });
+  expect(restored).toMatchObject({ first, lastRetained: { index: last, hash: entries[last - 1]?.hash } });
   expect(restored.clusterId).toMatch(/^abc\.1\.[0-9a-f]{16}$/);
   const log = await scheduler.complete(
     (async () => BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') }))(),

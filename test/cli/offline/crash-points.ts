@@ -139,7 +139,7 @@ export async function verifyDisk(state: SimDiskState): Promise<string[]> {
   await verifyDirectory({
     disk: openReadOnly(state),
     codec: simCodec,
-    found: ({ part, where, what }) => findings.push(`${part}, ${where}: ${what}`),
+    onFinding: ({ part, where, what }) => findings.push(`${part}, ${where}: ${what}`),
   });
   return findings;
 }

@@ -1,7 +1,7 @@
 /** Deleted traces do not come back from a backup, and vanish from its files. */
 import { expect, test } from 'vitest';
-import { type BackupFile, checkFile } from '../../../src/cli/offline/backup-file.ts';
-import { BackupCleaner } from '../../../src/cli/offline/clean-backup.ts';
+import { type BackupFile, checkBackupFile } from '../../../src/cli/offline/backup-file.ts';
+import { BackupPurger } from '../../../src/cli/offline/backup-purger.ts';
 import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { restoreBackup } from '../../../src/cli/offline/restore-backup.ts';
@@ -91,14 +91,14 @@ test('a file of a backup loses deleted traces, and is whole', async () => {
   await cluster.write(first, [1, 2, 3]);
   const old = await backup(cluster, first);
   const deletions = await erase(cluster, first, 2);
-  const cleaner = new BackupCleaner(deletions, simCodec);
-  expect(await cleaner.isUnclean(old, null)).toBe(true);
+  const cleaner = new BackupPurger(deletions, simCodec);
+  expect(await cleaner.needsPurge(old, null)).toBe(true);
   const chunks: Uint8Array[] = [];
-  for await (const chunk of cleaner.cleaned(old, null)) chunks.push(chunk);
+  for await (const chunk of cleaner.readPurged(old, null)) chunks.push(chunk);
   const clean = await fileOf(chunks);
   expect(clean.name).toBe(old.name);
-  expect(await cleaner.isUnclean(clean, null)).toBe(false);
-  await checkFile(clean, null);
+  expect(await cleaner.needsPurge(clean, null)).toBe(false);
+  await checkBackupFile(clean, null);
   const node = await restore(cluster, [clean], { id: 'n7', deletions: null });
   expect(await textsOf(cluster, node, [1, 2, 3])).toEqual([1, 0, 1]);
 });
@@ -142,7 +142,7 @@ test('a restored node knows the deletions before it has read its log', async () 
   const disk = await restoredDisk(cluster, [old], { id: 'n7', deletions });
   const findings: Finding[] = [];
   const verified = await cluster.scheduler.complete(
-    verifyDirectory({ disk: machineFor(cluster, disk).disk, codec: simCodec, found: (one) => findings.push(one) }),
+    verifyDirectory({ disk: machineFor(cluster, disk).disk, codec: simCodec, onFinding: (one) => findings.push(one) }),
   );
   expect({ ...verified, findings }).toMatchObject({ deletedTraces: 1, uncleanBlocks: 1, findings: [] });
   const node = new ClusterNode(asNodeId('n7'), cluster, [asNodeId('n7')], disk);

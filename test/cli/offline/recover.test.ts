@@ -41,8 +41,8 @@ async function look(cluster: StoreCluster, node: ClusterNode): Promise<RecoveryS
 
 /** Reads, plans, carries out: what the command does with --yes. */
 async function recover(cluster: StoreCluster, node: ClusterNode): ReturnType<typeof recoverDirectory> {
-  const { chosen, refusal } = planRecovery([await look(cluster, node)], { keep: null, acceptLoss: false });
-  if (refusal !== null) throw new Error(refusal);
+  const { chosen, rejection } = planRecovery([await look(cluster, node)], { keep: null, acceptLoss: false });
+  if (rejection !== null) throw new Error(rejection);
   return cluster.scheduler.complete(recoverDirectory(machineOf(cluster, node), chosen));
 }
 
@@ -64,7 +64,7 @@ const all = traces.map((trace) => `span of ${trace}`);
 describe('a cluster of which one disk is left', () => {
   test('serves everything that was on it, takes new nodes in, and refuses a voter of before (invariant W5)', async () => {
     const cluster = await lost();
-    const { clusterId, replica, kept } = await recover(cluster, cluster.nodes[0]);
+    const { clusterId, replica, lastRetained } = await recover(cluster, cluster.nodes[0]);
     expect(clusterId).toMatch(/^[0-9a-f]{32}\.1\.[0-9a-f]{16}$/);
     const first = await alone(cluster, cluster.nodes[0]);
     await cluster.until(() => first.opened.ready);
@@ -82,7 +82,7 @@ describe('a cluster of which one disk is left', () => {
       expect(await tracesOf(cluster, node)).toEqual(all);
       // Consumers of events go on there.
       const ancestors = await cluster.scheduler.complete(node.opened.events.ancestors());
-      expect([...ancestors.values()]).toEqual([kept.index]);
+      expect([...ancestors.values()]).toEqual([lastRetained.index]);
     }
 
     const [, second] = cluster.nodes;
@@ -107,8 +107,8 @@ describe('a cluster of which one disk is left', () => {
         await log.close();
       })(),
     );
-    const { kept } = await recover(cluster, node);
-    expect(kept.index).toBe(end.index + 1);
+    const { lastRetained } = await recover(cluster, node);
+    expect(lastRetained.index).toBe(end.index + 1);
     expect(state?.commit).toBeLessThanOrEqual(end.index);
   });
 
@@ -188,8 +188,8 @@ describe('cut short', () => {
           const [node] = cluster.nodes;
           const before = await look(cluster, node);
           cut = await cutAfter(cluster, { events, chance, kind });
-          const { unfinished, clusterId, state, end } = await look(cluster, node);
-          const outcome = unfinished !== null ? 'half' : clusterId === before.clusterId ? 'before' : 'after';
+          const { interruptedRecovery, clusterId, state, end } = await look(cluster, node);
+          const outcome = interruptedRecovery !== null ? 'half' : clusterId === before.clusterId ? 'before' : 'after';
           outcomes.add(outcome);
           if (outcome === 'half')
             await expect(alone(cluster, node)).rejects.toThrow('`quorate recover` was interrupted');

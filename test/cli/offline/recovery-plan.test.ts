@@ -21,18 +21,18 @@ interface Given {
 
 function source(node: number, { end, promised = end }: Given, others: Partial<RecoverySource> = {}): RecoverySource {
   return {
-    where: `/n${node}`,
+    directory: `/n${node}`,
     replica: asReplicaId(`n${node}#${node}`),
     state: { ...freshState, incarnation: String(node), promised },
     clusterId: 'c1',
     end,
     endTimeMs: 0,
-    cut: null,
+    truncationReason: null,
     holes: [],
-    holdsPromise: promised === end,
+    hasDurableTail: promised === end,
     configuration: { index: asIndex(0), configuration: createVoterConfiguration(voters) },
-    ownBlocks: 0,
-    unfinished: null,
+    localBlocks: 0,
+    interruptedRecovery: null,
     ...others,
   };
 }
@@ -53,25 +53,25 @@ test('the longest log is that of the last term, then of the last index', () => {
     source(2, { end: at(3, 10), promised: lost }),
     source(3, { end: at(3, 12), promised: lost }),
   ];
-  expect(plan(sources).chosen.where).toBe('/n3');
-  expect(plan(sources).longest.where).toBe('/n3');
+  expect(plan(sources).chosen.directory).toBe('/n3');
+  expect(plan(sources).longest.directory).toBe('/n3');
 });
 
 test('no candidate satisfies a majority of promised tails: the entry that no disk holds is named', () => {
-  const { losses, refusal } = plan([
+  const { losses, rejection } = plan([
     source(1, { end: at(2, 10) }),
     source(2, { end: at(2, 8), promised: at(2, 20) }),
     source(3, { end: at(2, 8), promised: at(2, 20) }),
   ]);
-  expect(refusal).toBeNull();
+  expect(rejection).toBeNull();
   expect(losses[0]).toBe(
     'n2 confirmed log entries up to entry 20 of term 2, which no given directory has: spans acknowledged after entry 10 of term 2 are lost',
   );
 });
 
 test('a majority that can elect is started, not recovered', () => {
-  const { refusal } = plan([source(1, { end: at(2, 10) }), source(2, { end: at(2, 8) })]);
-  expect(refusal).toBe(
+  const { rejection } = plan([source(1, { end: at(2, 10) }), source(2, { end: at(2, 8) })]);
+  expect(rejection).toBe(
     'the given nodes are a majority of the voters, and n1 has every log entry that they confirmed: start them, no recovery is needed',
   );
 });
@@ -82,7 +82,7 @@ test('a candidate is judged by its own promise, too', () => {
     source(2, { end: at(2, 8) }),
     source(3, { end: at(2, 6), promised: at(2, 9) }),
   ];
-  expect(plan(sources)).toMatchObject({ chosen: { where: '/n1' }, refusal: null });
+  expect(plan(sources)).toMatchObject({ chosen: { directory: '/n1' }, rejection: null });
 });
 
 test('what the disks that are not there may have acknowledged is told', () => {
@@ -94,23 +94,23 @@ test('what the disks that are not there may have acknowledged is told', () => {
 test('a shorter log is kept only if one says so', () => {
   const sources = [source(1, { end: at(2, 10), promised: at(3, 1) }), source(2, { end: at(2, 8), promised: at(3, 1) })];
   const refused = plan(sources, { keep: 'n2' });
-  expect(refused.refusal).toBe(
+  expect(refused.rejection).toBe(
     'n1 has a longer log (up to entry 10 of term 2, that of n2 up to entry 8 of term 2): keep n1, or accept the loss with --accept-loss',
   );
   const accepted = plan(sources, { keep: 'n2', acceptLoss: true });
-  expect(accepted.refusal).toBeNull();
-  expect(accepted.chosen.where).toBe('/n2');
+  expect(accepted.rejection).toBeNull();
+  expect(accepted.chosen.directory).toBe('/n2');
   expect(accepted.losses).toContain(
     'n1 has log entries up to entry 10 of term 2, n2 only up to entry 8 of term 2: the later ones are lost',
   );
 });
 
 test('a directory that is nobody’s, or damaged inside, is not made a cluster', () => {
-  expect(plan([source(1, { end: at(2, 10) }, { replica: null, state: null, holdsPromise: false })]).refusal).toMatch(
-    /^\/n1 does not say which node it belongs to/,
-  );
+  expect(
+    plan([source(1, { end: at(2, 10) }, { replica: null, state: null, hasDurableTail: false })]).rejection,
+  ).toMatch(/^\/n1 does not say which node it belongs to/);
   const holes = [{ index: asIndex(4), reason: 'it is missing' }];
-  expect(plan([source(1, { end: at(2, 10) }, { holes })]).refusal).toMatch(/is damaged at entry 4 \(it is missing\)/);
+  expect(plan([source(1, { end: at(2, 10) }, { holes })]).rejection).toMatch(/is damaged at entry 4 \(it is missing\)/);
 });
 
 test('directories of two clusters, or a node that is none of them, are a mistake', () => {
@@ -120,8 +120,8 @@ test('directories of two clusters, or a node that is none of them, are a mistake
 });
 
 test('a recovery that was cut short goes on, whatever else is given', () => {
-  const unfinished = { clusterId: 'c1', replica: asReplicaId('n1#1') };
-  const half = source(1, { end: at(3, 11) }, { clusterId: 'c1.1.x', unfinished });
-  const { chosen, refusal } = plan([source(2, { end: at(2, 20) }), half]);
-  expect([chosen, refusal]).toEqual([half, null]);
+  const interruptedRecovery = { clusterId: 'c1', replica: asReplicaId('n1#1') };
+  const half = source(1, { end: at(3, 11) }, { clusterId: 'c1.1.x', interruptedRecovery });
+  const { chosen, rejection } = plan([source(2, { end: at(2, 20) }), half]);
+  expect([chosen, rejection]).toEqual([half, null]);
 });

@@ -1,5 +1,5 @@
 /** Backs up, restores and recovers a simulated cluster, as the commands do. */
-import { type BackupFile, nameOfFile } from '../../../src/cli/offline/backup-file.ts';
+import { type BackupFile, formatBackupFileName } from '../../../src/cli/offline/backup-file.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { readSegment } from '../../../src/store/log/log-segment.ts';
@@ -27,7 +27,7 @@ export async function fileOf(chunks: readonly Uint8Array[]): Promise<BackupFile>
   let { index, hash } = base.position;
   for await (const entry of entries) ({ index, hash } = getPosition(entry));
   const range = { first: asIndex(base.position.index + 1), last: index, hash };
-  return { ...range, name: nameOfFile(range), read };
+  return { ...range, name: formatBackupFileName(range), read };
 }
 
 export const machineFor = ({ scheduler, random }: StoreCluster, disk: SimDiskState): SimPlatform =>

@@ -77,8 +77,11 @@ async function openNode(dataDir: string) {
 /** What `quorate verify` says of deletions, if the log and the index are sound. These tests have no hard state. */
 async function verified(dataDir: string): Promise<Partial<VerifiedDirectory>> {
   const findings: Finding[] = [];
-  const found = (finding: Finding): void => void (finding.part !== 'hard state' && findings.push(finding));
-  const { deletedTraces, uncleanBlocks } = await verifyDirectory({ ...(await openRealPlatform({ dataDir })), found });
+  const onFinding = (finding: Finding): void => void (finding.part !== 'hard state' && findings.push(finding));
+  const { deletedTraces, uncleanBlocks } = await verifyDirectory({
+    ...(await openRealPlatform({ dataDir })),
+    onFinding,
+  });
   expect(findings).toEqual([]);
   return { deletedTraces, uncleanBlocks };
 }

@@ -9,8 +9,8 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toError } from '../../../common/errors.ts';
 import { traceIdBytes } from '../../../otlp/constants.ts';
-import { type BackupFile, openFile } from '../../offline/backup-file.ts';
-import { BackupCleaner } from '../../offline/clean-backup.ts';
+import { type BackupFile, openBackupFile } from '../../offline/backup-file.ts';
+import { BackupPurger } from '../../offline/backup-purger.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error.ts';
@@ -118,7 +118,7 @@ export const purgeBackup = async (directory: string, options: PurgeOptions): Pro
 export async function purgeDiscontinuedBackup(directory: string, options: PurgeOptions): Promise<number> {
   const [fetched, last] = [await fetchDeletions(options.url), (await listBackupFiles(directory)).at(-1)];
   if (fetched === null || fetched.parts.length === 0 || last === undefined) return 0;
-  const { base } = await openFile(last, null);
+  const { base } = await openBackupFile(last, null);
   // After `recover` or `restore`, the cluster has a new ID, but its deletions still apply to the backups of its predecessors.
   return isSameLineage(base.clusterId ?? '', fetched.clusterId) ? purgeFiles(directory, fetched, options) : 0;
 }
@@ -135,7 +135,7 @@ async function purgeFiles(
   const path = join(directory, fileName);
   await writeDeletions(path, list, false);
   const hasNewDeletions = list.parts.length !== (existing?.parts.length ?? 0);
-  const purger = new BackupCleaner(list, realCodec);
+  const purger = new BackupPurger(list, realCodec);
   const files = await listBackupFiles(directory);
   let rewritten = 0;
   let corruption: CorruptionError | null = null;
@@ -160,18 +160,18 @@ async function purgeFiles(
 /** Returns whether the file was rewritten. */
 async function purgeFile(
   directory: string,
-  purger: BackupCleaner,
+  purger: BackupPurger,
   file: BackupFile,
   previous: BackupFile | null,
 ): Promise<boolean> {
-  if (!(await purger.isUnclean(file, previous))) return false;
+  if (!(await purger.needsPurge(file, previous))) return false;
   await addBackupFile(directory, {
     write: async (output) => {
-      for await (const bytes of purger.cleaned(file, previous)) await output.writeFile(bytes);
+      for await (const bytes of purger.readPurged(file, previous)) await output.writeFile(bytes);
     },
     check: async (read) => {
       const copy = { ...file, read };
-      if (await purger.isUnclean(copy, previous)) throw new CommandError(`${file.name} still has deleted traces.`);
+      if (await purger.needsPurge(copy, previous)) throw new CommandError(`${file.name} still has deleted traces.`);
       return file;
     },
   });

@@ -6,7 +6,13 @@ import { createReadStream, rmSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MiB } from '../../../common/units.ts';
-import { type BackupFile, type FileRange, inOrder, nameOfFile, rangeOfFile } from '../../offline/backup-file.ts';
+import {
+  type BackupFile,
+  type FileRange,
+  sortBackupFiles,
+  formatBackupFileName,
+  parseBackupFileName,
+} from '../../offline/backup-file.ts';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
 import { CommandError } from '../../command.ts';
@@ -24,10 +30,10 @@ export async function listBackupFiles(directory: string): Promise<readonly Backu
     );
   });
   const files = names.flatMap((name) => {
-    const range = rangeOfFile(name);
+    const range = parseBackupFileName(name);
     return range === null ? [] : [toBackupFile(directory, name, range)];
   });
-  return inOrder(files);
+  return sortBackupFiles(files);
 }
 
 /** Like `listBackupFiles`, but throws CommandError if there are none. */
@@ -74,7 +80,7 @@ export async function addBackupFile(
     }
     const range = await check(() => createReadStream(partial, { highWaterMark: readChunkBytes }));
     if (range === null) return;
-    await rename(partial, join(directory, nameOfFile(range)));
+    await rename(partial, join(directory, formatBackupFileName(range)));
     await syncDirectory(directory);
   } catch (error) {
     throw error instanceof Error && 'syscall' in error ? toDiskError(error, directory, '--to') : error;

@@ -6,7 +6,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/command-flags.ts';
-import { checkFile, type FileRange } from '../../offline/backup-file.ts';
+import { checkBackupFile, type FileRange } from '../../offline/backup-file.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import { getPosition } from '../../../store/log/entry.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
@@ -45,7 +45,7 @@ const backupVerify = defineCommand({
     for (const [index, file] of files.entries()) {
       bar.show('files', index, files.length);
       try {
-        const checked = await checkFile(file, files[index - 1] ?? null);
+        const checked = await checkBackupFile(file, files[index - 1] ?? null);
         entries += checked.entries;
         bytes += checked.bytes;
         ({ endTimeMs } = checked);

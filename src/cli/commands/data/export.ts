@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { exportSettings } from '../../../config/command-flags.ts';
-import { exportOwnLog } from '../../offline/export-own-log.ts';
+import { exportLocalLog } from '../../offline/export-local-log.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { getAuthHeaders } from '../../client/credentials.ts';
@@ -22,20 +22,20 @@ export const exportSpans = defineCommand({
   examples: { '$0 export --data ./data/n1 --url http://10.0.0.2:4318': '' },
   run: async ({ data, url }) => {
     const bar = new ProgressBar();
-    const { spans, blocks, damaged } = await withDirectoryCopy(data, async (path) =>
-      exportOwnLog({
+    const { spans, blocks, corruptBlocks } = await withDirectoryCopy(data, async (path) =>
+      exportLocalLog({
         platform: await openRealPlatform({ dataDir: path }),
         send: (request) => send(url, request),
         progress: (index, last) => bar.show('blocks', index, last),
       }),
     ).finally(() => bar.clear());
-    for (const problem of damaged) process.stderr.write(`Not sent: ${problem}.\n`);
+    for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);
     process.stdout.write(
-      blocks + damaged.length === 0
+      blocks + corruptBlocks.length === 0
         ? `Nothing was sent: the other nodes have all spans that ${data} acknowledged.\n`
         : `${spans} spans of ${blocks} blocks were sent to ${url}. Nothing in ${data} was changed.\n`,
     );
-    if (damaged.length > 0) process.exitCode = 1;
+    if (corruptBlocks.length > 0) process.exitCode = 1;
   },
 });
 

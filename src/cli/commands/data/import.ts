@@ -8,9 +8,9 @@ import { importSettings } from '../../../config/command-flags.ts';
 import { requestCluster } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
-import { awayMsMax, type File, ImportRun } from '../../import/import-run.ts';
-import { RunningStore } from '../../import/running-store.ts';
-import { headersIn, StoreClient } from '../../import/store-client.ts';
+import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
+import { StoreReader } from '../../import/store-reader.ts';
+import { readHeadersFile, StoreClient } from '../../import/store-client.ts';
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
@@ -28,22 +28,22 @@ export const importTraces = defineCommand({
     if (paths.length > 0 && from !== null)
       throw new CommandError('Traces come either from files or from --from URL. Run the command once for each.');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
-    const headers = headersIn(fromHeaders);
+    const headers = readHeadersFile(fromHeaders);
     const run = new ImportRun(url, await fetchClusterId(url));
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => run.stop());
     try {
-      if (from === null) await run.files(files);
-      else await run.store(await RunningStore.open(new StoreClient(from, headers, awayMsMax)), from, lastMs);
+      if (from === null) await run.importFiles(files);
+      else await run.importStore(await StoreReader.open(new StoreClient(from, headers, maxOutageMs)), from, lastMs);
     } catch (error) {
-      run.interrupted();
+      run.saveCheckpoints();
       throw error;
     }
-    run.end();
+    run.finish();
   },
 });
 
 /** Returns the file at `path`, or all files under it if it is a directory. Throws CommandError. */
-function listInputFiles(path: string): readonly File[] {
+function listInputFiles(path: string): readonly InputFile[] {
   if (path === '-') return [{ path, bytes: 0, changedAtMs: 0, isFile: false }];
   try {
     const stats = statSync(path);

@@ -45,8 +45,8 @@ export const recover = defineCommand({
     const plan = planRecovery(sources, { keep: keep === null ? null : asNodeId(keep), acceptLoss });
     const carried = planCarryOver(sources, plan.chosen);
     process.stdout.write(`${formatReport(sources, plan, carried)}\n\n`);
-    if (plan.refusal !== null) throw new CommandError(`Nothing was changed: ${plan.refusal}.`);
-    if (plan.chosen.unfinished === null) await assertVotersStopped(plan, settings);
+    if (plan.rejection !== null) throw new CommandError(`Nothing was changed: ${plan.rejection}.`);
+    if (plan.chosen.interruptedRecovery === null) await assertVotersStopped(plan, settings);
     if (settings.yes) await executeRecovery(plan.chosen, carried);
     else
       process.stdout.write(
@@ -72,8 +72,9 @@ function formatReport(
   carried: CarryOver,
 ): string {
   const rows = sources.map((source) => {
-    const { state, end, endTimeMs, holdsPromise, where } = source;
-    const missing = state === null ? 'its hard state' : holdsPromise ? '-' : `up to ${formatPosition(state.promised)}`;
+    const { state, end, endTimeMs, hasDurableTail, directory } = source;
+    const missing =
+      state === null ? 'its hard state' : hasDurableTail ? '-' : `up to ${formatPosition(state.promised)}`;
     return [
       getNodeName(source),
       state?.incarnation.slice(0, 8) ?? '?',
@@ -83,7 +84,7 @@ function formatReport(
       new Date(endTimeMs).toISOString(),
       String(state?.commit ?? '?'),
       missing,
-      where,
+      directory,
     ];
   });
   const header = ['NODE', 'INCARNATION', 'TERM', 'PROMISED', 'LOG END', 'WRITTEN AT', 'COMMIT', 'MISSING', 'DIRECTORY'];
@@ -100,7 +101,7 @@ function formatReport(
     ...[...losses, ...(losses.length === 0 ? [] : [describeLaterChanges(carried)]), ...carried.losses].map(
       (loss) => `may be lost: ${loss}`,
     ),
-    ...(chosen.unfinished === null
+    ...(chosen.interruptedRecovery === null
       ? []
       : [`${getNodeName(chosen)}: an earlier recovery of this directory was interrupted, and will be completed`]),
   ];
@@ -141,11 +142,11 @@ async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSetti
 }
 
 async function executeRecovery(chosen: RecoverySource, carried: CarryOver): Promise<void> {
-  const platform = await openRealPlatform({ dataDir: chosen.where });
-  const { clusterId, replica, kept } = await recoverDirectory(platform, chosen, carried);
+  const platform = await openRealPlatform({ dataDir: chosen.directory });
+  const { clusterId, replica, lastRetained } = await recoverDirectory(platform, chosen, carried);
   const node = toNodeId(replica);
   process.stdout.write(
-    `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${kept.index}. ${formatNextSteps(node, chosen.where)}`,
+    `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${lastRetained.index}. ${formatNextSteps(node, chosen.directory)}`,
   );
   if (carried.archive !== null) process.stdout.write(takeOverSteps);
 }

@@ -19,7 +19,7 @@ export const reindex = defineCommand({
     const { indexedTo, last } = await reindexDirectory({
       platform: await openRealPlatform({ dataDir }),
       progress: (index, end) => bar.show('entries', index, end),
-      stopped: () => isInterrupted,
+      shouldStop: () => isInterrupted,
     }).finally(() => bar.clear());
     if (indexedTo < last) {
       process.stdout.write(

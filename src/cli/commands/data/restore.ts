@@ -39,14 +39,14 @@ export const restore = defineCommand({
         progress: (index, last) => bar.show('entries', index, last),
       }),
     ).finally(() => bar.clear());
-    const { clusterId, first, kept, endTimeMs, archive, losses } = restored;
+    const { clusterId, first, lastRetained, endTimeMs, archive, losses } = restored;
     const summary = [
       ...describePreservedState(archive, groupCompleteDeletions(restored.deletions ?? []).length),
       ...losses.map((loss) => `may be lost: ${loss}`),
     ];
     if (summary.length > 0) process.stdout.write(`${summary.join('\n')}\n\n`);
     process.stdout.write(
-      `${data} has entries ${first} to ${kept.index}, written until ${new Date(endTimeMs).toISOString()}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, data)}`,
+      `${data} has entries ${first} to ${lastRetained.index}, written until ${new Date(endTimeMs).toISOString()}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, data)}`,
     );
     if (archive !== null)
       process.stdout.write(

@@ -22,7 +22,7 @@ try {
   const verified = await verifyDirectory({
     disk,
     codec,
-    found: (finding) => sendToParent({ kind: 'finding', finding }),
+    onFinding: (finding) => sendToParent({ kind: 'finding', finding }),
     progress: (index, last) => {
       if (index % entriesPerProgressMessage === 0) sendToParent({ kind: 'progress', index, last });
     },

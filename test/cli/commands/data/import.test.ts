@@ -103,7 +103,7 @@ test('a file that was replaced is sent whole, and one that has grown from where 
     exports.length = 0;
     const path = write('changing.json', spans);
     const { size: bytes, mtimeMs: changedAtMs } = statSync(path);
-    await new ImportRun(url, 'c1').files([{ path, bytes, changedAtMs, isFile: true }]);
+    await new ImportRun(url, 'c1').importFiles([{ path, bytes, changedAtMs, isFile: true }]);
     return exports.flat();
   };
   expect(await sent(['a', 'b', 'c'])).toEqual(['a', 'b', 'c']);
@@ -119,7 +119,7 @@ test('a resumed import fails if the interrupted one skipped something', async ()
   writeFileSync(path, `{"name":"no trace"}\n${readFileSync(path, 'utf8')}`);
   const { size: bytes, mtimeMs: changedAtMs } = statSync(path);
   vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  await new ImportRun(url, 'c1').files([{ path, bytes, changedAtMs, isFile: true }]);
+  await new ImportRun(url, 'c1').importFiles([{ path, bytes, changedAtMs, isFile: true }]);
   const { code, stdout } = await run(['import', path, '--url', url], { XDG_STATE_HOME: state });
   expect([code, stdout]).toEqual([1, expect.stringContaining('interrupted import skipped')]);
 });

@@ -78,7 +78,11 @@ async function findings(): Promise<string[]> {
       for (const { file, what } of await checkLevelFiles(join(copy.path, store)))
         found.push(`files ${store}/${file}: ${what}`);
     const { disk, codec } = await openRealPlatform({ dataDir: copy.path });
-    await verifyDirectory({ disk, codec, found: ({ part, where, what }) => found.push(`${part} ${where}: ${what}`) });
+    await verifyDirectory({
+      disk,
+      codec,
+      onFinding: ({ part, where, what }) => found.push(`${part} ${where}: ${what}`),
+    });
   } finally {
     await copy.remove();
   }
@@ -289,8 +293,8 @@ describe('reindex', () => {
   it('that is stopped half-way leaves an index that goes less far', async () => {
     let steps = 0;
     const platform = await openRealPlatform({ dataDir: data });
-    const stopped = (): boolean => (steps += 1) > 1;
-    const { indexedTo, last } = await reindexDirectory({ platform, stopped, entriesAtOnce: 30 });
+    const shouldStop = (): boolean => (steps += 1) > 1;
+    const { indexedTo, last } = await reindexDirectory({ platform, shouldStop, batchSize: 30 });
     expect([indexedTo, last >= 101]).toEqual([30, true]);
     expect(await findings()).toEqual([]);
     await expectUsed();
@@ -299,7 +303,7 @@ describe('reindex', () => {
   it('refuses a log that is not whole, and says that the node mends it', async () => {
     hurt('log', '.log', 'delete');
     const platform = await openRealPlatform({ dataDir: data });
-    await expect(reindexDirectory({ platform, stopped: () => false })).rejects.toThrow(
+    await expect(reindexDirectory({ platform, shouldStop: () => false })).rejects.toThrow(
       /start the node\. It gets them from the other nodes/,
     );
   });

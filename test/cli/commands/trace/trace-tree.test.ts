@@ -41,7 +41,7 @@ function answer(...spans: readonly SpanGiven[]): string {
     })),
   });
 }
-const tree = (json: string, options = { width: 80, colour: false }): string =>
+const tree = (json: string, options = { width: 80, color: false }): string =>
   renderTrace(decodeJsonExport(Buffer.from(json)).request, options);
 const body = (text: string): string[] => text.split('\n').slice(3);
 const declined = {
@@ -85,9 +85,9 @@ web  GET /checkout                    100 ms  ███████████�
 
   it('keeps to the width of the terminal', () => {
     for (const width of [40, 60, 100, 200]) {
-      for (const line of body(tree(order, { width, colour: false }))) expect(line.length).toBeLessThanOrEqual(width);
+      for (const line of body(tree(order, { width, color: false }))) expect(line.length).toBeLessThanOrEqual(width);
     }
-    expect(`\n${body(tree(order, { width: 40, colour: false })).join('\n')}\n`).toBe(`
+    expect(`\n${body(tree(order, { width: 40, color: false })).join('\n')}\n`).toBe(`
 web  GET /checkout       100 ms
 └─ checkout  place …    85.0 ms
    ├─ stock  reserve       0 ns
@@ -98,7 +98,7 @@ web  GET /checkout       100 ms
 
   it('colours services and errors only when asked to', () => {
     expect(tree(order)).not.toContain('\u001B');
-    const coloured = tree(order, { width: 80, colour: true });
+    const coloured = tree(order, { width: 80, color: true });
     expect(coloured).toMatch(/\u001B\[31m *✗ card declined/);
     expect(coloured.replaceAll(/\u001B\[\d+m/g, '')).toBe(tree(order));
   });

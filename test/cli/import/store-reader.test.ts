@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { CommandError } from '../../../src/cli/command.ts';
-import { periodsLeft, RunningStore } from '../../../src/cli/import/running-store.ts';
+import { getRemainingPeriods, StoreReader } from '../../../src/cli/import/store-reader.ts';
 import { StoreClient } from '../../../src/cli/import/store-client.ts';
 import { encodeBytesField } from '../../../src/otlp/wire.ts';
 import { exportOf, spanFields } from '../../otlp/bytes.ts';
@@ -85,13 +85,13 @@ async function serve(answer: Answer): Promise<string> {
 
 test.each(Object.entries(programs))('%s', async (name, answer) => {
   const url = await serve(answer);
-  const store = await RunningStore.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
+  const store = await StoreReader.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
   expect(store.name).toBe(name);
   const reached: number[] = [];
   const ids: string[] = [];
   const period = { fromMs: nowMs - 10 * 86_400_000, toMs: nowMs + 1 };
-  for await (const { where } of store.traces(period, async (downToMs) => void reached.push(downToMs)))
-    ids.push(where.replace('trace ', ''));
+  for await (const { location } of store.readTraces(period, async (downToMs) => void reached.push(downToMs)))
+    ids.push(location.replace('trace ', ''));
   expect(ids.toSorted()).toEqual(traces.map(({ id }) => id).toSorted());
   expect(ids[0]).toBe('ff00');
   expect(reached.at(-1)).toBe(period.fromMs);
@@ -101,12 +101,12 @@ test.each(Object.entries(programs))('%s', async (name, answer) => {
 });
 
 /** Reads a store whose responses `intercept` may replace. */
-async function readAll(name: string, intercept: Answer): Promise<{ ids: string[]; store: RunningStore }> {
+async function readAll(name: string, intercept: Answer): Promise<{ ids: string[]; store: StoreReader }> {
   const url = await serve((...request) => intercept(...request) ?? programs[name]?.(...request));
-  const store = await RunningStore.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
-  const pieces = store.traces({ fromMs: nowMs - 7 * 86_400_000, toMs: nowMs + 1 }, async () => undefined);
+  const store = await StoreReader.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
+  const pieces = store.readTraces({ fromMs: nowMs - 7 * 86_400_000, toMs: nowMs + 1 }, async () => undefined);
   const ids: string[] = [];
-  for await (const { where } of pieces) ids.push(where.replace('trace ', ''));
+  for await (const { location } of pieces) ids.push(location.replace('trace ', ''));
   return { ids, store };
 }
 
@@ -183,25 +183,25 @@ test.each<[string, unknown]>([
 
 test('an import that was stopped leaves what is newer, and what is older', () => {
   const whole = { fromMs: 100, toMs: 900 };
-  expect(periodsLeft(whole, null)).toEqual([whole]);
-  expect(periodsLeft(whole, { fromMs: 400, toMs: 600 })).toEqual([
+  expect(getRemainingPeriods(whole, null)).toEqual([whole]);
+  expect(getRemainingPeriods(whole, { fromMs: 400, toMs: 600 })).toEqual([
     { fromMs: 600, toMs: 900 },
     { fromMs: 100, toMs: 400 },
   ]);
   // It was stopped before it came to traces that are complete for sure.
-  expect(periodsLeft(whole, { fromMs: 700, toMs: 600 })).toEqual([
+  expect(getRemainingPeriods(whole, { fromMs: 700, toMs: 600 })).toEqual([
     { fromMs: 600, toMs: 900 },
     { fromMs: 100, toMs: 700 },
   ]);
-  expect(periodsLeft(whole, { fromMs: 50, toMs: 600 })).toEqual([{ fromMs: 600, toMs: 900 }]);
+  expect(getRemainingPeriods(whole, { fromMs: 50, toMs: 600 })).toEqual([{ fromMs: 600, toMs: 900 }]);
 });
 
 test('another server is named, and one that is away', async () => {
   const url = await serve(() => '<!doctype html>');
-  await expect(RunningStore.open(new StoreClient(url, {}, 0))).rejects.toThrow(
+  await expect(StoreReader.open(new StoreClient(url, {}, 0))).rejects.toThrow(
     /answers neither as Jaeger, Tempo, Zipkin nor Quorate\. Give --from the address/,
   );
-  await expect(RunningStore.open(new StoreClient('http://me:secret@127.0.0.1:1', {}, 0))).rejects.toThrow(
+  await expect(StoreReader.open(new StoreClient('http://me:secret@127.0.0.1:1', {}, 0))).rejects.toThrow(
     /^http:\/\/127\.0\.0\.1:1 cannot be read \(.*\)\. Check --from/,
   );
 });

@@ -1,6 +1,6 @@
 /**
- * Sends the spans that a stopped node acknowledged in mode ap and had not copied yet, as OTLP requests (rule H10). Sending
- * them again does no harm: equal spans appear once. Opening the log changes its files, so pass a copy.
+ * Sends the spans that a stopped node acknowledged in AP mode but had not replicated, as OTLP requests (rule H10).
+ * Resending is harmless, because identical spans are deduplicated. Opening the log modifies its files, so pass a copy.
  */
 import { localStores, openOwnLog } from '../../replication/ap/own-log.ts';
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
@@ -22,44 +22,44 @@ export interface ExportOptions {
 export interface ExportedLog {
   readonly spans: number;
   readonly blocks: number;
-  /** Blocks that cannot be read, each with the reason. */
-  readonly damaged: readonly string[];
+  /** An error message for each block that could not be read. */
+  readonly corruptBlocks: readonly string[];
 }
 
-export async function exportOwnLog({ platform, send, progress }: ExportOptions): Promise<ExportedLog> {
+export async function exportLocalLog({ platform, send, progress }: ExportOptions): Promise<ExportedLog> {
   const log = await openOwnLog(await platform.disk.openKeyValue(localStores.log));
-  const damaged: string[] = [];
+  const corruptBlocks: string[] = [];
   let [spans, blocks] = [0, 0];
   try {
     const { last } = log;
-    for (let at = (log.base?.position.index ?? 0) + 1; at <= last.index; at += 1) {
+    for (let index = (log.base?.position.index ?? 0) + 1; index <= last.index; index += 1) {
       try {
-        const reader = new BlockReader((await log.read(asIndex(at))).payload, platform.codec);
-        await send(Buffer.concat([...resourceSpansOf(reader)]));
+        const reader = new BlockReader((await log.read(asIndex(index))).payload, platform.codec);
+        await send(Buffer.concat([...readResourceSpans(reader)]));
         spans += reader.header.spanCount;
         blocks += 1;
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
-        damaged.push(error.message);
+        corruptBlocks.push(error.message);
       }
-      progress(asIndex(at), last.index);
+      progress(asIndex(index), last.index);
     }
-    return { spans, blocks, damaged };
+    return { spans, blocks, corruptBlocks };
   } finally {
     await log.close();
   }
 }
 
-/** The spans of each trace, under their resources and scopes. */
-function* resourceSpansOf(block: BlockReader): Generator<Uint8Array, void, void> {
+/** Yields one ResourceSpans for each combination of trace and scope. */
+function* readResourceSpans(block: BlockReader): Generator<Uint8Array, void, void> {
   for (const { raw, start, end, scopes } of block.slices()) {
     const spans = new Map<number, Uint8Array[]>();
     for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
       const span = raw.subarray(cursor.start, cursor.end);
-      const ofScope = spans.get(cursor.scope);
-      if (ofScope === undefined) spans.set(cursor.scope, [span]);
-      else ofScope.push(span);
+      const scopeSpans = spans.get(cursor.scope);
+      if (scopeSpans === undefined) spans.set(cursor.scope, [span]);
+      else scopeSpans.push(span);
     }
-    for (const [scope, ofScope] of spans) yield encodeResourceSpans(getScope(scopes, scope), ofScope);
+    for (const [scope, scopeSpans] of spans) yield encodeResourceSpans(getScope(scopes, scope), scopeSpans);
   }
 }

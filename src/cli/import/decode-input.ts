@@ -1,0 +1,127 @@
+/**
+ * Normalizes the bytes of an input file: decompresses gzip and zstd, converts UTF-16 to UTF-8, and drops a byte order
+ * mark. For a truncated file, it yields everything before the truncation, and then throws SourceError.
+ */
+import { PassThrough, Readable, type Transform } from 'node:stream';
+import { createGunzip, createZstdDecompress } from 'node:zlib';
+import { toError } from '../../common/errors.ts';
+
+/** A source cannot be read any further. The message completes a sentence that starts with the name of the source. */
+export class SourceError extends Error {
+  override readonly name = 'SourceError';
+}
+
+type Chunks = AsyncIterable<Uint8Array>;
+
+/** Enough to detect the format, even after leading whitespace. */
+const headBytes = 4_096;
+/** Files do get compressed twice, but deeper nesting indicates an error. */
+const maxCompressionDepth = 3;
+
+const compressions: readonly (readonly [magic: string, open: () => Transform])[] = [
+  ['1f8b', createGunzip],
+  ['28b52ffd', createZstdDecompress],
+];
+
+/** The magic numbers of formats that users mistake for importable traces. */
+const unsupportedFormats: readonly (readonly [magic: string, message: string])[] = [
+  ['504b0304', 'is a ZIP archive: unpack it first'],
+  ['425a68', 'is packed with bzip2: unpack it first'],
+  ['fd377a585a00', 'is packed with xz: unpack it first'],
+  ['25504446', 'is a PDF file'],
+  ['504152', 'is a Parquet file: ask Tempo itself, with --from URL'],
+  ['53514c697465', 'is a database of SQLite'],
+];
+
+const startsWith = (bytes: Uint8Array, hex: string): boolean =>
+  Buffer.from(hex, 'hex').equals(bytes.subarray(0, hex.length / 2));
+
+export async function* decodeInput(raw: Chunks, depth = 0): AsyncGenerator<Buffer, void, undefined> {
+  const { head, all } = await peek(raw);
+  const compression = compressions.find(([magic]) => startsWith(head, magic));
+  if (compression !== undefined && depth < maxCompressionDepth) {
+    yield* decodeInput(decompress(all, compression[1]()), depth + 1);
+    return;
+  }
+  const unsupported = unsupportedFormats.find(([magic]) => startsWith(head, magic));
+  if (unsupported !== undefined) throw new SourceError(unsupported[1]);
+  if (head.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: unpack it first');
+  const encoding = detectUtf16(head);
+  if (encoding === null) {
+    let bomBytes = startsWith(head, 'efbbbf') ? 3 : 0;
+    for await (const chunk of all) {
+      yield chunk.subarray(bomBytes);
+      bomBytes = 0;
+    }
+    return;
+  }
+  const decoder = new TextDecoder(encoding);
+  for await (const chunk of all) yield Buffer.from(decoder.decode(chunk, { stream: true }));
+  yield Buffer.from(decoder.decode());
+}
+
+/**
+ * PowerShell writes UTF-16 with a byte order mark, and other programs without one. JSON starts with ASCII, so the
+ * position of the zero bytes reveals the encoding.
+ */
+function detectUtf16(head: Buffer): 'utf-16le' | 'utf-16be' | null {
+  if (startsWith(head, 'fffe') || /^[[{\s]\0[^\0]\0/.test(head.toString('latin1', 0, 4))) return 'utf-16le';
+  return startsWith(head, 'feff') || /^\0[[{\s]\0[^\0]\0[^\0]\0/.test(head.toString('latin1', 0, 7))
+    ? 'utf-16be'
+    : null;
+}
+
+/** Returns the first bytes of a stream as `head`, and the whole stream, including those bytes, as `all`. */
+export async function peek(chunks: Chunks): Promise<{ readonly head: Buffer; readonly all: AsyncIterable<Buffer> }> {
+  const iterator = chunks[Symbol.asyncIterator]();
+  const headChunks: Uint8Array[] = [];
+  let failure: Error | null = null;
+  for (let bytes = 0; bytes < headBytes;) {
+    const step = await iterator.next().catch((error: unknown) => {
+      failure = toError(error);
+      return { done: true, value: undefined } as const;
+    });
+    if (step.done === true) break;
+    headChunks.push(step.value);
+    bytes += step.value.length;
+  }
+  const head = Buffer.concat(headChunks);
+  return { head: head.subarray(0, headBytes), all: replay() };
+
+  async function* replay(): AsyncGenerator<Buffer, void, undefined> {
+    if (head.length > 0) yield head;
+    if (failure !== null) throw failure;
+    for (let step = await iterator.next(); step.done !== true; step = await iterator.next())
+      yield Buffer.from(step.value.buffer, step.value.byteOffset, step.value.length);
+  }
+}
+
+/**
+ * Pipes the chunks through `decompressor`. Its own iterator would drop buffered output on an error, so the output goes
+ * through a second stream.
+ */
+async function* decompress(chunks: Chunks, decompressor: Transform): AsyncGenerator<Buffer, void, undefined> {
+  const output = new PassThrough();
+  const errors: NodeJS.ErrnoException[] = [];
+  const onError = (error: Error): void => {
+    errors.push(error);
+    decompressor.unpipe(output);
+    output.end();
+  };
+  // After a read error, still decompress the preceding data. The decompressor then also reports a truncation.
+  const source = Readable.from(chunks).on('error', (error) => {
+    errors.push(error);
+    decompressor.end();
+  });
+  source.pipe(decompressor).on('error', onError).pipe(output);
+  try {
+    yield* output as AsyncIterable<Buffer>;
+  } finally {
+    source.destroy();
+    decompressor.destroy();
+  }
+  const [error] = errors;
+  if (error === undefined) return;
+  if (error.code === 'Z_BUF_ERROR') throw new SourceError('breaks off: its end is missing');
+  throw /^Z(STD)?_/.test(error.code ?? '') ? new SourceError(`is damaged (${error.message})`) : error;
+}

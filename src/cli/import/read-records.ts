@@ -1,0 +1,165 @@
+/**
+ * Detects the format of a file, and splits it into records that can be translated independently. The formats are:
+ * - JSON, as one value or many (split-json.ts).
+ * - Protobuf messages with a four-byte length prefix, as the Collector's file exporter writes them. With compression,
+ *   the exporter frames and compresses each message separately, including JSON messages.
+ * - A single protobuf message, as the query APIs return it.
+ */
+import { zstdDecompressSync } from 'node:zlib';
+import { MiB } from '../../common/units.ts';
+import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
+import { JsonSplitter, maxRecordBytes, truncatedByTempo } from './split-json.ts';
+import { peek, SourceError } from './decode-input.ts';
+
+export interface InputRecord {
+  readonly format: 'json' | 'protobuf';
+  /** For protobuf, a message whose field 1 holds spans, directly or in nested messages. */
+  readonly bytes: Buffer;
+  /** The position in the source, for error messages. For example `line 3`. */
+  readonly location: string;
+  /** Why the record is unusable, or null if it is usable. */
+  readonly problem: string | null;
+}
+
+const lengthPrefixBytes = 4;
+/** Smaller than the value of four newlines or tabs read as a length prefix, because JSON may start with those. */
+const maxMessageBytes = 128 * MiB;
+const zstdMagic = Buffer.from('28b52ffd', 'hex');
+const jsonStartPattern = /^[\s\0\u001E]*(\{\s*["}]|\[\s*["{}[\]])/;
+/** The status field of Tempo's TraceByIDResponse, in which 1 means that the trace is truncated. */
+const tempoStatusTag = makeTag(3, wireTypes.varint);
+const recordTag = makeTag(1, wireTypes.bytes);
+
+export async function* readRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<InputRecord, void, undefined> {
+  const { head, all } = await peek(chunks);
+  const text = head.toString('latin1');
+  if (isFramed(head)) yield* readFramedMessages(new ChunkReader(all));
+  else if (jsonStartPattern.test(text) || /^[\s\0]*$/.test(text)) yield* readJsonRecords(all);
+  else if (head[0] === recordTag) yield* readMessageFields(new ChunkReader(all));
+  else if (/^\s*</.test(text))
+    throw new SourceError('is a web page, perhaps one for the login: save the answer of the API');
+  // The first line may be a fragment, as in a file that was split by size.
+  else if (/\n\s*[{[]/.test(text) || !/[\n\0]/.test(text.slice(0, -1))) yield* readJsonRecords(all);
+  else if (text.includes('{"resource') || text.includes('"scopeSpans"'))
+    throw new SourceError(
+      'is a log with OTLP JSON in its lines: remove the text before each `{`, for example with `grep -o "{.*"`',
+    );
+  else throw new SourceError('has no traces in a known form: neither JSON nor protobuf');
+}
+
+async function* readJsonRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<InputRecord, void, undefined> {
+  const splitter = new JsonSplitter();
+  const toRecord = ({ text, line, problem }: ReturnType<JsonSplitter['end']>[number]): InputRecord => ({
+    format: 'json',
+    bytes: text,
+    location: `line ${line}`,
+    problem,
+  });
+  try {
+    for await (const chunk of chunks) for (const record of splitter.add(chunk)) yield toRecord(record);
+  } catch (error) {
+    // Keep the complete records that precede the error.
+    for (const record of splitter.end()) if (record.problem === null) yield toRecord(record);
+    throw error;
+  }
+  for (const record of splitter.end()) yield toRecord(record);
+}
+
+/** Whether the data starts with a length prefix that is followed by a message. */
+function isFramed(head: Buffer): boolean {
+  const length = head.length > lengthPrefixBytes ? head.readUInt32BE(0) : 0;
+  if (length === 0 || length > maxMessageBytes) return false;
+  const message = head.subarray(lengthPrefixBytes);
+  return message[0] === recordTag || message[0] === 0x7b || message.subarray(0, zstdMagic.length).equals(zstdMagic);
+}
+
+async function* readFramedMessages(reader: ChunkReader): AsyncGenerator<InputRecord, void, undefined> {
+  for (let number = 1; ; number += 1) {
+    const prefix = await reader.read(lengthPrefixBytes);
+    if (prefix.length === 0) return;
+    const size = prefix.length === lengthPrefixBytes ? prefix.readUInt32BE(0) : Number.NaN;
+    if (size > maxMessageBytes) throw new SourceError(`is damaged: message ${number} cannot have ${size} bytes`);
+    const message = Number.isNaN(size) ? prefix : await reader.read(size);
+    const location = `message ${number}`;
+    if (message.length !== size)
+      yield { format: 'protobuf', bytes: message, location, problem: 'the file ends in the middle of it' };
+    else if (size > 0) yield decompressMessage(message, location);
+  }
+}
+
+function decompressMessage(message: Buffer, location: string): InputRecord {
+  try {
+    const isCompressed = message.subarray(0, zstdMagic.length).equals(zstdMagic);
+    const bytes = isCompressed ? zstdDecompressSync(message, { maxOutputLength: maxRecordBytes }) : message;
+    return { format: bytes[0] === 0x7b ? 'json' : 'protobuf', bytes, location, problem: null };
+  } catch (error) {
+    return {
+      format: 'protobuf',
+      bytes: message,
+      location,
+      problem: `it cannot be unpacked (${(error as Error).message})`,
+    };
+  }
+}
+
+/** Streams the fields of one message that may hold spans, each as a separate message. */
+async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputRecord, void, undefined> {
+  for (;;) {
+    const location = `byte ${reader.offset}`;
+    const tag = await reader.readVarint();
+    if (tag === null) return;
+    const wireType = tag % 8;
+    const size = wireType === wireTypes.bytes ? await reader.readVarint() : { 0: 0, 1: 8, 5: 4 }[wireType];
+    const value = wireType === wireTypes.varint ? await reader.readVarint() : null;
+    if (tag === tempoStatusTag && value === 1)
+      yield { format: 'protobuf', bytes: Buffer.alloc(0), location, problem: truncatedByTempo };
+    if (size == null || size > maxRecordBytes) throw new SourceError(`has no traces in a known form (${location})`);
+    const content = await reader.read(size);
+    const problem = content.length < size ? 'the file ends in the middle of a message' : null;
+    if (tag === recordTag)
+      yield { format: 'protobuf', bytes: Buffer.from(encodeBytesField(1, content)), location, problem };
+  }
+}
+
+/** Reads exact byte counts from a stream of chunks. */
+class ChunkReader {
+  readonly #chunks: AsyncIterator<Buffer>;
+  #chunk: Buffer = Buffer.alloc(0);
+  /** The number of bytes read so far. */
+  offset = 0;
+
+  constructor(chunks: AsyncIterable<Buffer>) {
+    this.#chunks = chunks[Symbol.asyncIterator]();
+  }
+
+  /** Returns the next `count` bytes, or fewer at the end of the stream. */
+  async read(count: number): Promise<Buffer> {
+    const parts: Buffer[] = [];
+    let remaining = count;
+    while (remaining > 0) {
+      if (this.#chunk.length === 0) {
+        const step = await this.#chunks.next();
+        if (step.done === true) break;
+        this.#chunk = step.value;
+      }
+      const part = this.#chunk.subarray(0, remaining);
+      parts.push(part);
+      remaining -= part.length;
+      this.#chunk = this.#chunk.subarray(part.length);
+    }
+    this.offset += count - remaining;
+    return parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
+  }
+
+  /** Returns null at the end of the stream, or if the varint is longer than 64 bits. */
+  async readVarint(): Promise<number | null> {
+    let value = 0;
+    for (let factor = 1; factor <= 2 ** 63; factor *= 128) {
+      const [byte] = await this.read(1);
+      if (byte === undefined) return null;
+      value += (byte % 128) * factor;
+      if (byte < 128) return value;
+    }
+    return null;
+  }
+}

@@ -1,0 +1,220 @@
+/** Adapters that search and read the traces of a running Jaeger, Tempo, Zipkin or Quorate. */
+import { z } from 'zod';
+import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
+import type { InputRecord } from './read-records.ts';
+import { JsonSplitter } from './split-json.ts';
+import { tryParseJson, type StoreClient } from './store-client.ts';
+import { tryWalkExport } from './to-otlp.ts';
+
+/** A time range in Unix milliseconds. */
+export interface Period {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+export interface ListedTrace {
+  readonly id: string;
+  /** Returns null if the trace no longer exists. */
+  readonly read: () => Promise<InputRecord | null>;
+}
+
+export interface StoreAdapter {
+  readonly name: string;
+  /** Returns the services that must be searched separately. A null element stands for all services. */
+  readonly listServices: () => Promise<readonly (string | null)[]>;
+  /** Returns traces with spans in the period: at most `limit`, unless the store paginates. */
+  readonly search: (service: string | null, period: Period, limit: number) => Promise<readonly ListedTrace[]>;
+  readonly hasPages: boolean;
+  /** The shortest period that can be searched. */
+  readonly minPeriodMs: number;
+}
+
+/**
+ * Reports data that the store does not return. The description completes a sentence that starts with the store's name.
+ */
+type OnGap = (description: string) => void;
+
+const quoratePageSize = 1_000;
+const protobuf = 'application/protobuf';
+const withoutServiceFilter = async (): Promise<readonly null[]> => [null];
+
+const quoratePage = z.object({
+  traces: z.array(z.object({ traceId: z.string() })),
+  next: z.string().nullable(),
+  expired: z.boolean().optional(),
+});
+/** Tempo omits empty fields, so only a strict schema distinguishes an empty result from a proxy's JSON error. */
+const tempoResult = z.union([
+  z.object({ traces: z.array(z.object({ traceID: z.string() })) }),
+  z.strictObject({ metrics: z.unknown().optional(), traces: z.null().optional() }),
+]);
+const zipkinResult = z.array(z.array(z.object({ traceId: z.string() })));
+const jaegerResult = <Item>(item: z.ZodType<Item>) =>
+  z.object({ data: z.array(item).nullable(), errors: z.array(z.never()).nullish() });
+
+/**
+ * Returns the adapter for the server, or null if it is none of the four. Quorate is probed first, because it also
+ * serves the other APIs.
+ */
+export async function detectStore(client: StoreClient, onGap: OnGap): Promise<StoreAdapter | null> {
+  for (const probe of [probeQuorate, probeTempo, probeZipkin, probeJaeger]) {
+    const store = await probe(client, onGap);
+    if (store !== null) return store;
+  }
+  return null;
+}
+
+async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAdapter | null> {
+  const status = tryParseJson((await client.request('/api/v1/cluster')).body) as {
+    readonly clusterId?: string;
+    readonly archive?: { readonly files: number } | null;
+  } | null;
+  if (status?.clusterId === undefined) return null;
+  const hasArchive = (status.archive?.files ?? 0) > 0;
+  /** A large trace has several pages. Concatenated protobuf messages form a single message. */
+  const read = async (id: string): Promise<InputRecord | null> => {
+    const pages: Buffer[] = [];
+    for (let path: string | undefined = `/api/v1/traces/${id}`; path !== undefined;) {
+      const response = await client.get(path, 'application/x-protobuf');
+      if (response === null) return null;
+      pages.push(response.body);
+      const missing = (response.headers.get('quorate-partial')?.split(/\s*,\s*/) ?? []).filter(
+        (reason) => reason !== 'page',
+      );
+      if (missing.length > 0) onGap(`returned only part of trace ${id} (${missing.join(', ')})`);
+      path = /<([^>]*)>\s*;\s*rel="?next"?/.exec(response.headers.get('link') ?? '')?.[1];
+    }
+    return toRecord(id, 'protobuf', Buffer.concat(pages));
+  };
+  return {
+    name: 'Quorate',
+    listServices: withoutServiceFilter,
+    hasPages: true,
+    minPeriodMs: 1,
+    search: async (_, { fromMs, toMs }) => {
+      const listed: ListedTrace[] = [];
+      const range = {
+        from: new Date(fromMs).toISOString(),
+        to: new Date(toMs).toISOString(),
+        limit: String(quoratePageSize),
+      };
+      for (let after: string | null = ''; after !== null;) {
+        const query = new URLSearchParams({ ...range, ...(after === '' ? {} : { after }) });
+        const { value: page } = await client.list(`/api/v1/traces?${String(query)}`, quoratePage);
+        if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
+        listed.push(...page.traces.map(({ traceId: id }) => ({ id, read: () => read(id) })));
+        after = page.next;
+      }
+      return listed;
+    },
+  };
+}
+
+async function probeTempo(client: StoreClient, onGap: OnGap): Promise<StoreAdapter | null> {
+  const { status, body } = await client.request('/api/echo');
+  if (status !== 200 || body.toString().trim() !== 'echo') return null;
+  const read = async (id: string): Promise<InputRecord | null> => {
+    const v2Response = await client.get(`/api/v2/traces/${id}`, protobuf);
+    const response = v2Response ?? (await client.get(`/api/traces/${id}`, protobuf));
+    if (response === null) return null;
+    const { trace, isPartial } =
+      v2Response === null ? { trace: response.body, isPartial: false } : unwrapTrace(v2Response.body);
+    if (isPartial || response.status === 206) onGap(`returned only part of trace ${id}`);
+    // Tempo can list a trace and then return it without spans.
+    const walked = tryWalkExport(trace);
+    return walked?.spanCount === 0 && walked.rejected.count === 0 ? null : toRecord(id, 'protobuf', trace);
+  };
+  return {
+    name: 'Tempo',
+    listServices: withoutServiceFilter,
+    hasPages: false,
+    minPeriodMs: 1_000,
+    search: async (_, { fromMs, toMs }, limit) => {
+      const period = { start: String(Math.floor(fromMs / 1_000)), end: String(Math.ceil(toMs / 1_000)) };
+      const query = new URLSearchParams({ q: '{}', ...period, limit: String(limit), spss: '1' });
+      const { value } = await client.list(`/api/search?${String(query)}`, tempoResult);
+      return (value.traces ?? []).map(({ traceID: id }) => ({ id, read: () => read(id) }));
+    },
+  };
+}
+
+async function probeZipkin(client: StoreClient): Promise<StoreAdapter | null> {
+  if (!Array.isArray(tryParseJson((await client.request('/api/v2/services')).body))) return null;
+  return {
+    name: 'Zipkin',
+    listServices: withoutServiceFilter,
+    hasPages: false,
+    minPeriodMs: 1,
+    search: async (_, { fromMs, toMs }, limit) => {
+      const { body } = await client.list(
+        `/api/v2/traces?endTs=${toMs}&lookback=${toMs - fromMs}&limit=${limit}`,
+        zipkinResult,
+      );
+      // The schema drops the fields that it does not name.
+      const traces = tryParseJson(body) as z.infer<typeof zipkinResult>;
+      return traces.map((spans) => toInlineTrace(spans[0]?.traceId ?? '', Buffer.from(JSON.stringify(spans))));
+    },
+  };
+}
+
+async function probeJaeger(client: StoreClient): Promise<StoreAdapter | null> {
+  const result = tryParseJson((await client.request('/api/services')).body);
+  if (result === null || typeof result !== 'object' || !('data' in result)) return null;
+  return {
+    name: 'Jaeger',
+    listServices: async () => (await client.list('/api/services', jaegerResult(z.string()))).value.data ?? [],
+    hasPages: false,
+    minPeriodMs: 1,
+    search: async (service, { fromMs, toMs }, limit) => {
+      const query = new URLSearchParams({
+        service: service ?? '',
+        start: String(fromMs * 1_000),
+        end: String(toMs * 1_000),
+        limit: String(limit),
+        // Disables Jaeger's clock skew adjustment, which would shift spans.
+        raw: 'true',
+      });
+      const { body, value } = await client.list(
+        `/api/traces?${String(query)}`,
+        jaegerResult(z.object({ traceID: z.string() })),
+      );
+      // The original text is imported, because parsing rounds 64-bit integers.
+      const splitter = new JsonSplitter();
+      const texts = [...splitter.add(body), ...splitter.end()];
+      return (value.data ?? []).map(({ traceID: id }, index) => {
+        const { text, problem } = texts[index] ?? {};
+        return text === undefined || problem !== null ? { id, read: async () => null } : toInlineTrace(id, text);
+      });
+    },
+  };
+}
+
+const toRecord = (id: string, format: InputRecord['format'], bytes: Buffer): InputRecord => ({
+  format,
+  bytes,
+  location: `trace ${id}`,
+  problem: null,
+});
+
+/** For a trace that the search result already contains in full. */
+const toInlineTrace = (id: string, json: Buffer): ListedTrace => ({ id, read: async () => toRecord(id, 'json', json) });
+
+/** Reads Tempo's TraceByIDResponse: field 1 is the trace, and field 3 is 1 if it was truncated. */
+function unwrapTrace(body: Buffer): { readonly trace: Buffer; readonly isPartial: boolean } {
+  const result = { trace: body.subarray(0, 0), isPartial: false };
+  try {
+    for (const reader = new WireReader(body); reader.offset < reader.end;) {
+      const tag = reader.readTag();
+      if (tag === makeTag(1, wireTypes.bytes)) {
+        const length = reader.readLength();
+        result.trace = body.subarray(reader.offset, reader.offset + length);
+        reader.offset += length;
+      } else if (tag === makeTag(3, wireTypes.varint)) result.isPartial = reader.readUint32() === 1;
+      else reader.skip(tag);
+    }
+  } catch (error) {
+    if (!(error instanceof WireError)) throw error;
+    result.isPartial = true;
+  }
+  return result;
+}

@@ -1,0 +1,170 @@
+/**
+ * Reads every trace from a running store, newest first. Most stores do not paginate, so a search that may have hit a
+ * limit is repeated for each half of its period. Limits are inferred from rejections, and by comparing a result with
+ * those of its halves. Whatever is still missing is recorded in `gaps`.
+ */
+import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
+import { CommandError } from '../command.ts';
+import type { ListedTrace, Period, StoreAdapter } from './store-adapters.ts';
+import type { InputRecord } from './read-records.ts';
+import { RequestRejectedError, type StoreClient } from './store-client.ts';
+
+/** The result limit of a normal search, and of a search whose period cannot be split further. */
+const [defaultLimit, shortestPeriodLimit] = [100, 10_000];
+/** No store is assumed to truncate results this small. */
+const minTrustedCount = 10;
+const readConcurrency = 8;
+/** The size of each of the two generations of seen IDs. A trace that spans several services is listed once for each. */
+const maxSeenIds = 200_000;
+
+/** Returns the parts of `fullPeriod` that an interrupted import has not covered, newer part first. */
+export function getRemainingPeriods(fullPeriod: Period, imported: Period | null): readonly Period[] {
+  if (imported === null) return [fullPeriod];
+  const periods = [
+    { fromMs: Math.max(fullPeriod.fromMs, imported.toMs), toMs: fullPeriod.toMs },
+    { fromMs: fullPeriod.fromMs, toMs: Math.min(fullPeriod.toMs, imported.fromMs) },
+  ];
+  return periods.filter(({ fromMs, toMs }) => fromMs < toMs);
+}
+
+export class StoreReader {
+  readonly #store: StoreAdapter;
+  #seen = new Set<string>();
+  #seenBefore = new Set<string>();
+  /** The store's result limit, as inferred so far. */
+  #maxLimit = Infinity;
+  /** Results up to this size were shown to be complete. */
+  #trustedCount = minTrustedCount;
+  /** The longest period that the store accepts, as inferred so far. */
+  #maxStepMs = dayMs;
+  /** Descriptions of missing data. Each completes a sentence that starts with the name of the store. */
+  readonly gaps: Set<string>;
+  /** The number of traces that searches listed, and how many of them could not be read. */
+  readonly counts = { found: 0, missing: 0 };
+
+  private constructor(store: StoreAdapter, gaps: Set<string>) {
+    this.#store = store;
+    this.gaps = gaps;
+  }
+
+  /** Throws CommandError if the server is not a supported store. */
+  static async open(client: StoreClient): Promise<StoreReader> {
+    // Loaded on demand, because its schemas would slow the start of every other command.
+    const { detectStore } = await import('./store-adapters.ts');
+    const gaps = new Set<string>();
+    const store = await detectStore(client, (gap) => gaps.add(gap));
+    if (store !== null) return new StoreReader(store, gaps);
+    throw new CommandError(
+      `The server at ${client.url} answers neither as Jaeger, Tempo, Zipkin nor Quorate. Give --from the address of its API, for example http://jaeger:16686, and --from-headers if it wants a token or a tenant.`,
+    );
+  }
+
+  get name(): string {
+    return this.#store.name;
+  }
+
+  /** Yields all traces of the period. Calls `onProgress` with the time back to which all traces have been yielded. */
+  async *readTraces(
+    { fromMs, toMs }: Period,
+    onProgress: (downToMs: number) => Promise<void>,
+  ): AsyncGenerator<InputRecord, void, undefined> {
+    const services = await this.#store.listServices();
+    let stepMs = hourMs;
+    for (let endMs = toMs; endMs > fromMs;) {
+      const period = { fromMs: Math.max(fromMs, endMs - stepMs), toMs: endMs };
+      let traceCount = 0;
+      for (const service of services) {
+        for await (const record of this.#readPeriod(service, period)) {
+          traceCount += 1;
+          yield record;
+        }
+      }
+      endMs = period.fromMs;
+      await onProgress(endMs);
+      stepMs = traceCount > defaultLimit ? Math.max(stepMs / 2, minuteMs) : stepMs * 2;
+      stepMs = Math.ceil(Math.min(stepMs, this.#maxStepMs));
+    }
+  }
+
+  /** Yields the traces that were not seen before. Returns the size of the period's own result, and all IDs in it. */
+  async *#readPeriod(service: string | null, period: Period): AsyncGenerator<InputRecord, PeriodResult, undefined> {
+    const { fromMs, toMs } = period;
+    const { minPeriodMs, hasPages } = this.#store;
+    const isShortest = toMs - fromMs <= minPeriodMs;
+    const { found, limit } = await this.#search(service, period, isShortest);
+    const ids = new Set(found?.map(({ id }) => id));
+    const count = found?.length ?? Infinity;
+    const mayBeTruncated = found === null || (!hasPages && (count >= limit || count > this.#trustedCount));
+    if (mayBeTruncated && !isShortest) {
+      const middleMs = toMs - Math.max(minPeriodMs, Math.floor((toMs - fromMs) / 2 / minPeriodMs) * minPeriodMs);
+      const newer = yield* this.#readPeriod(service, { fromMs: middleMs, toMs });
+      const older = yield* this.#readPeriod(service, { fromMs, toMs: middleMs });
+      for (const id of newer.ids.union(older.ids)) ids.add(id);
+      if (count < limit && ids.size > count && Math.max(newer.count, older.count) <= count)
+        this.#maxLimit = Math.min(this.#maxLimit, count);
+      else if (count < limit && Math.max(newer.count, older.count) < count) this.#trustedCount = count;
+    } else if (mayBeTruncated && count >= limit) {
+      const serviceSuffix = service === null ? '' : ` of ${service}`;
+      this.gaps.add(
+        `returns only ${limit} traces${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`,
+      );
+    }
+    yield* this.#readUnseen(found ?? []);
+    return { count, ids };
+  }
+
+  /** `found` is null if the store rejected the search, and a shorter period may succeed. */
+  async #search(
+    service: string | null,
+    period: Period,
+    isShortest: boolean,
+  ): Promise<{ readonly found: readonly ListedTrace[] | null; readonly limit: number }> {
+    const limit = Math.min(isShortest ? shortestPeriodLimit : defaultLimit, this.#maxLimit);
+    try {
+      return { found: await this.#store.search(service, period, limit), limit };
+    } catch (error) {
+      if (!(error instanceof RequestRejectedError)) throw error;
+      const allowed = Number(/exceeds max limit (\d+)/.exec(error.message)?.[1]);
+      if (allowed > 0 && allowed < limit) {
+        this.#maxLimit = allowed;
+        return this.#search(service, period, isShortest);
+      }
+      if (isShortest) throw error;
+      if (error.message.includes('range specified by start and end exceeds'))
+        this.#maxStepMs = Math.min(this.#maxStepMs, (period.toMs - period.fromMs) / 2);
+      return { found: null, limit };
+    }
+  }
+
+  async *#readUnseen(found: readonly ListedTrace[]): AsyncGenerator<InputRecord, void, undefined> {
+    const unseen = found.filter(({ id }) => !this.#seen.has(id) && !this.#seenBefore.has(id));
+    for (let offset = 0; offset < unseen.length; offset += readConcurrency) {
+      const batch = unseen.slice(offset, offset + readConcurrency);
+      const records = await Promise.all(batch.map((trace) => this.#read(trace)));
+      if (this.#seen.size >= maxSeenIds) [this.#seenBefore, this.#seen] = [this.#seen, new Set()];
+      for (const { id } of batch) this.#seen.add(id);
+      yield* records.filter((record) => record !== null);
+    }
+  }
+
+  async #read({ id, read }: ListedTrace): Promise<InputRecord | null> {
+    this.counts.found += 1;
+    let cause = '';
+    try {
+      const record = await read();
+      if (record !== null) return record;
+    } catch (error) {
+      if (!(error instanceof RequestRejectedError)) throw error;
+      cause = `: ${error.message.replace(/\.$/, '')}`;
+    }
+    this.counts.missing += 1;
+    this.gaps.add(`listed trace ${id}, but did not return it${cause}`);
+    return null;
+  }
+}
+
+interface PeriodResult {
+  /** Infinity if the search was rejected. */
+  readonly count: number;
+  readonly ids: ReadonlySet<string>;
+}

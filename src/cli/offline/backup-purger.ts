@@ -1,0 +1,45 @@
+/**
+ * Purges deleted traces from a backup file. The file's name and its entries' hashes do not change, as on the nodes'
+ * disks.
+ */
+import type { Codec } from '../../platform/codec.ts';
+import { asIndex, type Entry } from '../../raft/types.ts';
+import { type TraceSet, withoutTraces } from '../../store/blocks/trace-removal.ts';
+import { toTraceSet } from '../../store/tombstone-set.ts';
+import type { DeletionList } from '../../store/log/deletion-list.ts';
+import { encodeEntry, withPurgedPayload } from '../../store/log/entry.ts';
+import { encodeSegmentHeader } from '../../store/log/log-segment.ts';
+import { type BackupFile, openBackupFile } from './backup-file.ts';
+
+export class BackupPurger {
+  readonly #traces: TraceSet;
+  readonly #purgedTo;
+  readonly #codec: Codec;
+
+  constructor({ parts }: DeletionList, codec: Codec) {
+    this.#traces = toTraceSet(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
+    this.#purgedTo = parts.at(-1)?.index ?? asIndex(0);
+    this.#codec = codec;
+  }
+
+  /** Whether the file contains spans of deleted traces. Throws `CorruptionError`. */
+  async needsPurge(file: BackupFile, previous: BackupFile | null): Promise<boolean> {
+    for await (const entry of (await openBackupFile(file, previous)).entries)
+      if (this.#purge(entry) !== entry) return true;
+    return false;
+  }
+
+  /** Streams the contents of the file without the deleted traces. */
+  async *readPurged(file: BackupFile, previous: BackupFile | null): AsyncGenerator<Uint8Array, void, undefined> {
+    const { base, entries } = await openBackupFile(file, previous);
+    yield encodeSegmentHeader(base);
+    for await (const entry of entries) yield encodeEntry(this.#purge(entry));
+  }
+
+  /** Returns the same object if the entry contains no deleted trace. */
+  #purge(entry: Entry): Entry {
+    if (entry.kind !== 'block') return entry;
+    const payload = withoutTraces(entry.payload, this.#traces, this.#codec);
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, this.#purgedTo);
+  }
+}
