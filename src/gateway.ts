@@ -145,7 +145,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
         'unavailable',
         'no member confirmed the spans in time: send them again later',
       ),
-      readsFor: (services, { principal, signal }) => {
+      getScopedReads: (services, { principal, signal }) => {
         const headers = credentialsOf(principal, token);
         const client = { headers, takesPartial: false, missing: new Set<string>(), isTold: false, signal };
         return new JoinedReads({ ...readDeps, client }, services);

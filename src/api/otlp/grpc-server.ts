@@ -86,7 +86,7 @@ export interface GrpcServer {
 export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerMeans {
   readonly store: Pick<TraceService, 'ready' | 'unconfirmedWriteError'> & {
     /** `signal` is aborted when the call has ended. */
-    readonly readsFor: (
+    readonly getScopedReads: (
       services: Services,
       call: { readonly principal: Principal; readonly signal: AbortSignal },
     ) => TraceReads;
@@ -325,7 +325,7 @@ class Call {
       const request = await this.#readSmallMessage(maxQueryBytes);
       const controller = new AbortController();
       stream.once('close', () => controller.abort(new QuorateError('unavailable', 'the call has ended')));
-      const reads = store.readsFor(principal.services, { principal, signal: controller.signal });
+      const reads = store.getScopedReads(principal.services, { principal, signal: controller.signal });
       const messages = method(request, reads, this.#options);
       try {
         const first = await messages.next();

@@ -140,19 +140,19 @@ export class Listings {
 
   /** Reads the statistics for all time. If that times out, falls back to the last day. */
   async #readAllTime<Result extends Parameters<typeof findPartialReasons>[0]>(
-    read: (fromMs: number, toMs: number) => Promise<{ readonly answer: Result }>,
+    read: (fromMs: number, toMs: number) => Promise<{ readonly result: Result }>,
   ): Promise<Result> {
     // Align the range with the hourly rollups.
     const hourStartMs = Math.floor(this.#clock.nowMs() / hourMs) * hourMs;
     const toMs = hourStartMs + 366 * dayMs;
-    const { answer } = await read(0, toMs).catch(async (error: unknown) => {
+    const { result } = await read(0, toMs).catch(async (error: unknown) => {
       if (!(error instanceof QuorateError) || error.code !== 'unavailable') throw error;
       const recent = await read(Math.max(0, hourStartMs - dayMs), toMs);
       this.#markPartial('time');
       return recent;
     });
-    this.#markPartial(...findPartialReasons(answer));
-    return answer;
+    this.#markPartial(...findPartialReasons(result));
+    return result;
   }
 
   #markPartial(...reasons: readonly PartialReason[]): void {

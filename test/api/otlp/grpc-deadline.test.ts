@@ -30,7 +30,7 @@ beforeAll(async () => {
     authorizer: door,
     audit: new Audit({ clock, logger }),
     tls: null,
-    store: { ready: true, unconfirmedWriteError: unconfirmed, readsFor: unused },
+    store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReads: unused },
     executor: unused(),
     intake,
     meters,
