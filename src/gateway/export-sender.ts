@@ -32,7 +32,7 @@ export interface ExportSenderOptions {
 
 export class ExportSender {
   /** The gateway refuses nothing by itself: the next member may take it. */
-  readonly refusal = null;
+  readonly admissionError = null;
   readonly #options: ExportSenderOptions;
   /** By destination, then by the Authorization header of the clients, and apart for exports that come again. */
   readonly #joiners = new WeakMap<Destination, Map<string, ExportJoiner>>();

@@ -63,15 +63,15 @@ export class SpanCollection {
     if (row === this.slice.length) this.#grow();
     this.length = row + 1;
     const bytes = this.slices[slice] as Buffer;
-    const spanIdAt = start + fields.spanIdOffset - fields.start;
+    const spanIdOffset = start + fields.spanIdOffset - fields.start;
     this.slice[row] = slice;
     this.start[row] = start;
     this.end[row] = start + fields.end - fields.start;
     this.scope[row] = this.#internScope(scope);
     this.timeHigh[row] = fields.startHigh;
     this.timeLow[row] = fields.startLow;
-    this.idHigh[row] = bytes.readUInt32BE(spanIdAt);
-    this.idLow[row] = bytes.readUInt32BE(spanIdAt + 4);
+    this.idHigh[row] = bytes.readUInt32BE(spanIdOffset);
+    this.idLow[row] = bytes.readUInt32BE(spanIdOffset + 4);
   }
 
   #internScope(scope: Scope): number {

@@ -124,7 +124,7 @@ export class StructureValidator {
     const bytes = this.#bytes;
     const { anyValueDepthMax, attributesMax, keyBytesMax, valueBytesMax } = this.#limits;
     let current = table;
-    let validate = table.actions;
+    let actions = table.actions;
     let currentEnd = end;
     let offset = start;
     let level = 0;
@@ -143,7 +143,7 @@ export class StructureValidator {
         level -= 1;
         currentEnd = outerEnds[level] as number;
         current = outerTables[level] as TagTable;
-        validate = current.actions;
+        actions = current.actions;
       }
       remainingFields -= 1;
       if (remainingFields < 0) {
@@ -152,7 +152,7 @@ export class StructureValidator {
         return;
       }
       const tag = bytes[offset] as number;
-      const action = tag < 0x80 ? validate[tag] : actionUnknown;
+      const action = tag < 0x80 ? actions[tag] : actionUnknown;
       let length = offset + 1 < currentEnd ? (bytes[offset + 1] as number) : 0x80;
       if (length < 0x80 && action === actionBytes && length <= currentEnd - offset - 2) {
         offset += 2 + length;
@@ -205,7 +205,7 @@ export class StructureValidator {
       outerEnds[level] = currentEnd;
       level += 1;
       current = child;
-      validate = child.actions;
+      actions = child.actions;
       currentEnd = offset + length;
     }
   }

@@ -57,10 +57,10 @@ export function* collectSpans(
     const isScopeVisible = scopes.map((scope) => isVisible(scope));
     for (let row = 0; row < spanCount; row += 1) {
       const scope = spans.scope[row] as number;
-      const traceIdAt = spans.traceIdOffset[row] as number;
+      const traceIdOffset = spans.traceIdOffset[row] as number;
       if (
         isScopeVisible[scope] !== true ||
-        bytes.compare(traceId, 0, traceIdBytes, traceIdAt, traceIdAt + traceIdBytes) !== 0
+        bytes.compare(traceId, 0, traceIdBytes, traceIdOffset, traceIdOffset + traceIdBytes) !== 0
       )
         continue;
       fields.read(bytes, spans.start[row] as number, spans.end[row] as number);

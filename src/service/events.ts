@@ -88,7 +88,10 @@ export class EventReader {
     this.#platform = platform;
     this.#log = log;
     this.#filteredLog = shown;
-    this.#caches = shown.keeping(() => ({ whole: new RecentBlockCache(), facts: new RecentBlockCache() }));
+    this.#caches = shown.keeping(() => ({
+      unfilteredEvents: new RecentBlockCache(),
+      traceCounts: new RecentBlockCache(),
+    }));
     this.#reads = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
     this.#throttle = throttle;
   }

@@ -197,7 +197,7 @@ export class Searches {
   }
 
   /** Returns the number and size of the archive files that a search of this time range may read. */
-  async reach(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
+  async estimateArchiveSearch(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const { archive } = this.#archiveDeps;
     return { hasArchive: archive !== null, ...estimateArchiveScan(await this.#listExpiredFiles(), time) };
   }

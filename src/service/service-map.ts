@@ -78,14 +78,14 @@ async function resolveCallees(
   const getResolved = (): ResolvedDependency[] => entries.map(({ line, callees = [] }) => ({ ...line, callees }));
   const unresolved = entries.filter(({ callees }) => callees === undefined);
   if (unresolved.length === 0) return { named: getResolved(), isTruncated: false };
-  const { isCut: isTruncated } = await searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
+  const { isTruncated } = await searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
     for (let index = 0; index < unresolved.length; index += searchConcurrency)
       await Promise.all(
         unresolved.slice(index, index + searchConcurrency).map(async (entry) => {
           entry.callees = await names.resolve(entry.name, entry.calls, options);
         }),
       );
-    return { isCut: options.clock.monotonicMs() >= options.untilMs };
+    return { isTruncated: options.clock.monotonicMs() >= options.untilMs };
   });
   return { named: getResolved(), isTruncated };
 }

@@ -192,7 +192,7 @@ export class Statistics {
     consistency: Consistency | null,
     read: (view: ReadView) => Promise<Result>,
   ): Promise<AggregationResult<Result>> {
-    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => ({ answer: await read(view) }));
+    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => ({ result: await read(view) }));
   }
 
   /** Aggregations that can fall back to a scan are throttled like searches. */

@@ -61,7 +61,7 @@ export type TraceReadResult = TracePage & Freshness;
 export interface TraceReads extends Pick<TraceStore, 'read'> {
   readonly searches: Pick<
     Searches,
-    'page' | 'stream' | 'reach' | 'differences' | 'histogram' | 'usage' | 'withSearchView'
+    'page' | 'stream' | 'estimateArchiveSearch' | 'differences' | 'histogram' | 'usage' | 'withSearchView'
   >;
   readonly statistics: Omit<Statistics, 'rollups'>;
 }
@@ -249,7 +249,7 @@ export class TraceStore {
    */
   async read(
     traceId: Uint8Array,
-    asked: Consistency | null,
+    requested: Consistency | null,
     { after = null, visibility = Visibility.all, upTo = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const { platform, limits, log, shown } = this.#node.parts;
@@ -271,7 +271,7 @@ export class TraceStore {
         },
       );
     };
-    const page = await readWithConsistency(this.#node, asked, lookUp, ({ release }) => release());
+    const page = await readWithConsistency(this.#node, requested, lookUp, ({ release }) => release());
     const archive = this.#readableArchive;
     if (archive === null || (after !== null && !isArchiveCursor(after)) || shown.for(traceId) === null) return page;
     // Read this after the lookup, because the index can drop entries in the meantime.

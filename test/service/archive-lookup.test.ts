@@ -72,7 +72,7 @@ function lookUp({
     next: null,
     base: asIndex(base),
     expired: gone.length > 0,
-    gone: gone.map(asIndex),
+    expiredBlocks: gone.map(asIndex),
     release: () => {},
   };
   // The machine's clock stands still, so only reads of the archive take time.

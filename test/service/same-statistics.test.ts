@@ -74,7 +74,7 @@ class Stage {
       () => statistics.attributes(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, null),
     ];
     const answers: object[] = [];
-    for (const ask of asked) answers.push((await this.cluster.scheduler.complete<{ answer: object }>(ask())).answer);
+    for (const ask of asked) answers.push((await this.cluster.scheduler.complete<{ result: object }>(ask())).result);
     return JSON.stringify(answers, null, 1);
   }
 }

@@ -291,7 +291,7 @@ function packBatch(spans: readonly MadeSpan[]): Batch {
       put(scope);
       for (const span of members) {
         put(bytesHeader(2, span.bytes.length));
-        for (const key of ['spanAt', 'traceIdAt', 'spanIdAt', 'timeAt'] as const) {
+        for (const key of ['spanAt', 'traceIdOffset', 'spanIdOffset', 'timeAt'] as const) {
           for (const offset of span[key]) stamps[key].push(at + offset);
         }
         put(span.bytes);

@@ -44,7 +44,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const barrier = await deletions.prepareSearch();
       // Until the file list is fully loaded, the status may count only some of the files.
       await archive.loadFiles();
-      const { hasArchive } = await searches.reach(time);
+      const { hasArchive } = await searches.estimateArchiveSearch(time);
       const { files = 0, holdsBack = false } = archive.status ?? {};
       if (!hasArchive && files > 0 && holdsBack)
         throw new QuorateError(

@@ -37,7 +37,7 @@ export async function searchRoutes(
     const reads = store.getScopedReads(request.principal.services);
     const { searches } = reads;
     if (order !== 'newest') {
-      const { traces, isCut: isTruncated, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
+      const { traces, isTruncated, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
       const end = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired: false }, search);
       void reply.headers(buildFreshnessHeaders(store.id, freshness));
       const bodies = traces.map(formatTrace);
@@ -57,7 +57,7 @@ export async function searchRoutes(
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal }) => {
     const { time } = resolveSearchScope(query, nowMs);
-    return store.getScopedReads(principal.services).searches.reach(time);
+    return store.getScopedReads(principal.services).searches.estimateArchiveSearch(time);
   });
 }
 

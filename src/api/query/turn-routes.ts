@@ -43,11 +43,7 @@ export async function turnRoutes(server: FastifyInstance, { store, clock, json, 
     const reads = store.getScopedReads(principal.services);
     // Fetch one extra trace to determine whether there is a next page.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
-    const {
-      traces,
-      isCut: isTruncated,
-      ...freshness
-    } = await findOrderedTraces('oldest', search, reads, query.consistency);
+    const { traces, isTruncated, ...freshness } = await findOrderedTraces('oldest', search, reads, query.consistency);
     const reader = readers.open();
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
     await reader.acquire();

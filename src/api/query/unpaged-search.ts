@@ -28,7 +28,7 @@ export async function searchUnpaged(
     const traces: RankedSummary[] = [];
     for (;;) {
       const step = await results.next();
-      if (step.done === true) return { traces, isTruncated: step.value.isCut };
+      if (step.done === true) return { traces, isTruncated: step.value.isTruncated };
       traces.push(step.value);
     }
   });

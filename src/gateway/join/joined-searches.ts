@@ -108,7 +108,7 @@ export class JoinedSearches implements NodeSearches {
     return { results: prependResult(await found.next(), found), ...cells.freshness };
   }
 
-  async reach({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveScanEstimate> {
+  async estimateArchiveSearch({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const parameters = { from: timeText(fromNs), to: timeText(toNs) };
     const answers = await AskedCells.during(this.#options, null, (cells) =>
       Promise.all(

@@ -52,7 +52,7 @@ export function joinedStatistics(
     asked: Consistency | null,
     look: (cells: AskedCells) => Promise<Answer>,
   ): Promise<AggregationResult<Answer>> =>
-    AskedCells.during(options, asked, async (cells) => ({ answer: await look(cells), ...cells.freshness }));
+    AskedCells.during(options, asked, async (cells) => ({ result: await look(cells), ...cells.freshness }));
   const statistics: NodeStatistics = {
     callRates: (asked, steps, grouping) => read(asked, (cells) => ratesOf(cells, steps, grouping)),
     operations: (asked, { fromMs, toMs }, service) =>

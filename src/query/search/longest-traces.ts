@@ -11,7 +11,7 @@ export interface OrderedTraces {
   /** Ordered longest first, or oldest first. */
   readonly traces: readonly RankedSummary[];
   /** Whether the deadline passed before the result was certain. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 /** If too few of the long spans match the query, the threshold is lowered to include this many times more. */
@@ -32,7 +32,7 @@ export async function findLongestTraces(
       (span) => span.durationNs,
       options,
     );
-    if (result.isCut || overNs === 0 || result.traces.length >= limit)
-      return { isCut: result.isCut, traces: result.traces.slice(0, limit) };
+    if (result.isTruncated || overNs === 0 || result.traces.length >= limit)
+      return { isTruncated: result.isTruncated, traces: result.traces.slice(0, limit) };
   }
 }

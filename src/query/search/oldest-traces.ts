@@ -25,10 +25,10 @@ export async function findOldestTraces(
     // A single instant cannot be subdivided, so read all of its traces.
     const maxTraces = highNs - lowNs <= 1n ? Infinity : overfetchFactor * limit;
     const slice = { traces, time: { fromNs: time.fromNs, toNs }, limit: maxTraces };
-    const { searchedToNs, isCut, ...result } = await findScoredTraces(slice, computeAge, options);
+    const { searchedToNs, isTruncated, ...result } = await findScoredTraces(slice, computeAge, options);
     const isComplete = searchedToNs === null;
-    if (isCut || (isComplete && (result.traces.length >= limit || toNs === time.toNs)))
-      return { isCut, traces: result.traces.slice(0, limit) };
+    if (isTruncated || (isComplete && (result.traces.length >= limit || toNs === time.toNs)))
+      return { isTruncated, traces: result.traces.slice(0, limit) };
     if (isComplete) lowNs = toNs;
     else highNs = toNs;
     // Assume that the rest of the range has the same density of traces as the part just searched.

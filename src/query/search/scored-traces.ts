@@ -12,7 +12,7 @@ export interface ScoredTraces {
   /** All traces that rank above this time were found (see ranking.ts). Null if the search is complete. */
   readonly searchedToNs: bigint | null;
   /** Whether the deadline ended the search. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 const spansPerYield = 64;
@@ -55,7 +55,7 @@ export async function findScoredTraces(
       summaries.push(step.value);
       continue;
     }
-    const { searchedToNs, isCut } = step.value;
-    return { traces: summaries.sort((a, b) => getScore(b) - getScore(a)), searchedToNs, isCut };
+    const { searchedToNs, isTruncated } = step.value;
+    return { traces: summaries.sort((a, b) => getScore(b) - getScore(a)), searchedToNs, isTruncated };
   }
 }

@@ -71,7 +71,7 @@ export interface SearchEnd {
   /** All traces that rank above this time have been found. Null if the search is complete. */
   readonly searchedToNs: bigint | null;
   /** Whether the deadline ended the page before it was full. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 interface Item {
@@ -232,8 +232,9 @@ class Search {
     let windowConcurrency = 1;
     for (let top = queue.first; top !== undefined; top = queue.first) {
       const endNs = this.#getReportableBound(top.boundNs, results === 0 ? null : last);
-      const isCut = this.#isPastDeadline(results > 0) && (results > 0 || endNs < pageStartNs);
-      if (results === limit || isCut) return { ...this.#endPage(endNs, last), isCut: isCut && results < limit };
+      const isTruncated = this.#isPastDeadline(results > 0) && (results > 0 || endNs < pageStartNs);
+      if (results === limit || isTruncated)
+        return { ...this.#endPage(endNs, last), isTruncated: isTruncated && results < limit };
       switch (top.kind) {
         case 'window':
           // Most searches end in the first window. Longer ones would spend half their time waiting for sequential
@@ -257,7 +258,7 @@ class Search {
           if (!this.#options.isDeleted(top.summary.traceId)) yield { ...top.summary, rankNs: top.boundNs };
       }
     }
-    return { next: null, searchedToNs: null, isCut: false };
+    return { next: null, searchedToNs: null, isTruncated: false };
   }
 
   get #traceConcurrency(): number {
@@ -279,7 +280,7 @@ class Search {
   }
 
   /** Builds the end of a page that contains all results above `boundNs`. */
-  #endPage(boundNs: bigint, last: SearchPosition | null): Omit<SearchEnd, 'isCut'> {
+  #endPage(boundNs: bigint, last: SearchPosition | null): Omit<SearchEnd, 'isTruncated'> {
     const endsAtLastResult = last !== null && last.rankNs <= boundNs;
     let scanToNs = boundNs;
     for (const item of this.#queue.items)

@@ -69,7 +69,7 @@ export async function* searchTraces(
   visit: (traceId: string, sets: readonly SpanSet[], rankNs: bigint) => Generator<void, void, void>,
 ): AsyncGenerator<TraceSummary, SearchProgress, void> {
   const run = compileStages(stage);
-  const { isCut, searchedToNs } = yield* search(
+  const { isTruncated, searchedToNs } = yield* search(
     { traces: toCandidateCondition(stage), time, limit, after: null },
     {
       ...options,
@@ -81,5 +81,5 @@ export async function* searchTraces(
       },
     },
   );
-  return { searchedToNs: isCut ? searchedToNs : null };
+  return { searchedToNs: isTruncated ? searchedToNs : null };
 }

@@ -27,7 +27,7 @@ export class CallCounter {
   /** `nowMs` is the time of the current log entry. */
   add(trace: readonly WatchedSpan[], nowMs: number): void {
     const nowMinute = Math.floor(nowMs / minuteMs);
-    this.table.reach(nowMinute);
+    this.table.advanceTo(nowMinute);
     this.#requestKeys.add(trace, nowMinute);
     const operations = trace.map((span) => this.#getOperation(span));
     const isSlow = trace.map(

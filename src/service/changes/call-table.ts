@@ -95,7 +95,7 @@ export class CallTable {
   }
 
   /** Advances the ring buffer, clearing the minutes that expire. */
-  reach(minute: number): void {
+  advanceTo(minute: number): void {
     if (minute <= this.#lastMinute) return;
     for (let next = Math.max(this.#lastMinute + 1, minute - retainedMinutes + 1); next <= minute; next += 1) {
       const index = next % retainedMinutes;
@@ -265,8 +265,8 @@ class LatencyBaseline {
   }
 
   #closeInterval(): void {
-    const calls = this.#samples.sort((a, b) => a - b);
-    this.#quantiles.push(calls[Math.floor(slowQuantile * calls.length)] as number);
+    const sorted = this.#samples.sort((a, b) => a - b);
+    this.#quantiles.push(sorted[Math.floor(slowQuantile * sorted.length)] as number);
     if (this.#quantiles.length > retainedIntervals) this.#quantiles.shift();
     this.#samples = [];
     const thresholds = this.#quantiles.toSorted((a, b) => a - b);

@@ -92,7 +92,7 @@ const minBaselineMinutes = 5;
  * (the squared score) is within the margin.
  */
 const changePointRadiusMinutes = 15;
-const changePointDevianceMargin = 6;
+const changePointScoreMargin = 6;
 
 /** Whether the rate `matching / calls` is significantly higher than `otherMatching / otherCalls`. */
 export const isSignificant = (
@@ -153,18 +153,13 @@ class OperationChangeDetector {
   readonly #minutes: number;
   readonly #dispersionScale: number;
 
-  constructor(
-    operation: Operation,
-    operationCounts: PrefixSums,
-    ranges: readonly MinuteRange[],
-    visibility: Visibility,
-  ) {
+  constructor(operation: Operation, operationSums: PrefixSums, ranges: readonly MinuteRange[], visibility: Visibility) {
     this.#operation = operation;
-    this.#operationSums = operationCounts;
+    this.#operationSums = operationSums;
     this.#ranges = ranges;
     this.#hasInstrumentedCallee = hasInstrumentedCallee(operation, visibility);
-    this.#minutes = operationCounts.calls.length - 1;
-    this.#dispersionScale = Math.sqrt(estimateOverdispersion(operationCounts));
+    this.#minutes = operationSums.calls.length - 1;
+    this.#dispersionScale = Math.sqrt(estimateOverdispersion(operationSums));
   }
 
   detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): CallChange[] {
@@ -176,12 +171,12 @@ class OperationChangeDetector {
       // The service total mixes operations with different latencies.
       if (kind === 'slow' && this.#operation.name === null) return [];
       if ((sums[kind][this.#minutes] as number) < thresholds[kind].minCount) return [];
-      let best: { readonly part: MinuteRange; readonly score: number } | null = null;
+      let best: { readonly range: MinuteRange; readonly score: number } | null = null;
       for (const range of this.#ranges) {
         const score = this.#computeScore(kind, attribute === null, sums, range, best?.score ?? 0);
-        if (score > 0) best = { part: range, score };
+        if (score > 0) best = { range, score };
       }
-      return best === null ? [] : [this.#createChange(kind, attribute, sums, best.part, best.score)];
+      return best === null ? [] : [this.#createChange(kind, attribute, sums, best.range, best.score)];
     });
   }
 
@@ -271,7 +266,7 @@ class OperationChangeDetector {
         sumRange(sums.calls, from, end),
         ...getBaselineCounts(from),
       );
-      if (candidateScore <= 0 || candidateScore ** 2 <= score ** 2 - changePointDevianceMargin) continue;
+      if (candidateScore <= 0 || candidateScore ** 2 <= score ** 2 - changePointScoreMargin) continue;
       changePointRange[0] = Math.min(changePointRange[0], from);
       changePointRange[1] = Math.max(changePointRange[1], from);
     }
@@ -340,6 +335,7 @@ export const sumRange = (sums: Float64Array, start: number, end: number): number
   (sums[end] as number) - (sums[start] as number);
 
 const rangeLengths = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 160];
+/** The spacing of candidate start minutes is their distance from the end divided by this number. */
 const startResolution = 32;
 
 /** Lists ongoing and finished ranges. Their start minutes are sparser the further back they lie. */
@@ -355,9 +351,9 @@ function listCandidateRanges(minutes: number): MinuteRange[] {
 }
 
 /**
- * Estimates the overdispersion of slow calls: the ratio of their variance over time to the binomial variance, at least
- * 1. Caches, noisy neighbors and garbage collection all raise it. The estimate uses the upper quartile of the squared
- * Pearson residuals rather than their mean, so that a single real change does not inflate it.
+ * Estimates the overdispersion of slow calls: the ratio of their variance over time to the binomial variance, and never
+ * less than one. Caches, noisy neighbors and garbage collection all raise it. The estimate uses the upper quartile of
+ * the squared Pearson residuals rather than their mean, so that a single real change does not inflate it.
  */
 function estimateOverdispersion({ calls, slow }: PrefixSums): number {
   const minutes = calls.length - 1;

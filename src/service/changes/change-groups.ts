@@ -46,14 +46,14 @@ export function groupChangesByCause(
       computeOverlapFraction(candidate, primary) > 0.7
     );
   };
-  const groups: { readonly first: CallChange; readonly others: CallChange[] }[] = [];
+  const groups: { readonly primary: CallChange; readonly related: CallChange[] }[] = [];
   for (const candidate of [
     ...changes.filter((change) => !callsInstrumentedService(change)),
     ...changes.filter(callsInstrumentedService),
   ]) {
-    const group = groups.find(({ first }) => isSymptomOf(candidate, first));
-    if (group === undefined) groups.push({ first: candidate, others: [] });
-    else group.others.push(candidate);
+    const group = groups.find(({ primary }) => isSymptomOf(candidate, primary));
+    if (group === undefined) groups.push({ primary: candidate, related: [] });
+    else group.related.push(candidate);
   }
   return groups;
 }
@@ -72,8 +72,8 @@ function isSignificantWithout({ kind, start, end, sums, operationSums }: CallCha
   const last = operationSums.calls.length - 1;
   const [from, to] = [Math.max(0, other.start - 1), Math.min(last, other.end + 1)];
   const sumExcludingOther = (column: Float64Array, range: MinuteRange): number => {
-    const shared = { begin: Math.max(range.start, from), end: Math.min(range.end, to) };
-    const covered = shared.begin < shared.end ? sumRange(column, shared.begin, shared.end) : 0;
+    const shared = { start: Math.max(range.start, from), end: Math.min(range.end, to) };
+    const covered = shared.start < shared.end ? sumRange(column, shared.start, shared.end) : 0;
     return sumRange(column, range.start, range.end) - covered;
   };
   const [matching, calls] = [

@@ -141,10 +141,10 @@ export class ChangeService {
     return isUpToDate && looked?.toMs === (state?.endMinute ?? 0) * minuteMs;
   }
 
-  async #refresh(cached: CachedResult, watched: WatchState, visibility: Visibility): Promise<void> {
+  async #refresh(cached: CachedResult, state: WatchState, visibility: Visibility): Promise<void> {
     const { parts, throttle } = this.#options;
-    const { table, callees } = watched.counter;
-    const end = watched.endMinute;
+    const { table, callees } = state.counter;
+    const end = state.endMinute;
     const start = Math.min(table.findFirstMinute(visibility), end);
     const analyzedRange = { fromMs: (end - retainedMinutes) * minuteMs, toMs: end * minuteMs };
     try {
@@ -156,7 +156,7 @@ export class ChangeService {
         if (change.spans > 0) changes.push(change);
       }
       changes.sort(compareOngoingFirst);
-      cached.response = { changes, looked: analyzedRange, isReading: false, share: watched.share };
+      cached.response = { changes, looked: analyzedRange, isReading: false, share: state.samplingFraction };
     } catch (error) {
       parts.logger.warn({ error: toError(error).message }, 'what changed could not be counted: it is tried again');
     }
@@ -164,13 +164,13 @@ export class ChangeService {
 
   async #describeChange(
     group: ChangeGroup,
-    { start: first, end: last }: { readonly start: number; readonly end: number },
+    { start: scopeStart, end: scopeEnd }: { readonly start: number; readonly end: number },
     visibility: Visibility,
   ): Promise<DetectedChange> {
     const { primary: change } = group;
     const { kind, operation, attribute, changePointRange, baseline, durationMs, baselineMs } = change;
-    const toEpochMs = (minute: number): number => (first + minute) * minuteMs;
-    const isOngoing = first + change.end >= last - ongoingToleranceMinutes;
+    const toEpochMs = (minute: number): number => (scopeStart + minute) * minuteMs;
+    const isOngoing = scopeStart + change.end >= scopeEnd - ongoingToleranceMinutes;
     const time = { fromNs: msToNs(toEpochMs(change.start)), toNs: msToNs(toEpochMs(change.end)) - 1n };
     const { affected, all } = buildQueries(change);
     const reads = this.#options.createReads(visibility);
@@ -199,7 +199,7 @@ export class ChangeService {
 const msToNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 
 const maxRootSampleTraces = 40;
-const workMs = 300;
+const rootSampleWorkMs = 300;
 const maxAffectedRoots = 3;
 
 /** Finds the external requests that a change affects: the roots of some matching traces, most frequent first. */
@@ -208,13 +208,19 @@ async function findAffectedRoots(
   time: TimeRangeNs,
   searches: Pick<Searches, 'page'>,
 ): Promise<NonNullable<DetectedChange['affects']>> {
-  const request = { query: { traces: affected, lastMs: null }, time, limit: maxRootSampleTraces, after: null, workMs };
+  const request = {
+    query: { traces: affected, lastMs: null },
+    time,
+    limit: maxRootSampleTraces,
+    after: null,
+    workMs: rootSampleWorkMs,
+  };
   const { traces } = await searches.page(request, null);
   const roots = traces.flatMap(({ root }) => (root === null ? [] : { service: root.service, operation: root.name }));
   return [...Map.groupBy(roots, ({ service, operation }) => `${service}\0${operation}`).values()]
     .toSorted((a, b) => b.length - a.length)
     .slice(0, maxAffectedRoots)
-    .flatMap(([first]) => first ?? []);
+    .flatMap(([root]) => root ?? []);
 }
 
 interface ChangeQueries {

@@ -18,7 +18,7 @@ export class FrameSampler {
   sample(
     { index, timeMs }: Pick<Entry, 'index' | 'timeMs'>,
     block: { readonly spans: number; readonly frames: number },
-  ): { readonly share: number; readonly frames: readonly number[] } {
+  ): { readonly samplingFraction: number; readonly frames: readonly number[] } {
     const minute = Math.floor(timeMs / minuteMs);
     if (minute !== this.#minute) {
       this.#previousSpans = minute === this.#minute + 1 ? this.#spans : 0;
@@ -26,10 +26,13 @@ export class FrameSampler {
       this.#minute = minute;
     }
     this.#spans += block.spans;
-    let share = 1;
-    while (share * Math.max(this.#spans, this.#previousSpans) > maxSpansPerMinute) share /= 2;
+    let samplingFraction = 1;
+    while (samplingFraction * Math.max(this.#spans, this.#previousSpans) > maxSpansPerMinute) samplingFraction /= 2;
     const frames = Array.from({ length: block.frames }, (_, frame) => frame);
-    return { share, frames: frames.filter((frame) => share === 1 || hashToUnitInterval(index, frame) < share) };
+    return {
+      samplingFraction,
+      frames: frames.filter((frame) => samplingFraction === 1 || hashToUnitInterval(index, frame) < samplingFraction),
+    };
   }
 }
 

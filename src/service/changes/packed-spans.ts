@@ -100,11 +100,11 @@ export class PackedSpans {
    */
   #selectAttributes({ bytes, fields }: Pick<StoredSpan, 'bytes' | 'fields'>): number {
     const { kind, attributes, spanAttributeCount } = fields;
-    const { start, end: endAddress } = attributes;
+    const { start, end } = attributes;
     this.#selectedAttributes.length = 0;
     let length = 0;
     for (let index = 0; index < (spanAttributeCount ?? attributes.length); index += 1) {
-      const [from, to] = [start[index] as number, endAddress[index] as number];
+      const [from, to] = [start[index] as number, end[index] as number];
       if (!isShortAttribute(bytes, from, to) || (isOutgoingCall({ kind }) && !hasAddressKey(bytes, from))) continue;
       this.#selectedAttributes.push(index);
       length += 1 + to - from;
@@ -149,11 +149,15 @@ export class PackedSpans {
     const start = record % chunkBytes;
     const kind = chunk.readInt32LE(start + recordLayout.kind);
     const flags = chunk.readInt32LE(start + recordLayout.flags);
-    const attributesAt = start + recordLayout.name + chunk.readInt32LE(start + recordLayout.nameLength);
-    const attributes = decodeAttributes(chunk, attributesAt, start + chunk.readInt32LE(start + recordLayout.length));
+    const attributesOffset = start + recordLayout.name + chunk.readInt32LE(start + recordLayout.nameLength);
+    const attributes = decodeAttributes(
+      chunk,
+      attributesOffset,
+      start + chunk.readInt32LE(start + recordLayout.length),
+    );
     return {
       resource,
-      name: chunk.toString('utf8', start + recordLayout.name, attributesAt),
+      name: chunk.toString('utf8', start + recordLayout.name, attributesOffset),
       kind,
       peer: isOutgoingCall({ kind }) ? findAddress(kind, attributes) : null,
       startMs: chunk.readDoubleLE(start + recordLayout.start),

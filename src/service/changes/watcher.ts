@@ -62,7 +62,7 @@ export class WatchState {
   /** The change events published in the last three hours. */
   notices: readonly Entry[] = [];
   /** The lowest sampling fraction in each minute that was sampled. */
-  readonly #shares = new Map<number, number>();
+  readonly #samplingFractions = new Map<number, number>();
   readonly #sampler = new FrameSampler();
   readonly #assembler = new TraceAssembler();
 
@@ -74,8 +74,8 @@ export class WatchState {
   }
 
   /** The lowest sampling fraction in the retained minutes. */
-  get share(): number {
-    return Math.min(1, ...this.#shares.values());
+  get samplingFraction(): number {
+    return Math.min(1, ...this.#samplingFractions.values());
   }
 
   /** Calls that started before this minute have been counted. */
@@ -92,11 +92,11 @@ export class WatchState {
       this.notices = [...this.notices.filter((old) => old.timeMs > timeMs - retainedMinutes * minuteMs), entry];
     if (entry.kind === 'block') {
       const block = new BlockReader(entry.payload, codec);
-      const { share, frames } = this.#sampler.sample(entry, {
+      const { samplingFraction, frames } = this.#sampler.sample(entry, {
         spans: block.header.spanCount,
         frames: block.frameCount,
       });
-      this.#recordShare(Math.floor(timeMs / minuteMs), share);
+      this.#recordSamplingFraction(Math.floor(timeMs / minuteMs), samplingFraction);
       yield* visitFrameSpans(block, frames, (span) => this.#assembler.add(span, timeMs));
     }
     for (const trace of this.#assembler.takeCompleted(timeMs)) {
@@ -105,15 +105,17 @@ export class WatchState {
     }
   }
 
-  #recordShare(minute: number, share: number): void {
-    if (share < (this.#shares.get(minute) ?? 1)) this.#shares.set(minute, share);
-    for (const old of this.#shares.keys()) if (old <= minute - retainedMinutes) this.#shares.delete(old);
+  #recordSamplingFraction(minute: number, samplingFraction: number): void {
+    if (samplingFraction < (this.#samplingFractions.get(minute) ?? 1))
+      this.#samplingFractions.set(minute, samplingFraction);
+    for (const old of this.#samplingFractions.keys())
+      if (old <= minute - retainedMinutes) this.#samplingFractions.delete(old);
   }
 }
 
 export class ChangeWatcher {
   readonly #options: WatcherOptions;
-  readonly #pause: Sleeper;
+  readonly #sleeper: Sleeper;
   #idleDeadlineMs = -Infinity;
   #task: Promise<void> | null = null;
   #isClosed = false;
@@ -123,7 +125,7 @@ export class ChangeWatcher {
 
   constructor(options: WatcherOptions) {
     this.#options = options;
-    this.#pause = new Sleeper(options.clock);
+    this.#sleeper = new Sleeper(options.clock);
   }
 
   /** Whether the watcher has read the last three hours of the log. */
@@ -152,7 +154,7 @@ export class ChangeWatcher {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#pause.wake();
+    this.#sleeper.wake();
     await this.#task;
   }
 
@@ -167,7 +169,7 @@ export class ChangeWatcher {
       } catch (error) {
         // The entries have expired, or the log is temporarily unreadable.
         this.#options.logger.debug({ error: toError(error).message }, 'the search for changes begins again');
-        if (this.#isActive) await this.#pause.sleep(retryMs);
+        if (this.#isActive) await this.#sleeper.sleep(retryMs);
       }
     this.state = null;
     this.#hasCaughtUp = false;
@@ -191,7 +193,7 @@ export class ChangeWatcher {
       }
       // Under load there is always another entry, so a small lag counts as caught up.
       this.#hasCaughtUp = state.lastIndex >= log.appliedIndex || log.logTimeMs - state.timeMs < maxLagMs;
-      if (entries.length === 0 && this.#isActive) await this.#pause.sleep(pollIntervalMs);
+      if (entries.length === 0 && this.#isActive) await this.#sleeper.sleep(pollIntervalMs);
     }
   }
 }

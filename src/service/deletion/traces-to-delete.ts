@@ -38,11 +38,11 @@ const tracesPerPage = 2_000;
 
 /** `signal` aborts the search. Rejects like `Searches.page`. */
 export async function* findTracesToDelete(
-  searches: Pick<Searches, 'page' | 'reach'>,
+  searches: Pick<Searches, 'page' | 'estimateArchiveSearch'>,
   { query, time }: DeletionCriteria,
   signal: AbortSignal,
 ): AsyncGenerator<DeletionCandidates & SkippedData, void, void> {
-  const needsArchive = async (): Promise<boolean> => (await searches.reach(time)).files > 0;
+  const needsArchive = async (): Promise<boolean> => (await searches.estimateArchiveSearch(time)).files > 0;
   let includesArchive = await needsArchive();
   let after: string | null = null;
   let skippedFiles: readonly FileFault[] = [];

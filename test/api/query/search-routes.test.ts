@@ -25,14 +25,14 @@ test('a search ends if its client leaves before the first trace is found', async
       hasEnded = true;
     }
   })();
-  const freshness = { applied: asIndex(1), mode: 'cp', consistency: 'linearizable', unsettled: [] } as const;
+  const freshness = { applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
   const searches = {
     stream: async () => {
       // The search holds its turn from the first step on.
       await found.next();
       client.destroy();
       await hasLeft;
-      return { found, ...freshness };
+      return { results: found, ...freshness };
     },
   };
   server.addHook('onRequest', async (request, reply) => {

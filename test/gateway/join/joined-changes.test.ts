@@ -19,8 +19,8 @@ const failing: DetectedChange = {
 const calls = (count: number): WatchedSpan[][] =>
   Array.from({ length: count }, (_, at) => [
     {
-      ...{ place: { service: 'cards', attributes: new Map() }, name: 'pay', kind: 2, to: null, parent: noParent },
-      ...{ startMs: beginMs + 1_000 * at, tookMs: 1, hasFailed: at === 0, attributes: new Map() },
+      ...{ resource: { service: 'cards', attributes: new Map() }, name: 'pay', kind: 2, peer: null, parent: noParent },
+      ...{ startMs: beginMs + 1_000 * at, durationMs: 1, hasFailed: at === 0, attributes: new Map() },
     },
   ]);
 

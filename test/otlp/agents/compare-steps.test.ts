@@ -41,7 +41,7 @@ const say = (role: string, text: string): TurnStep => step({ said: [{ role, part
 test('what both did first, with which arguments, and what only one did', () => {
   const [find, other, pay, answer] = [tool('find', '1'), tool('find', '2'), tool('pay'), say('assistant', 'Done.')];
   expect(compareSteps([find, pay], [other, answer])).toEqual({
-    ...{ same: [find], apart: [pay, answer], differingArgs: [find, other], instructions: [[], []] },
+    ...{ commonPrefix: [find], divergence: [pay, answer], differingArgs: [find, other], instructionDiff: [[], []] },
   });
   expect(compareSteps([find], [find, tool('pay', null, 'declined')])?.divergence).toMatchObject([
     null,

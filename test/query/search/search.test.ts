@@ -190,14 +190,14 @@ async function searchAll(
     const workMax = hurry === 0 ? Infinity : random.below(hurry);
     const page = await searcher.page({ traces, time, limit, after }, { above, upTo, workMax, services });
     all.push(...page.traces);
-    const { next, searchedToNs, isCut } = page.end;
+    const { next, searchedToNs, isTruncated } = page.end;
     expect(page.traces.length).toBeLessThanOrEqual(limit);
     if (next === null) {
-      expect({ searchedToNs, isCut }).toEqual({ searchedToNs: null, isCut: false });
+      expect({ searchedToNs, isCut: isTruncated }).toEqual({ searchedToNs: null, isCut: false });
       return all;
     }
     // A page that is not full says so, and how far it got.
-    expect(isCut).toBe(page.traces.length < limit);
+    expect(isTruncated).toBe(page.traces.length < limit);
     expect(expected.filter(({ rank }) => rank > (searchedToNs ?? 0n)).length).toBeLessThanOrEqual(all.length);
     // To somebody who may not read all spans, the end says nothing of the times of others.
     if (services !== null && page.traces.length > 0) expect(searchedToNs).toBe(expected[all.length - 1]?.rank);

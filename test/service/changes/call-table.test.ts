@@ -16,11 +16,11 @@ const tenant = (value: string): CallAttribute => ({
   value,
   isResourceAttribute: false,
 });
-const call = (minute: number) => ({ minute, hasFailed: minute % 2 === 0, isSlow: false, tookMs: 4 });
+const call = (minute: number) => ({ minute, hasFailed: minute % 2 === 0, isSlow: false, durationMs: 4 });
 
 test('names that are made of ids push out one another, and not the calls that matter', () => {
   const table = new CallTable();
-  table.reach(begin + 20);
+  table.advanceTo(begin + 20);
   const busy = table.getOperation(labels('shop', 'pay'));
   for (let id = 0; id < 20_000; id += 1) {
     const minute = begin + (id % 20);
@@ -46,16 +46,16 @@ test('names that are made of ids push out one another, and not the calls that ma
 
 test('a minute that is too old is forgotten', () => {
   const table = new CallTable();
-  table.reach(begin);
+  table.advanceTo(begin);
   const operation = table.getOperation(labels('shop', 'pay'));
   table.add(operation, [], call(begin));
-  table.reach(begin + retainedMinutes - 1);
+  table.advanceTo(begin + retainedMinutes - 1);
   expect([
     table.covers(begin),
     table.findFirstMinute(Visibility.all),
     table.findFirstMinute(Visibility.forServices(new Set())),
   ]).toEqual([...[true, begin, begin + retainedMinutes]]);
-  table.reach(begin + retainedMinutes);
+  table.advanceTo(begin + retainedMinutes);
   expect([table.covers(begin), table.findFirstMinute(Visibility.all)]).toEqual([false, begin + retainedMinutes + 1]);
 });
 
@@ -68,9 +68,9 @@ test('of too many spans, the same share is looked at on every node', () => {
     expect(other).toEqual(one);
     return one;
   });
-  expect(chosen[0]?.share).toBe(1);
+  expect(chosen[0]?.samplingFraction).toBe(1);
   const later = chosen.slice(400).map((one) => one?.frames.length ?? 0);
-  expect(chosen.at(-1)?.share).toBe(0.25);
+  expect(chosen.at(-1)?.samplingFraction).toBe(0.25);
   const share = later.reduce((sum, frames) => sum + frames, 0) / (4 * later.length);
   expect(Math.abs(share - 0.25)).toBeLessThanOrEqual(0.03);
 });

@@ -10,11 +10,16 @@ const hourMs = 3_600_000;
 test('clocks that were ahead at the start hide what was told: it begins again once they are right', async () => {
   const machine = new Machine(1);
   const { clock, codec } = machine.platform;
-  const log = { now: asIndex(5), nowMs: 100 * hourMs, erasedTo: asIndex(0), readAfter: async () => [] };
+  const log = {
+    appliedIndex: asIndex(5),
+    logTimeMs: 100 * hourMs,
+    lastDeletionIndex: asIndex(0),
+    readAfter: async () => [],
+  };
   const begun: number[] = [];
   const findIndexBefore = async (timeMs: number) => {
     begun.push(Math.round(timeMs / hourMs));
-    return log.now;
+    return log.appliedIndex;
   };
   const throttle = { run: async <Result>() => undefined as Result };
   const watcher = new ChangeWatcher({
@@ -28,7 +33,7 @@ test('clocks that were ahead at the start hide what was told: it begins again on
   const read = () => machine.wait(new Promise<void>((resolve) => clock.after(2_000, resolve)));
   await read();
   expect(watcher.isUpToDate).toBe(true);
-  log.nowMs = 50 * hourMs;
+  log.logTimeMs = 50 * hourMs;
   expect(watcher.isUpToDate).toBe(false);
   await read();
   expect(watcher.isUpToDate).toBe(true);

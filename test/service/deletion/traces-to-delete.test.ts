@@ -12,8 +12,8 @@ const wanted = { query: parseQuery('user.id=4711'), time: { fromNs: 0n, toNs: 9n
 function searchesWith(traces: readonly string[], files: readonly number[] = []) {
   const asked: Pick<SearchRequest, 'after' | 'archive'>[] = [];
   const filesLeft = [...files];
-  const searches: Pick<Searches, 'page' | 'reach'> = {
-    reach: async () => ({ hasArchive: true, files: filesLeft.shift() ?? 0, bytes: 0 }),
+  const searches: Pick<Searches, 'page' | 'estimateArchiveSearch'> = {
+    estimateArchiveSearch: async () => ({ hasArchive: true, files: filesLeft.shift() ?? 0, bytes: 0 }),
     page: async ({ after, archive }) => {
       asked.push({ after, ...(archive === undefined ? {} : { archive }) });
       const from = Number(after ?? 0);
@@ -27,7 +27,10 @@ function searchesWith(traces: readonly string[], files: readonly number[] = []) 
   return { asked, searches };
 }
 
-async function idsOf(searches: Pick<Searches, 'page' | 'reach'>, signal = new AbortController().signal) {
+async function idsOf(
+  searches: Pick<Searches, 'page' | 'estimateArchiveSearch'>,
+  signal = new AbortController().signal,
+) {
   const ids: string[] = [];
   for await (const { traceIds } of findTracesToDelete(searches, wanted, signal)) ids.push(...traceIds);
   return ids;
