@@ -149,7 +149,7 @@ async function measureHoursSearched(spans: SpanCondition, log: PinnedLog, platfo
       ...platform,
       visibility: Visibility.all,
       logs: [log],
-      untilMs: platform.clock.monotonicMs() + searchTimeoutMs,
+      deadlineMs: platform.clock.monotonicMs() + searchTimeoutMs,
     }),
   );
   const step = await results.next();

@@ -38,7 +38,7 @@ export interface ReadView extends ScanPlatform {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly visibility: Visibility;
   /** The monotonic time at which the read returns what it has found so far. */
-  readonly untilMs: number;
+  readonly deadlineMs: number;
   /** Traces outside the logs: in the archive or, for a gateway, in its cells. */
   readonly remote?: RemoteTraces;
   /** Returns the index windows that may have spans starting in `time`, oldest first within each log. */
@@ -68,7 +68,7 @@ export interface TraceIdPage {
     /** The start time of the trace's newest matching span. */
     readonly newestNs: bigint;
   }[];
-  /** An upper bound on the matching spans of all traces on later pages, or null if this is the last page. */
+  /** No matching span of a trace on a later page starts after this time. Null if this is the last page. */
   readonly searchedToNs: bigint | null;
 }
 
@@ -135,7 +135,7 @@ export interface PinnedLog {
   readonly unpurged?: () => Promise<readonly LogIndex[]>;
 }
 
-export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'executor' | 'untilMs' | 'remote'> {
+export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'executor' | 'deadlineMs' | 'remote'> {
   readonly visibility: Visibility;
   readonly logs: readonly PinnedLog[];
   /** Limits concurrent index reads. */
@@ -145,13 +145,13 @@ export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'exe
 }
 
 export function createReadView(options: ReadViewOptions): ReadView {
-  const { clock, codec, executor, untilMs: deadlineMs, visibility, remote, logs } = options;
+  const { clock, codec, executor, deadlineMs, visibility, remote, logs } = options;
   const { limiter = unlimited, isDeleted = () => false } = options;
   return {
     clock,
     codec,
     executor,
-    untilMs: deadlineMs,
+    deadlineMs,
     visibility,
     ...(remote && { remote }),
     isDeleted,
@@ -227,7 +227,7 @@ class PruningWindow implements ScanWindow {
 }
 
 async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
-  const { clock, untilMs: deadlineMs, limiter = unlimited, rebuiltWindows = new RebuiltWindowCache(options) } = options;
+  const { clock, deadlineMs, limiter = unlimited, rebuiltWindows = new RebuiltWindowCache(options) } = options;
   const unpurged = (await log.unpurged?.()) ?? [];
   // After the deadline the client has already received an error, so further reads would only waste work.
   const beforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {

@@ -132,7 +132,7 @@ export class ReadViews {
         clock: platform.clock,
         codec: platform.codec,
         executor: isAggregation ? platform.executor : resources.throttle,
-        untilMs: Math.min(platform.clock.monotonicMs() + workMs, context.deadlineMs),
+        deadlineMs: Math.min(platform.clock.monotonicMs() + workMs, context.deadlineMs),
         visibility,
         logs: [...local, covered],
         limiter,

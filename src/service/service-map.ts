@@ -85,7 +85,7 @@ async function resolveCallees(
           entry.callees = await names.resolve(entry.name, entry.calls, options);
         }),
       );
-    return { isTruncated: options.clock.monotonicMs() >= options.untilMs };
+    return { isTruncated: options.clock.monotonicMs() >= options.deadlineMs };
   });
   return { named: getResolved(), isTruncated };
 }

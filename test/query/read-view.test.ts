@@ -33,7 +33,12 @@ test('each span counts once while a window of an hour with rollups awaits its pu
       lookup: async () => [],
       unpurged: async () => unpurged,
     };
-    const view = createReadView({ ...machine.platform, visibility: Visibility.all, logs: [pinned], untilMs: Infinity });
+    const view = createReadView({
+      ...machine.platform,
+      visibility: Visibility.all,
+      logs: [pinned],
+      deadlineMs: Infinity,
+    });
     return (await machine.wait(computeSpanHistogram(view, parseQuery('').traces, steps))).counts;
   };
   expect(await count(shared.slice(0, 1).map(({ first }) => first))).toEqual(await count([]));

@@ -22,7 +22,8 @@ export function readable(node: CountedNode, read: { hours: number; blocks: numbe
     log: '',
     ...window,
     ...window.weight,
-    rows: () => window.rows(unlimited),
+    resentSpans: window.repeated,
+    readRollups: () => window.rows(unlimited),
     summary: () => window.summary(unlimited),
     filterShard: (shard) => window.filterShard(shard, unlimited),
     read: (index) => {

@@ -32,7 +32,7 @@ export const createTestView = (
   { clock, codec, executor }: ViewPlatform = platform,
   visibility = Visibility.all,
 ): ReadView => ({
-  ...createReadView({ clock, codec, executor, visibility, logs: [], untilMs: Infinity }),
+  ...createReadView({ clock, codec, executor, visibility, logs: [], deadlineMs: Infinity }),
   rollupWindows: async () => windows,
 });
 

@@ -63,7 +63,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
               executor,
               visibility: Visibility.forServices(services),
               logs: [],
-              untilMs: random.pick([1, 30, Infinity]),
+              deadlineMs: random.pick([1, 30, Infinity]),
               clock: { monotonicMs: () => random.below(60) },
               remote: { finders: [finder], read },
             }),

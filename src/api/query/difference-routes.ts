@@ -95,7 +95,7 @@ export async function findDifferences(
       without: condition && queryWith({ kind: 'none', spans: condition }),
       ...(calls === null ? {} : { calls }),
     })),
-    sampled: !(selected.isAll && baseline.isAll),
+    sampled: !(selected.isComplete && baseline.isComplete),
   };
 }
 

@@ -96,7 +96,7 @@ export class Listings {
         };
         const matches = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);
         for await (const _ of matches) names.add(address);
-        if (this.#clock.monotonicMs() >= options.untilMs) {
+        if (this.#clock.monotonicMs() >= options.deadlineMs) {
           this.#markPartial('time');
           break;
         }

@@ -94,7 +94,7 @@ async function groupSampledTraces(
       { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
       options,
     );
-    return { found: sums.result(1), isAll: sample.isAll };
+    return { found: sums.result(1), isAll: sample.isComplete };
   });
   const { hasMore, ...groups } = groupResult;
   const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };

@@ -115,7 +115,7 @@ export async function statisticsRoutes(
     } = await searches.histogram(traces, steps, consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     const { fromMs, stepMs } = effectiveSteps;
-    if (sample.isAll) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
+    if (sample.isComplete) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
     // Ignoring the trace-level conditions gives an upper bound.
     const { result: upperBound } = await statistics.histogram(consistency, steps, {
       kind: 'some',

@@ -221,7 +221,7 @@ export class JoinedSearches implements NodeSearches {
       executor,
       visibility: this.#visibility,
       logs: [],
-      untilMs: until(workMs),
+      deadlineMs: until(workMs),
       remote: {
         finders: cells.names.map((cell) => (spans, time) => finding(cell, { spans, time }, cells, findings)),
         read: async (traceId) => {

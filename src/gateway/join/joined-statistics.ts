@@ -125,9 +125,9 @@ export function joinedStatistics(
     const { firstMs } = mergeCallGraphs(answers, 1);
     if (answers.length > 1 && spansOf(answers) <= readSpansMax) {
       const map = new CallGraphBuilder(options.visibility, time);
-      const { isAll } = await searches.sample(asked, time, readTracesMax, (spans) => map.addTrace(spans));
+      const { isComplete } = await searches.sample(asked, time, readTracesMax, (spans) => map.addTrace(spans));
       // Spans can come long after they started. Then these traces are others than those of the cells.
-      if (isAll && 2 * map.spans >= spansOf(answers))
+      if (isComplete && 2 * map.spans >= spansOf(answers))
         return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs };
     }
     const steps = createDefaultSteps(time);

@@ -58,7 +58,7 @@ async function countTotals(
   { wanted, sums }: { readonly wanted: UsageRequest; readonly sums: UsageAccumulator },
   view: ReadView,
 ): Promise<object> {
-  const { executor, clock, untilMs: deadlineMs } = view;
+  const { executor, clock, deadlineMs } = view;
   const blocks = new OpenBlockCache(view.codec);
   const counter = new ModelCallCounter(wanted, sums, ({ isTotal }) => isTotal);
   const count = async (traceId: string): Promise<void> => {

@@ -1,12 +1,12 @@
 /**
  * Runs an aggregation over the spans that meet a condition, using the cheapest source that can produce the result:
  *
- *   rollups      if labels and duration buckets decide the condition. Only partial minutes and unlabeled spans are scanned.
- *   a full scan  if the candidate blocks have at most `countedSpansMax` spans
- *   a sample     otherwise
+ * - Rollups, if labels and duration buckets decide the condition. Only partial minutes and unlabeled spans are scanned.
+ * - A full scan, if the candidate blocks have at most `countedSpansMax` spans.
+ * - A sample otherwise.
  *
- * A span counts in the minute of its start (rule S5), so a chart has as many spans as the search below it. Scans drop resent spans.
- * Rollups cannot, so `counted` then gives bounds.
+ * A span counts in the minute of its start (rule S5), so a chart has as many spans as the search below it. Scans drop
+ * resent spans. Rollups cannot, so `counted` then gives bounds.
  */
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';

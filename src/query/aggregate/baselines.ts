@@ -217,7 +217,7 @@ export function buildSlowCallCondition(operations: readonly OperationBaseline[])
 }
 
 /**
- * Returns the conditions that distinguish calls to `address` from the other `addresses`. '' stands for all the rest.
+ * Distinguishes calls to `address` from those to the other `addresses`. An empty address selects all remaining calls.
  */
 function buildAddressConditions(address: string, addresses: readonly string[]): readonly SpanCondition[] {
   const matchAddress = (text: string): SpanCondition => ({ kind: 'to', test: { kind: 'equals', text } });

@@ -34,7 +34,7 @@ import {
   addCounts,
   compareStrings,
   mergeByKey,
-  mergeCounted,
+  mergeCountAccuracy,
   mergeMore,
   mergeSummarisedFrom,
   type RollupCoverage,
@@ -281,7 +281,7 @@ export function mergeGroups(results: readonly SpanGroupsResult[], limit: number)
     groups: merged.slice(0, limit),
     others: sumSeries([...merged.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),
     without: sumSeries(results.flatMap(({ without }) => without ?? [])),
-    counted: mergeCounted(
+    counted: mergeCountAccuracy(
       results.map(({ groups, counted }) => ({ counts: groups.map(({ calls }) => sumCounts(calls)), counted })),
     ),
     summarisedFrom: mergeSummarisedFrom(results),

@@ -74,8 +74,8 @@ interface CellCount {
 }
 
 /** Bounds add up. Sampled shares are averaged, weighted by each cell's spans. */
-export function mergeCounted(results: readonly CellCount[]): CountAccuracy {
-  const cells = results.map(({ counts, sample, counted = toCounted(sample) }) => {
+export function mergeCountAccuracy(results: readonly CellCount[]): CountAccuracy {
+  const cells = results.map(({ counts, sample, counted = toCountAccuracy(sample) }) => {
     const spans = sumCounts(counts);
     const bounds = typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spans, atMost: spans };
     return { spans, share: typeof counted === 'object' && 'share' in counted ? counted.share : 1, ...bounds };
@@ -90,5 +90,5 @@ export function mergeCounted(results: readonly CellCount[]): CountAccuracy {
   return results.every(({ counted = 'all' }) => counted === 'all') ? 'all' : { atLeast, atMost };
 }
 
-const toCounted = (sample: Sample | undefined): CountAccuracy =>
+const toCountAccuracy = (sample: Sample | undefined): CountAccuracy =>
   sample === undefined ? 'all' : { share: sample.blocks / Math.max(1, sample.of) };

@@ -18,7 +18,7 @@ import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
-import { addBucketCounts, addCounts, mergeCounted, mergeOptionalSamples, mergeProgress } from './merge.ts';
+import { addBucketCounts, addCounts, mergeCountAccuracy, mergeOptionalSamples, mergeProgress } from './merge.ts';
 
 export interface HistogramCounts {
   /** The number of matching spans in each step. */
@@ -104,7 +104,7 @@ export function mergeSpanHistograms(results: readonly HistogramResult[]): Omit<H
     errors: results.map(({ errors }) => errors).reduce((a, b) => addCounts(a, b)),
     durations: results.map(({ durations }) => durations).reduce((a, b) => addBucketCounts(a, b)),
     errorDurations: results.map(({ errorDurations }) => errorDurations).reduce((a, b) => addBucketCounts(a, b)),
-    counted: mergeCounted(results),
+    counted: mergeCountAccuracy(results),
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     ...mergeOptionalSamples(results),
   };

@@ -71,7 +71,7 @@ export class CalleeResolver {
       callees = await sampleCallees(spans, { fromNs: hour.fromNs, toNs }, options);
       if (callees.length >= minSampledCalls) break;
     }
-    if (this.#isComplete(toNs) && options.clock.monotonicMs() < options.untilMs)
+    if (this.#isComplete(toNs) && options.clock.monotonicMs() < options.deadlineMs)
       this.#cache.set(toCacheKey(name, hour, options.visibility), callees);
     return callees;
   }

@@ -63,7 +63,7 @@ async function sampleStratified(
       },
     },
     // Leave half of the time for the outside sample.
-    { ...options, untilMs: nowMs + (options.untilMs - nowMs) / 2 },
+    { ...options, deadlineMs: nowMs + (options.deadlineMs - nowMs) / 2 },
   );
   // A larger control group gives a small inside sample more statistical power.
   const outsidePerInside = Math.max(1, Math.floor(limits.comparedTracesMax / Math.max(1, insideSample.traces)));
@@ -72,7 +72,7 @@ async function sampleStratified(
   // difference.
   const splitDeadline = (remainingSamples: number): number => {
     const now = options.clock.monotonicMs();
-    return now + Math.max(0, options.untilMs - now) / remainingSamples;
+    return now + Math.max(0, options.deadlineMs - now) / remainingSamples;
   };
   const sampleOutside = (traces: TraceCondition, maxTraces: number, remainingSamples: number): Promise<TraceSample> =>
     sampleTraces(
@@ -87,7 +87,7 @@ async function sampleStratified(
           return analyzer.add('outside', spans);
         },
       },
-      { ...options, untilMs: splitDeadline(remainingSamples) },
+      { ...options, deadlineMs: splitDeadline(remainingSamples) },
     );
   const { counts } = operations;
   for (const [index, { condition, traces }] of counts.entries())
@@ -95,7 +95,7 @@ async function sampleStratified(
   // An operation that always fails has no outside traces. Fill up with others, so that it shows up as the difference.
   const targetSize = outsidePerInside * insideSample.traces;
   const rest = seen.size < targetSize ? await sampleOutside(outside, targetSize - seen.size, 1) : null;
-  return [insideSample, { traces: seen.size, isAll: seen.size >= targetSize || rest?.isAll === true }];
+  return [insideSample, { traces: seen.size, isComplete: seen.size >= targetSize || rest?.isComplete === true }];
 }
 
 /** Counts traces by the operation of their first matching span. */

@@ -23,15 +23,15 @@ import { replaceLongValue, mergeUsage } from './usage-accumulator.ts';
 export type CallCostEstimator = (call: BilledCall) => number | null;
 
 /** Some SDKs put these only on the span of the agent that makes a call. */
-const inheritedFacts = ['agent', 'user', 'conversation'] as const;
-type Inherited = Pick<CallMetadata, (typeof inheritedFacts)[number]>;
+const inheritedKeys = ['agent', 'user', 'conversation'] as const;
+type InheritedMetadata = Pick<CallMetadata, (typeof inheritedKeys)[number]>;
 
 export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<DecodedSpan, 'spanId' | 'parentSpanId'> {
   readonly source: Source;
   readonly isError: boolean;
 }
 
-export type TraceCall<Source> = ModelCall<CallSpan<Source>> & Inherited;
+export type TraceCall<Source> = ModelCall<CallSpan<Source>> & InheritedMetadata;
 
 const spansPerYield = 16;
 const callSpanMatcher = compileSpanCondition({
@@ -74,10 +74,10 @@ export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, Cal
 export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): readonly TraceCall<Source>[] {
   const agents = spans.flatMap(({ metadata }) => (metadata?.kind === 'agent' ? metadata : []));
   const common = buildInherited((name) => {
-    const [value = null, ...others] = new Set(agents.flatMap((facts) => facts[name] ?? []));
+    const [value = null, ...others] = new Set(agents.flatMap((agent) => agent[name] ?? []));
     return others.length === 0 ? value : null;
   });
-  const contexts: Inherited[] = [];
+  const contexts: InheritedMetadata[] = [];
   const tree = Array.from(
     walkTree(spans, ({ startNs }) => startNs),
     ({ span, depth }) => {
@@ -97,7 +97,7 @@ export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): read
   }));
 }
 
-const buildInherited = (get: (name: keyof Inherited) => string | null): Inherited => ({
+const buildInherited = (get: (name: keyof InheritedMetadata) => string | null): InheritedMetadata => ({
   agent: get('agent'),
   user: get('user'),
   conversation: get('conversation'),
@@ -107,7 +107,9 @@ const buildInherited = (get: (name: keyof Inherited) => string | null): Inherite
 export const priceCall = (call: BilledCall, estimateCost: CallCostEstimator): number | null =>
   call.cost ?? (hasTokens(call.tokens) ? estimateCost(call) : null);
 
-/** A call that failed without tokens is free. One that succeeded without them, as streams often do, has an unknown cost. */
+/**
+ * A call that failed without tokens is free. One that succeeded without them, as streams often do, has an unknown cost.
+ */
 export const isBillable = ({ tokens, spans: [span] }: Pick<TraceCall<unknown>, 'tokens' | 'spans'>): boolean =>
   hasTokens(tokens) || (!span.isError && span.metadata?.kind === 'model');
 

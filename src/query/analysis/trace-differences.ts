@@ -93,8 +93,8 @@ const callCountThresholds = [2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000];
 /** An integer attribute with more distinct values in one trace is a counter or a per-call ID, and is ignored. */
 const maxIntegersPerTrace = 8;
 
-// A feature key starts with one of these tags. For an attribute, it is the value type and the KeyValue message in
-// latin1.
+// A feature key starts with one of the tags below. The key of an attribute is instead its value type, followed by its
+// KeyValue message in latin1.
 const errorTag = 'e';
 /** Followed by the service, called address and name, separated by NUL characters. */
 const operationTag = 'o';

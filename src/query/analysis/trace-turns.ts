@@ -1,6 +1,6 @@
 /**
  * Summarizes the AI agent turn in each trace that a search returns: the user's prompt, any failure, and the cost.
- * Traces without agent calls are rejected by their attribute names, without being decoded.
+ * Traces without agent calls are recognized by their attributes and skipped without being decoded.
  */
 import type { TurnOverview } from '../../common/api-types.ts';
 import { type CallMetadata, readCall } from '../../otlp/agents/call.ts';
@@ -36,7 +36,7 @@ const callMatcher = compileSpanCondition({ kind: 'or', of: [usageReportCondition
 interface AgentCall {
   readonly slice: SpanSlice;
   readonly startNs: bigint;
-  readonly facts: CallMetadata;
+  readonly metadata: CallMetadata;
   /** Null if the call succeeded. */
   readonly error: string | null;
 }
@@ -85,8 +85,8 @@ export class TurnCollector {
     const unpricedCalls = models.filter(
       (call) => isBillable(call) && priceCall(call, this.#estimateCost) === null,
     ).length;
-    const findFirst = (fact: 'agent' | 'conversation'): string | null =>
-      agentCalls.find(({ facts }) => facts[fact] !== null)?.facts[fact] ?? null;
+    const findFirst = (key: 'agent' | 'conversation'): string | null =>
+      agentCalls.find(({ metadata }) => metadata[key] !== null)?.metadata[key] ?? null;
     return {
       agent: findFirst('agent'),
       conversation: findFirst('conversation'),
@@ -103,9 +103,9 @@ export class TurnCollector {
   }
 }
 
-const toAgentCall = (slice: SpanSlice, span: DecodedSpan, facts: CallMetadata): AgentCall => ({
+const toAgentCall = (slice: SpanSlice, span: DecodedSpan, metadata: CallMetadata): AgentCall => ({
   slice,
-  facts,
+  metadata,
   startNs: span.startTimeUnixNano,
   error: hasFailed(span) ? describeFailure(span) : null,
 });
@@ -115,7 +115,7 @@ function* extractPrompts(
   agentCalls: readonly AgentCall[],
 ): Generator<void, Pick<TurnOverview, 'asked' | 'first'>, void> {
   const smallCalls = agentCalls.filter(({ slice: { start, end } }) => end - start <= maxPromptSpanBytes);
-  for (const { slice } of smallCalls.filter(({ facts }) => facts.kind !== 'tool').slice(0, maxPromptSpans)) {
+  for (const { slice } of smallCalls.filter(({ metadata }) => metadata.kind !== 'tool').slice(0, maxPromptSpans)) {
     const messages = (readCall(decodeStoredSpan(slice))?.input ?? [])
       .filter(({ role }) => role === 'user')
       .map(({ parts }) => parts.flatMap((part) => (part.kind === 'text' ? part.text : [])).join('\n'))
@@ -133,8 +133,8 @@ const toExcerpt = (text = ''): string => text.slice(0, maxExcerptCharacters).toW
  * retried.
  */
 function findFailure(agentCalls: readonly AgentCall[]): TurnOverview['failed'] {
-  const last = agentCalls.findLast(({ facts }) => facts.kind === 'model');
-  const failed = agentCalls.find(({ facts, error }) => facts.kind === 'tool' && error !== null) ?? last;
+  const last = agentCalls.findLast(({ metadata }) => metadata.kind === 'model');
+  const failed = agentCalls.find(({ metadata, error }) => metadata.kind === 'tool' && error !== null) ?? last;
   if (failed === undefined || failed.error === null) return null;
-  return { name: failed.facts.toolName ?? failed.facts.model, error: toExcerpt(failed.error) };
+  return { name: failed.metadata.toolName ?? failed.metadata.model, error: toExcerpt(failed.error) };
 }

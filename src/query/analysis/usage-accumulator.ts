@@ -93,14 +93,14 @@ function addSeries(series: Series | null, addend: UsageSeries | null): void {
 
 export const mergeUsage = (a: ModelUsage, b: ModelUsage): ModelUsage => ({
   ...a,
-  ...addUsed(a, b),
+  ...addTotals(a, b),
   errors: a.errors + b.errors,
   tookNs: a.tookNs + b.tookNs,
   cost: a.cost === null && b.cost === null ? null : (a.cost ?? 0) + (b.cost ?? 0),
-  unpriced: addUsed(a.unpriced, b.unpriced),
+  unpriced: addTotals(a.unpriced, b.unpriced),
 });
 
-const addUsed = (a: UsageTotals, b: UsageTotals): UsageTotals => ({
+const addTotals = (a: UsageTotals, b: UsageTotals): UsageTotals => ({
   calls: a.calls + b.calls,
   read: a.read + b.read,
   cached: a.cached + b.cached,

@@ -17,7 +17,7 @@ export interface SpanMatcher {
    * Bytes that every matching span contains, either itself or in its resource or scope, or null if none are known. Most
    * of the false positives of the value filters lack them.
    */
-  readonly needle: Buffer | null;
+  readonly requiredSubstring: Buffer | null;
   /** Specializes the condition for the spans of one resource and scope. */
   forScope(scope: Scope): ScopeMatcher;
 }
@@ -37,7 +37,7 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
   const scopeTable = new ScopeTable();
   const matchers: ScopeMatcher[] = [];
   return {
-    needle: findRequiredSubstring(condition),
+    requiredSubstring: findRequiredSubstring(condition),
     forScope(scope) {
       const cached = matchers[scopeTable.find(scope)];
       if (cached !== undefined) return cached;

@@ -16,12 +16,12 @@ export function compileStringTest(test: StringTest): StringPredicate {
 
 function compilePatternTest({ pattern, scan }: PatternTest): StringPredicate {
   const compiled = compilePattern(pattern);
-  const bytesMax = compiled.maxBytes * (scan?.workFactor ?? 1);
+  const maxBytes = compiled.maxBytes * (scan?.workFactor ?? 1);
   // These assertions can match at the truncation point although they do not match in the whole string.
   const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
   return (bytes, start, end) => {
-    const isMatch = compiled.test(decodeUtf8Range(bytes, start, Math.min(end, start + bytesMax)));
-    if (scan === undefined || end - start <= bytesMax || (isMatch && !dependsOnEnd)) return isMatch;
+    const isMatch = compiled.test(decodeUtf8Range(bytes, start, Math.min(end, start + maxBytes)));
+    if (scan === undefined || end - start <= maxBytes || (isMatch && !dependsOnEnd)) return isMatch;
     return scan.onUndecided();
   };
 }

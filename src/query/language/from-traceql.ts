@@ -110,10 +110,10 @@ function translateExpression(expression: Expression): SpanCondition | null {
 
 function translateComparison({ field, operator, value }: FieldComparison): SpanCondition | null {
   const isEquality = operator === '=' || operator === '!=';
-  const isDenied = operator === '!=';
+  const isNegated = operator === '!=';
   if (field.kind === 'intrinsic') {
     if (field.name === 'duration' && typeof value === 'bigint' && value >= 0n)
-      return isDenied
+      return isNegated
         ? { kind: 'not', of: { kind: 'duration', compare: '=', ns: value } }
         : { kind: 'duration', compare: operator, ns: value };
     if (field.name === 'nestedSetParent' && ((operator === '<' && value === 0n) || (operator === '=' && value === -1n)))
@@ -121,15 +121,15 @@ function translateComparison({ field, operator, value }: FieldComparison): SpanC
     if (!isEquality) return null;
     const text = String(value);
     if (field.name === 'kind')
-      return negateIf(isDenied, { kind: 'span-kind', value: spanKinds.indexOf(text as 'server') });
-    if (field.name === 'status') return negateIf(isDenied, { kind: 'status', value: statuses.indexOf(text as 'ok') });
-    if (field.name === 'trace:id') return negateIf(isDenied, { kind: 'trace-id', id: text });
+      return negateIf(isNegated, { kind: 'span-kind', value: spanKinds.indexOf(text as 'server') });
+    if (field.name === 'status') return negateIf(isNegated, { kind: 'status', value: statuses.indexOf(text as 'ok') });
+    if (field.name === 'trace:id') return negateIf(isNegated, { kind: 'trace-id', id: text });
   }
   if (isEquality)
     return translateFieldTest(
       field,
       typeof value === 'string' ? equalsString(value) : { kind: 'equals', text: String(value), isString: false },
-      isDenied,
+      isNegated,
     );
   return field.kind === 'attribute' && (typeof value === 'bigint' || typeof value === 'number')
     ? matchAttribute(field.name, {
@@ -153,17 +153,17 @@ const matchOtherValue = (key: string, condition: SpanCondition): SpanCondition =
 const isServiceName = (field: Field): boolean =>
   field.kind === 'attribute' && field.name === 'service.name' && (field.level === 'resource' || field.level === '');
 
-function translateFieldTest(field: Field, test: ValueTest, isDenied: boolean): SpanCondition | null {
+function translateFieldTest(field: Field, test: ValueTest, isNegated: boolean): SpanCondition | null {
   const name = isServiceName(field)
     ? 'service'
     : field.kind === 'intrinsic' && field.name === 'name'
       ? 'operation'
       : null;
   if (name !== null && test.kind !== 'exists' && test.kind !== 'compare')
-    return negateIf(isDenied, { kind: name, test: test as StringTest });
+    return negateIf(isNegated, { kind: name, test: test as StringTest });
   if (field.kind !== 'attribute') return null;
   const condition = matchAttribute(field.name, test);
-  return isDenied ? matchOtherValue(field.name, condition) : condition;
+  return isNegated ? matchOtherValue(field.name, condition) : condition;
 }
 
 /** TraceQL patterns match whole strings, whereas native patterns are unanchored. */

@@ -43,9 +43,7 @@ function toTraceCondition(spans: SpanCondition): TraceCondition {
 const combineAlternatives = (spans: SpanCondition, alternatives: readonly TraceCondition[]): TraceCondition =>
   alternatives.every(({ kind }) => kind === 'some') ? { kind: 'some', spans } : { kind: 'or', of: alternatives };
 
-/**
- * Whether the condition is an `and` or `or` in the query. The `or` that a keyword such as `tool:` expands to is not.
- */
+/** Whether the condition is an `and` or `or` that the user wrote, as opposed to the expansion of a keyword. */
 const isCompound = <Kind extends 'and' | 'or'>(
   spans: SpanCondition,
   kind: Kind,

@@ -180,10 +180,7 @@ export class TermParser {
     );
   }
 
-  /**
-   * If the key is another tool's name for a field, it applies to that field on spans that have no attribute of this
-   * name.
-   */
+  /** A key that is another tool's name for a field tests that field, unless the span has an attribute of this name. */
   #parseAttributeOrAlias(raw: RawTerm): SpanCondition {
     const { key } = raw;
     const aliased = this.#parseAlias(raw);

@@ -29,7 +29,7 @@ export class BlockScan {
 
   /** `frames` is the bitmask from `Candidate`. */
   *scan(block: OpenBlock, frames: number, visit: SpanVisitor): Generator<void, void, void> {
-    const frameNumbers = yield* block.findFrames(this.#matcher.needle, frames, this.#scratch);
+    const frameNumbers = yield* block.findFrames(this.#matcher.requiredSubstring, frames, this.#scratch);
     if (frameNumbers.length === 0) return;
     const { scopes } = block.reader;
     const matchers: ScopeMatcher[] = [];

@@ -108,7 +108,7 @@ export async function sampleSpans(
   visit: (span: SpanSlice, weight: number) => void,
 ): Promise<number> {
   const scan = new SpanScan(view, condition, time);
-  const isPastDeadline = (): boolean => view.clock.monotonicMs() >= view.untilMs;
+  const isPastDeadline = (): boolean => view.clock.monotonicMs() >= view.deadlineMs;
   const windows = view.windows(time);
   const blocks: CandidateBlock[] = [];
   const visitedWindows = await visitSpread(windows, maxSampledWindows, isPastDeadline, async (window) =>

@@ -45,8 +45,7 @@ export class SpanScan {
       blocks.push(...candidates);
       if (candidates.length > 0) shares.push({ window, share: candidates.length / (window.last - window.first + 1) });
     }
-    // For nearly all queries for rare values, this bound is enough. Reading the rollups would take longer than the
-    // scan.
+    // This cheap bound decides nearly all queries for rare values, whose scan is faster than reading the rollups.
     const upperBound = sumCounts(shares.map(({ window, share }) => (share * window.bytes) / bytesPerSpan));
     if (upperBound <= limits.countedSpansMax) return { blocks, spans: upperBound };
     let spans = 0;
@@ -101,7 +100,8 @@ export async function scanSpans(
   const enqueue = (item: ScanWindow | CandidateBlock): void => queue.push({ boundNs: item.boundNs, order: '', item });
   for (const window of view.windows(time)) enqueue(window);
   for (let top = queue.pop()?.item; top !== undefined; top = queue.pop()?.item) {
-    if (view.clock.monotonicMs() >= view.untilMs) return { searchedToNs: view.visibility.roundProgress(top.boundNs) };
+    if (view.clock.monotonicMs() >= view.deadlineMs)
+      return { searchedToNs: view.visibility.roundProgress(top.boundNs) };
     if (!('frames' in top)) {
       for (const block of await scan.findCandidates(top)) enqueue(block);
       continue;

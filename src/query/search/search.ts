@@ -266,7 +266,7 @@ class Search {
   }
 
   #isPastDeadline(hasResults: boolean): boolean {
-    const { clock, untilMs: deadlineMs, emptyPageDeadlineMs = deadlineMs } = this.#options;
+    const { clock, deadlineMs, emptyPageDeadlineMs = deadlineMs } = this.#options;
     return clock.monotonicMs() >= (hasResults ? deadlineMs : emptyPageDeadlineMs);
   }
 

@@ -10,7 +10,7 @@ import { search, type SearchOptions, type SearchPosition } from './search.ts';
 export interface TraceSample {
   readonly traces: number;
   /** Whether the sample contains every matching trace. */
-  readonly isAll: boolean;
+  readonly isComplete: boolean;
 }
 
 export interface TraceSampleRequest {
@@ -51,19 +51,18 @@ export async function sampleTraces(
   for (let slice = pending.shift(); slice !== undefined; slice = pending.shift()) {
     // The remaining slices make up for those that have too few traces.
     const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seen.size) / (pending.length + 1)));
-    if (limit <= 0 || options.clock.monotonicMs() >= options.untilMs) return { traces: seen.size, isAll: false };
+    if (limit <= 0 || options.clock.monotonicMs() >= options.deadlineMs)
+      return { traces: seen.size, isComplete: false };
     const results = search({ traces, time, limit, ...slice }, { ...options, visit: visitOnce });
     let step = await results.next();
     while (step.done !== true) step = await results.next();
     const { next } = step.value;
     if (next !== null) pending.push({ ...slice, after: next });
   }
-  return { traces: seen.size, isAll: true };
+  return { traces: seen.size, isComplete: true };
 }
 
-/**
- * Splits the part of the time range in which the index has spans into equal slices. The outer two extend to its ends.
- */
+/** Splits the time range into slices, evenly over the part in which the index has spans. */
 function splitTimeRange({ fromNs, toNs }: TimeRangeNs, { windows, remote }: ReadView): TimeRangeNs[] {
   // The span times of other clusters are unknown.
   let firstNs = remote === undefined ? toNs : fromNs;

@@ -147,7 +147,7 @@ export type SeriesFilter =
   | { readonly kind: 'compare'; readonly operator: CompareOperator; readonly value: number };
 
 export interface TraceqlQuery {
-  /** Selects all spans in a calculation, where each metric has its own stage. */
+  /** For a calculation, this stage selects all spans, because each of its metrics has a stage of its own. */
   readonly spans: Stage;
   readonly metric: Metric | CompareMetric | Calculation | null;
   /** `with(most_recent=true)` */
@@ -205,7 +205,7 @@ const traceLevelIntrinsics: ReadonlySet<string> = new Set([
 export const isTraceLevelField = (field: Field): boolean =>
   field.kind === 'intrinsic' && traceLevelIntrinsics.has(field.name);
 
-/** Returns whether a field belongs to an event or a link, or null if it belongs to neither. */
+/** Returns `event` or `link` for a field at that level, otherwise null. */
 export function getEventOrLinkLevel({ kind, name, ...field }: Field): 'event' | 'link' | null {
   const level = kind === 'attribute' ? (field as Attribute).level : name.split(':')[0];
   return level === 'event' || level === 'link' ? level : null;

@@ -89,8 +89,8 @@ async function countSpans(
     const sampled: { readonly span: DecodedSpan; readonly weight: number }[] = [];
     const condition: SpanCondition = { kind: 'and', of: part.of };
     const request = { condition, time: part.time, maxSpans: limits.comparedSpansMax };
-    const deadlineMs = Math.min(options.untilMs, options.clock.monotonicMs() + limits.sampleMs);
-    const share = await sampleSpans(request, { ...options, untilMs: deadlineMs }, (span, weight) =>
+    const deadlineMs = Math.min(options.deadlineMs, options.clock.monotonicMs() + limits.sampleMs);
+    const share = await sampleSpans(request, { ...options, deadlineMs }, (span, weight) =>
       sampled.push({ span: decodeStoredSpan(span), weight }),
     );
     isSample ||= share < 1 || sampled.some(({ weight }) => weight > 1);
@@ -127,7 +127,7 @@ async function countTraces(
     sample('selection', selected, selectedTime === null ? time : intersectRanges(time, selectedTime)),
     sample('baseline', stage, time),
   ]);
-  return samples.some(({ isAll }) => !isAll);
+  return samples.some(({ isComplete }) => !isComplete);
 }
 
 const isInRange = ({ fromNs, toNs }: TimeRangeNs, ns: bigint): boolean => ns >= fromNs && ns <= toNs;
@@ -165,7 +165,7 @@ class ValueCounts {
     this.#maxValues = maxValues;
   }
 
-  /** `toTreeSpan` is null if the rest of the trace is not available. */
+  /** `treeSpan` is null if the rest of the trace is not available. */
   add(side: Side, span: DecodedSpan, treeSpan: TreeSpan | null, weight: number): void {
     const step = findSampleIndex(this.#grid, span.startTimeUnixNano);
     if (step === null) return;

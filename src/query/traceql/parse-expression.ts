@@ -310,7 +310,7 @@ export class ExpressionParser {
 const widenType = (left: Expression, right: Expression): ValueType =>
   left.type === 'duration' || right.type === 'duration' ? 'duration' : 'float';
 
-/** Pads a constant that is compared with a trace ID with leading zeros. */
+/** Trace IDs are compared as 32 digits, so a shorter constant is padded with leading zeros. */
 function padTraceId(left: Expression, right: Expression): Expression {
   const isId = left.kind === 'intrinsic' && (left.name === 'trace:id' || left.name === 'link:traceID');
   if (!isId || right.kind !== 'constant' || typeof right.value !== 'string') return right;

@@ -164,8 +164,8 @@ class TraceqlParser extends ExpressionParser {
       }
       return { selection: filter.of, numbers: rest };
     });
-    const [valuesMax = defaultCompareValues, start = 0n, end = 0n, ...others] = numbers;
-    if (valuesMax < 1n) this.fail('compare() needs a number of values from 1 on', token);
+    const [maxValues = defaultCompareValues, start = 0n, end = 0n, ...others] = numbers;
+    if (maxValues < 1n) this.fail('compare() needs a number of values from 1 on', token);
     if (numbers.length === 2 || others.length > 0)
       this.fail('compare() takes a filter, a number of values, and the start and end of the selection', token);
     const isAnyTime = start === 0n && end === 0n;
@@ -174,7 +174,7 @@ class TraceqlParser extends ExpressionParser {
     return {
       kind: 'compare',
       selection,
-      maxValues: Number(valuesMax),
+      maxValues: Number(maxValues),
       time: isAnyTime ? null : { fromNs: start, toNs: end - 1n },
     };
   }
@@ -204,7 +204,7 @@ class TraceqlParser extends ExpressionParser {
     });
     if ((kind === 'quantile_over_time') !== quantiles.length > 0)
       this.fail(`${kind} ${quantiles.length > 0 ? 'takes no numbers' : 'needs a number from 0 to 1'}`, token);
-    if (quantiles.some((candidate) => candidate > 1)) this.fail('a quantile is a number from 0 to 1', token);
+    if (quantiles.some((quantile) => quantile > 1)) this.fail('a quantile is a number from 0 to 1', token);
     let by: Field[] = [];
     if (this.isWord('by')) {
       this.next();
@@ -343,5 +343,5 @@ function parseRelation(symbol: TokenSymbol): Relation | null {
   const [, prefix, relation] = /^([!&]?)(>>|<<|>|<|~)$/.exec(symbol) ?? [];
   if (relation === undefined) return null;
   const selects = prefix === '!' ? 'unmatched' : prefix === '&' ? 'both' : 'right';
-  return { operator: relation as Relation['symbol'], selects };
+  return { operator: relation as Relation['operator'], selects };
 }

@@ -10,10 +10,7 @@ import { decodeStoredSpan } from './span-decoder.ts';
 import type { Expression, Scalar, Stage, Value, ValueType } from './ast.ts';
 import { translateTraceqlExpression } from './translate.ts';
 
-/**
- * An attribute of a spanset or a span in the results, or a label of a series. Its keys are sent between cells and
- * gateways.
- */
+/** An attribute of a spanset or span in the results, or a label of a series. Cells send it to gateways in this form. */
 export interface TypedAttribute {
   /** For example, `count()`. */
   readonly name: string;
@@ -76,14 +73,17 @@ const collectSpans = (sets: readonly SpanSet[]): TreeSpan[] => [...new Set(sets.
 function compileFilter(expression: Expression): CompiledStage {
   const { condition, isExact } = translateTraceqlExpression(expression);
   const matcher = compileSpanCondition(condition);
-  const check = isExact ? null : compileExpressionPredicate(expression);
+  const predicate = isExact ? null : compileExpressionPredicate(expression);
   const fields = new SpanFields();
   const matches = (treeSpan: TreeSpan): boolean => {
     const { scope, bytes, start, end } = treeSpan.slice;
     const scopeMatcher = matcher.forScope(scope);
     if (scopeMatcher.verdict === 'none') return false;
     fields.read(bytes, start, end);
-    return scopeMatcher.matches(bytes, fields) && (check === null || check(decodeStoredSpan(treeSpan.slice), treeSpan));
+    return (
+      scopeMatcher.matches(bytes, fields) &&
+      (predicate === null || predicate(decodeStoredSpan(treeSpan.slice), treeSpan))
+    );
   };
   return function* (sets) {
     const filtered: SpanSet[] = [];

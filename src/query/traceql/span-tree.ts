@@ -92,8 +92,8 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
 }
 
 /**
- * Zipkin gives both sides of a call the same ID. The client is then the parent of the server, and the server of all
- * others.
+ * Zipkin gives both sides of a call the same ID. A server span then gets the client as its parent, and any other span
+ * gets the server.
  */
 function chooseParent(node: TreeNode, parents: readonly TreeNode[]): TreeNode | undefined {
   const [only] = parents;

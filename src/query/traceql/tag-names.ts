@@ -114,7 +114,7 @@ async function listIndexedNames(
 ): Promise<string[]> {
   const names = new Set<string>();
   for (const window of view.windows(time).toReversed()) {
-    if (view.clock.monotonicMs() >= view.untilMs) {
+    if (view.clock.monotonicMs() >= view.deadlineMs) {
       onPartial?.('time');
       return [...names];
     }

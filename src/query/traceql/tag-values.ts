@@ -102,7 +102,7 @@ async function listValuesFromLabels(
   const names = new Set<string>();
   for (const window of options.windows(time).toReversed()) {
     if (await window.hasDeletedSpans()) return null;
-    if (options.clock.monotonicMs() >= options.untilMs) {
+    if (options.clock.monotonicMs() >= options.deadlineMs) {
       onPartial?.('time');
       return [...names];
     }

@@ -37,7 +37,7 @@ export interface Translation {
 
 const toExact = (condition: SpanCondition): Translation => ({ condition, isExact: true });
 
-/** Returns a condition on single spans. It is inexact if the expression depends on the whole trace, for example. */
+/** Returns a condition on single spans. It can be inexact, for example if the expression depends on the whole trace. */
 export function translateTraceqlExpression(expression: Expression): Translation {
   if (expression.kind === 'and' || expression.kind === 'or') {
     const operands = [translateTraceqlExpression(expression.left), translateTraceqlExpression(expression.right)];

@@ -59,7 +59,7 @@ async function countSpans(
   const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
   const { counted, sample } = await searches.histogram(query, steps, null);
   const spans = sumCounts(counted.counts);
-  if (sample.isAll) return { spans, counted: 'all' };
+  if (sample.isComplete) return { spans, counted: 'all' };
   // Ignoring the trace-level conditions gives an upper bound.
   const upperBound = await countBySpanCondition({ kind: 'some', spans: getPrimarySpanCondition(query) });
   return { spans, counted: { atLeast: spans, atMost: Math.max(spans, upperBound.spans) } };

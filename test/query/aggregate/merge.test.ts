@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { joinedDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
-import { mergeCounted } from '../../../src/query/aggregate/merge.ts';
+import { mergeCountAccuracy } from '../../../src/query/aggregate/merge.ts';
 import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 
@@ -44,9 +44,9 @@ test('an answer of several cells says how it was counted', () => {
     ...(counted === undefined ? {} : { counted }),
     ...(sample === undefined ? {} : { sample }),
   });
-  expect(mergeCounted([cell(3, 'all'), cell(4)])).toBe('all');
-  expect(mergeCounted([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
+  expect(mergeCountAccuracy([cell(3, 'all'), cell(4)])).toBe('all');
+  expect(mergeCountAccuracy([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
   // 100 of 100 spans were looked at, and 50 of 200.
-  expect(mergeCounted([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
-  expect(mergeCounted([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
+  expect(mergeCountAccuracy([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
+  expect(mergeCountAccuracy([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
 });

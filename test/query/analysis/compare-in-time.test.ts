@@ -51,7 +51,7 @@ test.each([60, 90, 1_000])('after %i steps, no route seems to be why traces are 
     },
     createReadView({
       clock: { monotonicMs: () => (nowMs += 1) },
-      untilMs: deadlineMs,
+      deadlineMs,
       codec: realCodec,
       executor: openRealExecutor(),
       visibility: Visibility.all,

@@ -146,7 +146,7 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
     },
     createReadView({
       clock: { monotonicMs: () => 0 },
-      untilMs: 1,
+      deadlineMs: 1,
       codec: realCodec,
       executor,
       visibility: Visibility.all,
@@ -156,7 +156,12 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
   );
   const textOf = (spans: SpanCondition): string => formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
   return {
-    ...{ query: q, inside: inside.traces, outside: outside.traces, sampled: !(inside.isAll && outside.isAll) },
+    ...{
+      query: q,
+      inside: inside.traces,
+      outside: outside.traces,
+      sampled: !(inside.isComplete && outside.isComplete),
+    },
     differences: differences.map(({ condition, also, calls, ...counts }) => ({
       ...{ ...counts, condition: condition && textOf(condition), also: also.map(textOf), only: null, without: null },
       ...(calls === null ? {} : { calls }),

@@ -309,6 +309,6 @@ test('a search for links passes over spans without the id in their bytes', () =>
   const { spans } = parseTraceql(`{ link:traceID = "${traceId}" && link:spanID = "${spanId}" }`);
   const wanted = toCandidateCondition(spans);
   if (wanted.kind !== 'some') throw new Error('it is about one span');
-  expect(compileSpanCondition(wanted.spans).needle?.toString('hex')).toBe(traceId);
+  expect(compileSpanCondition(wanted.spans).requiredSubstring?.toString('hex')).toBe(traceId);
   expect(found(exportOf(linked(spanId), linked(other), spanFields()), wanted.spans)).toEqual([true, false, false]);
 });

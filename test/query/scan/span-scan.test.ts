@@ -38,7 +38,7 @@ test('exports that came again at other times, or with other spans, are not read 
     ...node.machine.platform,
     visibility: Visibility.all,
     logs: [log],
-    untilMs: Infinity,
+    deadlineMs: Infinity,
   });
   const count = (operation: string): Promise<number> =>
     node.machine.wait(
@@ -57,7 +57,7 @@ test('a client with a limited token does not learn when the spans of other servi
   const logs = [{ ...log, read: (index: Parameters<typeof node.log.read>[0]) => node.log.read(index) }];
   const asked = { condition: { kind: 'root' }, time: { fromNs: 0n, toNs: nsOf(nowMs) } } as const;
   // There is no time for any block.
-  const options = { ...node.machine.platform, logs, untilMs: 0 };
+  const options = { ...node.machine.platform, logs, deadlineMs: 0 };
   const reach = async (services: ReadonlySet<string> | null): Promise<bigint> =>
     (
       await node.machine.wait(

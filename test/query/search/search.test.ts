@@ -117,7 +117,7 @@ class Searcher {
       clock,
       codec,
       executor,
-      untilMs: workMax,
+      deadlineMs: workMax,
       visibility: Visibility.forServices(services),
     });
   }
@@ -131,9 +131,9 @@ class Searcher {
       return [];
     };
     const options = this.#optionsFor({ ...asked, workMax: Infinity });
-    const { traces, isAll } = await this.#machine.wait(sampleTraces({ ...asked, maxTraces, visit }, options));
+    const { traces, isComplete } = await this.#machine.wait(sampleTraces({ ...asked, maxTraces, visit }, options));
     expect(traces).toBe(ids.length);
-    return { ids: ids.toSorted(), isAll };
+    return { ids: ids.toSorted(), isAll: isComplete };
   }
 
   async page(
