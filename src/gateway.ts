@@ -12,7 +12,7 @@ import { createHttpServer } from './api/server.ts';
 import type { ServerOptions } from './api/api-options.ts';
 import { createServerOptions, listen } from './api/startup/servers.ts';
 import { uiRoutes } from './api/ui/ui-routes.ts';
-import { zipkinTakeRoutes } from './api/zipkin/take-routes.ts';
+import { zipkinIngestRoutes } from './api/zipkin/ingest-routes.ts';
 import { parseCellsFile } from './config/cells-file.ts';
 import type { GatewayConfig } from './config/gateway-flags.ts';
 import { QuorateError } from './common/errors.ts';
@@ -107,7 +107,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const httpServer = await createHttpServer(options, async (server) => {
     endWithRights(server, options);
     await server.register(signals.routes);
-    await server.register(zipkinTakeRoutes, { ...options, executor, prefix: '/zipkin' });
+    await server.register(zipkinIngestRoutes, { ...options, executor, prefix: '/zipkin' });
     const hasMultipleCells = config.cells !== null;
     const federationOptions: JoinedRoutesOptions = {
       ...readDeps,

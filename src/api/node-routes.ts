@@ -30,7 +30,7 @@ import { baselineRoutes } from './query/baseline-routes.ts';
 import { createHttpServer, type HttpServer } from './server.ts';
 import { tempoRoutes } from './tempo/tempo-routes.ts';
 import { uiRoutes } from './ui/ui-routes.ts';
-import { zipkinTakeRoutes } from './zipkin/take-routes.ts';
+import { zipkinIngestRoutes } from './zipkin/ingest-routes.ts';
 import { zipkinRoutes } from './zipkin/zipkin-routes.ts';
 
 /** Creates the HTTP server of a node, without starting to listen. */
@@ -41,7 +41,7 @@ export const createServer = (options: ApiOptions): Promise<HttpServer> =>
     const statusOptions = { ...options, loopDelay };
     // The OTLP route is registered earlier and compresses its own responses.
     server.addHook('onSend', compressResponse);
-    await server.register(zipkinTakeRoutes, { ...options, prefix: '/zipkin' });
+    await server.register(zipkinIngestRoutes, { ...options, prefix: '/zipkin' });
     await registerDataRoutes(server, statusOptions);
     await server.register(healthRoutes, options);
     await server.register(metricsRoutes, statusOptions);

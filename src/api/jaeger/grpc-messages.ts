@@ -1,4 +1,4 @@
-/** The messages of Jaeger's gRPC services, from jaeger-idl 0.14: `api_v3` and `storage/v2`. */
+/** Protobuf schemas of Jaeger's gRPC services `api_v3` and `storage/v2`, from jaeger-idl 0.14. */
 import {
   defineMessage,
   keyValue,
@@ -10,17 +10,17 @@ import {
 } from '../../otlp/schema.ts';
 
 const empty = defineMessage('Empty', []);
-/** `Timestamp` and `Duration` of google.protobuf. */
+/** `google.protobuf.Timestamp` and `google.protobuf.Duration`, which have the same fields. */
 const time = defineMessage('Timestamp', [scalarField(1, 'seconds', 'int64'), scalarField(2, 'nanos', 'enum')]);
 
-const textEntry = defineMessage('AttributesEntry', [
+const stringMapEntry = defineMessage('AttributesEntry', [
   scalarField(1, 'key', 'string'),
   scalarField(2, 'value', 'string'),
 ]);
-const unknownMessage = defineMessage('Unsupported', []);
+const unsupportedMessage = defineMessage('Unsupported', []);
 
-/** `more`: fields whose numbers differ between the two services. */
-const searchWith = (attribute: MessageSchema, more: MessageSchema['fields']): MessageSchema =>
+/** `extraFields` are the fields whose numbers differ between the two services. */
+const defineQueryParameters = (attribute: MessageSchema, extraFields: MessageSchema['fields']): MessageSchema =>
   defineMessage('TraceQueryParameters', [
     scalarField(1, 'serviceName', 'string'),
     scalarField(2, 'operationName', 'string'),
@@ -30,17 +30,17 @@ const searchWith = (attribute: MessageSchema, more: MessageSchema['fields']): Me
     messageField(6, 'durationMin', time),
     messageField(7, 'durationMax', time),
     scalarField(8, 'searchDepth', 'enum'),
-    ...more,
+    ...extraFields,
   ]);
 
 const querySearch = defineMessage('FindTracesRequest', [
   messageField(
     1,
     'query',
-    searchWith(textEntry, [
+    defineQueryParameters(stringMapEntry, [
       scalarField(9, 'rawTraces', 'bool'),
-      messageField(10, 'filter', unknownMessage),
-      messageField(11, 'pagination', unknownMessage),
+      messageField(10, 'filter', unsupportedMessage),
+      messageField(11, 'pagination', unsupportedMessage),
     ]),
   ),
 ]);
@@ -48,11 +48,14 @@ const storageSearch = defineMessage('FindTracesRequest', [
   messageField(
     1,
     'query',
-    searchWith(keyValue, [messageField(9, 'filter', unknownMessage), messageField(10, 'pagination', unknownMessage)]),
+    defineQueryParameters(keyValue, [
+      messageField(9, 'filter', unsupportedMessage),
+      messageField(10, 'pagination', unsupportedMessage),
+    ]),
   ),
 ]);
 
-export const requests = {
+export const jaegerRequests = {
   empty,
   querySearch,
   storageSearch,
@@ -78,13 +81,13 @@ const serviceSummary = defineMessage('ServiceSummary', [
   scalarField(2, 'spanCount', 'enum'),
   scalarField(3, 'errorSpanCount', 'enum'),
 ]);
-const summaries = (traceId: 'string' | 'id'): MessageSchema =>
+const defineSummariesResponse = (traceIdType: 'string' | 'id'): MessageSchema =>
   defineMessage('FindTraceSummariesResponse', [
     repeatedMessageField(
       1,
       'summaries',
       defineMessage('TraceSummary', [
-        scalarField(1, 'traceId', traceId),
+        scalarField(1, 'traceId', traceIdType),
         scalarField(2, 'rootServiceName', 'string'),
         scalarField(3, 'rootOperationName', 'string'),
         scalarField(4, 'minStartTimeUnixNano', 'fixed64'),
@@ -97,7 +100,7 @@ const summaries = (traceId: 'string' | 'id'): MessageSchema =>
     ),
   ]);
 
-export const answers = {
+export const jaegerResponses = {
   services: defineMessage('GetServicesResponse', [repeatedScalarField(1, 'services', 'string')]),
   operations: defineMessage('GetOperationsResponse', [
     repeatedMessageField(
@@ -117,8 +120,8 @@ export const answers = {
       ]),
     ),
   ]),
-  querySummaries: summaries('string'),
-  storageSummaries: summaries('id'),
+  querySummaries: defineSummariesResponse('string'),
+  storageSummaries: defineSummariesResponse('id'),
   traceIds: defineMessage('FindTraceIDsResponse', [
     repeatedMessageField(
       1,

@@ -1,6 +1,7 @@
 /**
- * Jaeger's gRPC services: `api_v3.QueryService` for its clients, and the remote storage v2, by which a stock Jaeger keeps its
- * traces in Quorate (docs/integrations.md). All methods read; spans come in over OTLP.
+ * Jaeger's gRPC services: `api_v3.QueryService` for Jaeger clients, and the remote storage API v2, which lets an
+ * unmodified Jaeger use Quorate as its backend (docs/integrations.md). All methods are read-only; spans are ingested
+ * over OTLP.
  */
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { nsPerMs, nsPerSecond } from '../../common/units.ts';
@@ -16,67 +17,79 @@ import type { ApiOptions } from '../api-options.ts';
 import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { Listings } from '../query/listings.ts';
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
-import { answers, requests } from './grpc-messages.ts';
-import { findTraces, type JaegerSearch } from './search.ts';
-import { shownService, storedService } from './service-names.ts';
-import { partingSharedIds } from './shared-span-ids.ts';
-import { summaryObject } from './summaries.ts';
-import { parseTraceId } from './trace-id.ts';
+import { jaegerResponses, jaegerRequests } from './grpc-messages.ts';
+import { findJaegerTraces, type JaegerSearch } from './search.ts';
+import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
+import { splitSharedSpanIds } from './shared-span-ids.ts';
+import { toJaegerSummaryJson } from './summaries.ts';
+import { parseJaegerTraceId } from './trace-id.ts';
 
-/** What the methods need of a node. */
-export type JaegerMeans = Pick<ApiOptions, 'clock' | 'executor'>;
+export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
 
-/** Answers a request with any number of messages. Until the first one, it can throw a QuorateError. */
+/**
+ * Handles one request and yields any number of response messages. May throw a QuorateError before the first message.
+ */
 export type JaegerMethod = (
   request: Uint8Array,
   reads: TraceReads,
-  means: JaegerMeans,
+  deps: JaegerDeps,
 ) => AsyncGenerator<Uint8Array, void, void>;
 
-const query = '/jaeger.api_v3.QueryService';
-const storage = '/jaeger.storage.v2';
-const depthDefault = 100;
-/** Clients take messages up to 4 MiB by default. */
-const messageBytes = 1024 * 1024;
+const queryService = '/jaeger.api_v3.QueryService';
+const storagePackage = '/jaeger.storage.v2';
+const defaultSearchDepth = 100;
+/** Stays well below 4 MiB, the default message size limit of gRPC clients. */
+const maxMessageBytes = 1024 * 1024;
 
 export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
   Object.entries({
-    [`${query}/GetServices`]: listServices,
-    [`${storage}.TraceReader/GetServices`]: listServices,
-    [`${query}/GetOperations`]: listOperations,
-    [`${storage}.TraceReader/GetOperations`]: listOperations,
-    [`${query}/GetDependencies`]: listDependencies,
-    [`${storage}.DependencyReader/GetDependencies`]: listDependencies,
-    [`${query}/FindTraceSummaries`]: summarise(requests.querySearch, answers.querySummaries),
-    [`${storage}.TraceReader/FindTraceSummaries`]: summarise(requests.storageSearch, answers.storageSummaries),
-    [`${storage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { clock }) {
-      const found = await findTraces(reads.searches, searchIn(request, requests.storageSearch, clock.nowMs()));
-      yield writeObject(answers.traceIds, {
-        traceIds: found.traces.map(({ traceId, startNs, durationNs }) => ({
+    [`${queryService}/GetServices`]: listServices,
+    [`${storagePackage}.TraceReader/GetServices`]: listServices,
+    [`${queryService}/GetOperations`]: listOperations,
+    [`${storagePackage}.TraceReader/GetOperations`]: listOperations,
+    [`${queryService}/GetDependencies`]: listDependencies,
+    [`${storagePackage}.DependencyReader/GetDependencies`]: listDependencies,
+    [`${queryService}/FindTraceSummaries`]: createFindSummariesMethod(
+      jaegerRequests.querySearch,
+      jaegerResponses.querySummaries,
+    ),
+    [`${storagePackage}.TraceReader/FindTraceSummaries`]: createFindSummariesMethod(
+      jaegerRequests.storageSearch,
+      jaegerResponses.storageSummaries,
+    ),
+    [`${storagePackage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { clock }) {
+      const result = await findJaegerTraces(
+        reads.searches,
+        parseSearch(request, jaegerRequests.storageSearch, clock.nowMs()),
+      );
+      yield writeObject(jaegerResponses.traceIds, {
+        traceIds: result.traces.map(({ traceId, startNs, durationNs }) => ({
           traceId,
-          start: timeObject(startNs),
-          end: timeObject(startNs + durationNs),
+          start: toTimestamp(startNs),
+          end: toTimestamp(startNs + durationNs),
         })),
       });
     },
-    [`${query}/FindTraces`]: findWhole(requests.querySearch),
-    [`${storage}.TraceReader/FindTraces`]: findWhole(requests.storageSearch),
-    [`${query}/GetTrace`]: async function* (request, reads, means) {
-      const asked = read(requests.queryTrace, request);
-      const traceId = parseTraceId(getStringField(asked, 'traceId'));
+    [`${queryService}/FindTraces`]: createFindTracesMethod(jaegerRequests.querySearch),
+    [`${storagePackage}.TraceReader/FindTraces`]: createFindTracesMethod(jaegerRequests.storageSearch),
+    [`${queryService}/GetTrace`]: async function* (request, reads, deps) {
+      const params = decodeRequest(jaegerRequests.queryTrace, request);
+      const traceId = parseJaegerTraceId(getStringField(params, 'traceId'));
       const trace = await FullTraceReader.openComplete(reads, traceId, null);
       if (trace === null) throw new QuorateError('not-found', 'trace not found');
-      yield* sendTraces([{ traceId, trace }], asked['rawTraces'] === true, means);
+      yield* sendTraces([{ traceId, trace }], params['rawTraces'] === true, deps);
     },
-    [`${storage}.TraceReader/GetTraces`]: async function* (request, reads, means) {
-      const asked = getObjectArrayField(read(requests.storageTraces, request), 'query').map((one) =>
-        getStringField(one, 'traceId'),
+    [`${storagePackage}.TraceReader/GetTraces`]: async function* (request, reads, deps) {
+      const requestedIds = getObjectArrayField(decodeRequest(jaegerRequests.storageTraces, request), 'query').map(
+        (entry) => getStringField(entry, 'traceId'),
       );
-      const ids = asked.filter((id) => id.length === 32);
-      yield* sendTraces(openTraces(reads, ids, null), true, means);
+      const ids = requestedIds.filter((id) => id.length === 32);
+      yield* sendTraces(openTraces(reads, ids, null), true, deps);
     },
-    [`${storage}.Capabilities/GetCapabilities`]: async function* () {
-      yield writeObject(answers.capabilities, { search: { withoutServiceName: true, sameSpanConjunction: true } });
+    [`${storagePackage}.Capabilities/GetCapabilities`]: async function* () {
+      yield writeObject(jaegerResponses.capabilities, {
+        search: { withoutServiceName: true, sameSpanConjunction: true },
+      });
     },
   } satisfies Record<string, JaegerMethod>),
 );
@@ -84,113 +97,120 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
 async function* listServices(
   _request: Uint8Array,
   reads: TraceReads,
-  { clock }: JaegerMeans,
+  { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
   const services = await new Listings(reads, clock).services();
-  yield writeObject(answers.services, { services: services.map(shownService) });
+  yield writeObject(jaegerResponses.services, { services: services.map(toJaegerServiceName) });
 }
 
 async function* listOperations(
   request: Uint8Array,
   reads: TraceReads,
-  { clock }: JaegerMeans,
+  { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const asked = read(requests.operations, request);
-  const [service, kind] = [getStringField(asked, 'service'), getStringField(asked, 'spanKind')];
-  const all = service === '' ? [] : await new Listings(reads, clock).operations(storedService(service));
-  const operations = all
-    .filter((one) => kind === '' || one.kind === kind)
-    .map((one) => ({ name: one.name, spanKind: one.kind }));
-  yield writeObject(answers.operations, { operations });
+  const params = decodeRequest(jaegerRequests.operations, request);
+  const [service, kind] = [getStringField(params, 'service'), getStringField(params, 'spanKind')];
+  const allOperations =
+    service === '' ? [] : await new Listings(reads, clock).operations(fromJaegerServiceName(service));
+  const operations = allOperations
+    .filter((operation) => kind === '' || operation.kind === kind)
+    .map((operation) => ({ name: operation.name, spanKind: operation.kind }));
+  yield writeObject(jaegerResponses.operations, { operations });
 }
 
 async function* listDependencies(
   request: Uint8Array,
   reads: TraceReads,
-  { clock }: JaegerMeans,
+  { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const asked = read(requests.dependencies, request);
-  const [from, to] = [timeIn(asked, 'startTime'), timeIn(asked, 'endTime')];
+  const params = decodeRequest(jaegerRequests.dependencies, request);
+  const [from, to] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
   if (from === null || to === null) throw badRequest('start_time and end_time are missing: give both');
-  const found = await new Listings(reads, clock).dependencies(Number(from / nsPerMs), Number(to / nsPerMs));
-  const dependencies = found.map(({ parent, child, calls }) => ({
-    parent: shownService(parent),
-    child: shownService(child),
+  const links = await new Listings(reads, clock).dependencies(Number(from / nsPerMs), Number(to / nsPerMs));
+  const dependencies = links.map(({ parent, child, calls }) => ({
+    parent: toJaegerServiceName(parent),
+    child: toJaegerServiceName(child),
     callCount: calls,
   }));
-  yield writeObject(answers.dependencies, { dependencies });
+  yield writeObject(jaegerResponses.dependencies, { dependencies });
 }
 
-function summarise(schema: MessageSchema, answer: MessageSchema): JaegerMethod {
+function createFindSummariesMethod(requestSchema: MessageSchema, responseSchema: MessageSchema): JaegerMethod {
   return async function* (request, reads, { clock }) {
-    const found = await findTraces(reads.searches, searchIn(request, schema, clock.nowMs()));
-    yield writeObject(answer, { summaries: found.traces.map(summaryObject) });
+    const result = await findJaegerTraces(reads.searches, parseSearch(request, requestSchema, clock.nowMs()));
+    yield writeObject(responseSchema, { summaries: result.traces.map(toJaegerSummaryJson) });
   };
 }
 
-function findWhole(schema: MessageSchema): JaegerMethod {
-  return async function* (request, reads, means) {
+function createFindTracesMethod(schema: MessageSchema): JaegerMethod {
+  return async function* (request, reads, deps) {
     const isRaw =
-      schema === requests.storageSearch || getObjectField(read(schema, request), 'query')['rawTraces'] === true;
-    const found = await findTraces(reads.searches, searchIn(request, schema, means.clock.nowMs()));
-    yield* sendTraces(openFoundTraces(reads, found), isRaw, means);
+      schema === jaegerRequests.storageSearch ||
+      getObjectField(decodeRequest(schema, request), 'query')['rawTraces'] === true;
+    const result = await findJaegerTraces(reads.searches, parseSearch(request, schema, deps.clock.nowMs()));
+    yield* sendTraces(openFoundTraces(reads, result), isRaw, deps);
   };
 }
 
-/** A large trace takes several messages. */
+/** Yields the traces as TracesData messages. A large trace is split across several messages. */
 async function* sendTraces(
   traces: Iterable<OpenedTrace> | AsyncIterable<OpenedTrace>,
   isRaw: boolean,
-  { executor }: JaegerMeans,
+  { executor }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const messagesOf = function* (page: Uint8Array): Generator<void, Uint8Array[], void> {
-    return yield* splitTraces(yield* partingSharedIds(page, isRaw), messageBytes);
+  const encodeMessages = function* (page: Uint8Array): Generator<void, Uint8Array[], void> {
+    return yield* splitTraces(yield* splitSharedSpanIds(page, isRaw), maxMessageBytes);
   };
   for await (const { trace } of traces)
-    if (trace !== null) for await (const page of trace.pages()) yield* await executor.run(messagesOf(page));
+    if (trace !== null) for await (const page of trace.pages()) yield* await executor.run(encodeMessages(page));
 }
 
-function searchIn(request: Uint8Array, schema: MessageSchema, nowMs: number): JaegerSearch {
-  const message = read(schema, request);
+function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number): JaegerSearch {
+  const message = decodeRequest(schema, request);
   if (message['query'] === undefined) throw badRequest('query is missing: say what to search');
-  const asked = getObjectField(message, 'query');
+  const query = getObjectField(message, 'query');
   for (const name of ['filter', 'pagination'])
-    if (asked[name] !== undefined) throw badRequest(`this node does not know ${name} of a query: leave it out`);
-  const [from, to] = [timeIn(asked, 'startTimeMin'), timeIn(asked, 'startTimeMax')];
-  if (schema === requests.querySearch && (from === null || to === null))
+    if (query[name] !== undefined) throw badRequest(`this node does not know ${name} of a query: leave it out`);
+  const [from, to] = [getTimeFieldNs(query, 'startTimeMin'), getTimeFieldNs(query, 'startTimeMax')];
+  if (schema === jaegerRequests.querySearch && (from === null || to === null))
     throw badRequest('start_time_min and start_time_max are missing: give the time to search');
   return {
-    isOfV1: false,
-    service: getStringField(asked, 'serviceName') || null,
-    operation: getStringField(asked, 'operationName') || null,
-    minNs: timeIn(asked, 'durationMin'),
-    maxNs: timeIn(asked, 'durationMax'),
-    tags: getObjectArrayField(asked, 'attributes').map((one) => [getStringField(one, 'key'), valueText(one)]),
+    isV1: false,
+    service: getStringField(query, 'serviceName') || null,
+    operation: getStringField(query, 'operationName') || null,
+    minNs: getTimeFieldNs(query, 'durationMin'),
+    maxNs: getTimeFieldNs(query, 'durationMax'),
+    tags: getObjectArrayField(query, 'attributes').map((attribute) => [
+      getStringField(attribute, 'key'),
+      formatValue(attribute),
+    ]),
     time: { fromNs: from ?? 0n, toNs: to ?? BigInt(Math.floor(nowMs + 60_000)) * nsPerMs },
-    limit: Math.max(0, Number(asked['searchDepth'] ?? 0)) || depthDefault,
+    limit: Math.max(0, Number(query['searchDepth'] ?? 0)) || defaultSearchDepth,
   };
 }
 
-/** The value of an attribute: a text, or an AnyValue. */
-function valueText(attribute: JsonObject): string {
+/** Formats an attribute's value, which is a string in the query service and an AnyValue in the storage service. */
+function formatValue(attribute: JsonObject): string {
   if (typeof attribute['value'] !== 'object') return getStringField(attribute, 'value');
   const bytes = writeObject(keyValue, attribute);
   return formatAttributeValue(readAttribute(bytes, 0, bytes.length));
 }
 
-/** ns of a Timestamp or a Duration; null if there is none. Jaeger sends the year 1 for no time. */
-function timeIn(object: JsonObject, name: string): bigint | null {
+/**
+ * Returns a Timestamp or Duration field in nanoseconds, or null if it is unset. Jaeger encodes an unset time as year 1.
+ */
+function getTimeFieldNs(object: JsonObject, name: string): bigint | null {
   const { seconds = '0', nanos = 0 } = getObjectField(object, name);
   const ns = BigInt(seconds as string) * nsPerSecond + BigInt(nanos as number);
   return ns > 0n ? ns : null;
 }
 
-const timeObject = (ns: bigint): JsonObject => ({
+const toTimestamp = (ns: bigint): JsonObject => ({
   seconds: String(ns / nsPerSecond),
   nanos: Number(ns % nsPerSecond),
 });
 
-function read(schema: MessageSchema, request: Uint8Array): JsonObject {
+function decodeRequest(schema: MessageSchema, request: Uint8Array): JsonObject {
   try {
     return readObject(schema, new WireReader(request));
   } catch (error) {

@@ -1,4 +1,4 @@
-/** Searches as Jaeger's clients ask for them, translated into Quorate's conditions (docs/search.md). */
+/** Translates Jaeger searches into Quorate conditions (docs/search.md), and runs them. */
 import { isDeepStrictEqual } from 'node:util';
 import { statusCode } from '../../otlp/constants.ts';
 import type { Attributes, AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
@@ -14,56 +14,55 @@ import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { SpanSlice } from '../../query/scan/trace-spans.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
-import { ofService } from './service-names.ts';
+import { buildServiceCondition } from './service-names.ts';
 
-/** All of it must hold on one span. */
+/** A trace matches if a single span meets all criteria. */
 export interface JaegerSearch {
-  /** Asked by the first HTTP API, where some tags mean less. */
-  readonly isOfV1: boolean;
-  /** null: any. */
+  /** True for the v1 HTTP API, which gives no special meaning to the tags `error=false` and `resource.KEY`. */
+  readonly isV1: boolean;
+  /** Null matches any service. */
   readonly service: string | null;
   readonly operation: string | null;
-  /** Both ends included; null: any. */
+  /** Inclusive bounds of the span duration. Null means unbounded. */
   readonly minNs: bigint | null;
   readonly maxNs: bigint | null;
   readonly tags: readonly (readonly [key: string, value: string])[];
   readonly time: TimeRangeNs;
-  /** Traces in the answer, at most. */
+  /** Maximum number of traces to return. */
   readonly limit: number;
 }
 
-/** A trace as Jaeger sums it up. */
 export interface JaegerSummary extends TraceSummary {
-  /** Spans whose parent is not there. */
+  /** Number of spans whose parent is missing from the trace. */
   readonly orphans: number;
 }
 
-export interface JaegerFound extends UnpagedSearchResult {
+export interface JaegerSearchResult extends UnpagedSearchResult {
   readonly traces: readonly (RankedSummary & JaegerSummary)[];
 }
 
-export async function findTraces(
+export async function findJaegerTraces(
   searches: Pick<TraceReads['searches'], 'withSearchView'>,
-  { time, limit, ...wanted }: JaegerSearch,
-): Promise<JaegerFound> {
-  const orphans = new Map<string, number>();
-  const found = await searchUnpaged(
+  { time, limit, ...criteria }: JaegerSearch,
+): Promise<JaegerSearchResult> {
+  const orphanCounts = new Map<string, number>();
+  const result = await searchUnpaged(
     searches,
-    { traces: { kind: 'some', spans: conditionOf(wanted) }, time, limit },
+    { traces: { kind: 'some', spans: buildCondition(criteria) }, time, limit },
     function* (traceId, spans) {
-      orphans.set(traceId, yield* countingOrphans(spans));
+      orphanCounts.set(traceId, yield* countOrphans(spans));
     },
   );
-  const traces = found.traces.map((trace) => ({ ...trace, orphans: orphans.get(trace.traceId) ?? 0 }));
-  return { ...found, traces };
+  const traces = result.traces.map((trace) => ({ ...trace, orphans: orphanCounts.get(trace.traceId) ?? 0 }));
+  return { ...result, traces };
 }
 
-function* countingOrphans(spans: readonly SpanSlice[]): Generator<void, number, void> {
+function* countOrphans(spans: readonly SpanSlice[]): Generator<void, number, void> {
   const fields = new SpanFields();
   const ids = new Set<number>();
   const parents: number[] = [];
-  for (const [at, { bytes, start, end }] of spans.entries()) {
-    if (at % spansPerStep === 0) yield;
+  for (const [index, { bytes, start, end }] of spans.entries()) {
+    if (index % spansPerYield === 0) yield;
     fields.read(bytes, start, end);
     ids.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
     if (!fields.isRoot(bytes)) parents.push(computeSpanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));
@@ -71,8 +70,8 @@ function* countingOrphans(spans: readonly SpanSlice[]): Generator<void, number, 
   return parents.filter((parent) => !ids.has(parent)).length;
 }
 
-function conditionOf({
-  isOfV1,
+function buildCondition({
+  isV1,
   service,
   operation,
   minNs,
@@ -82,17 +81,20 @@ function conditionOf({
   return {
     kind: 'and',
     of: [
-      ...(service === null ? [] : [ofService(service)]),
+      ...(service === null ? [] : [buildServiceCondition(service)]),
       ...(operation === null ? [] : [{ kind: 'operation', test: { kind: 'equals', text: operation } } as const]),
       ...(minNs === null ? [] : [{ kind: 'duration', compare: '>=', ns: minNs } as const]),
       ...(maxNs === null ? [] : [{ kind: 'duration', compare: '<=', ns: maxNs } as const]),
-      ...tags.map(([key, value]) => tagCondition(key, value, isOfV1)),
+      ...tags.map(([key, value]) => buildTagCondition(key, value, isV1)),
     ],
   };
 }
 
-/** Tags that Jaeger makes of fields for which Quorate has no condition. The search reads such a span whole. */
-const shownFields: Readonly<Record<string, (span: DecodedSpan) => readonly string[]>> = {
+/**
+ * Tags that Jaeger derives from span fields for which Quorate has no condition. Matching them requires decoding the
+ * span.
+ */
+const fieldTagGetters: Readonly<Record<string, (span: DecodedSpan) => readonly string[]>> = {
   'otel.status_description': ({ status }) => [status.message],
   'otel.scope.name': ({ scope }) => [scope.name],
   'otel.scope.version': ({ scope }) => [scope.version],
@@ -101,81 +103,88 @@ const shownFields: Readonly<Record<string, (span: DecodedSpan) => readonly strin
   'w3c.tracestate': ({ traceState }) => [traceState],
   event: ({ events }) => events.map(({ name }) => name),
 };
-const spansPerStep = 256;
+const spansPerYield = 256;
 export const anySpan: SpanCondition = { kind: 'and', of: [] };
 
-function tagCondition(key: string, value: string, isOfV1: boolean): SpanCondition {
-  if (key === 'error' && !isOfV1 && /^(0|f|false)$/i.test(value)) return { kind: 'not', of: hasFailed };
-  const resourceKey = isOfV1 ? undefined : /^resource\.(.+)$/s.exec(key)?.[1];
-  const of = [
-    fieldCondition(key, value),
-    attributeCondition(key, value),
-    ...(resourceKey === undefined ? [] : [resourceCondition(resourceKey, value)]),
-  ].filter((one) => one !== null);
-  return of.length === 1 ? (of[0] as SpanCondition) : { kind: 'or', of };
+function buildTagCondition(key: string, value: string, isV1: boolean): SpanCondition {
+  if (key === 'error' && !isV1 && /^(0|f|false)$/i.test(value)) return { kind: 'not', of: failedSpan };
+  const resourceKey = isV1 ? undefined : /^resource\.(.+)$/s.exec(key)?.[1];
+  const alternatives = [
+    buildFieldCondition(key, value),
+    buildAttributeCondition(key, value),
+    ...(resourceKey === undefined ? [] : [buildResourceCondition(resourceKey, value)]),
+  ].filter((condition) => condition !== null);
+  return alternatives.length === 1 ? (alternatives[0] as SpanCondition) : { kind: 'or', of: alternatives };
 }
 
-/** Jaeger shows some fields of a span as tags; null: this tag is none of them. */
-function fieldCondition(key: string, value: string): SpanCondition | null {
-  if (key === 'error' && /^(1|t|true)$/i.test(value)) return hasFailed;
+/**
+ * Jaeger presents some span fields as tags. Returns the condition on that field, or null if the tag is not one of them.
+ */
+function buildFieldCondition(key: string, value: string): SpanCondition | null {
+  if (key === 'error' && /^(1|t|true)$/i.test(value)) return failedSpan;
   if (key === 'otel.status_code' || key === 'span.status') {
     const status = ['UNSET', 'OK', 'ERROR'].indexOf(value.toUpperCase());
     return status === -1 ? null : { kind: 'status', value: status };
   }
-  const textsOf = Object.hasOwn(shownFields, key) ? shownFields[key] : undefined;
-  if (textsOf !== undefined) return checked(anySpan, (span) => textsOf(span).includes(value));
+  const getValues = Object.hasOwn(fieldTagGetters, key) ? fieldTagGetters[key] : undefined;
+  if (getValues !== undefined) return withSpanPredicate(anySpan, (span) => getValues(span).includes(value));
   if (key !== 'span.kind') return null;
   const kind = (spanKinds as readonly string[]).indexOf(value.toLowerCase());
   return kind === -1 ? null : { kind: 'span-kind', value: kind };
 }
 
-/** Also reads each span whole that meets `of`. */
-export const checked = (of: SpanCondition, passes: (span: DecodedSpan) => boolean): SpanCondition => ({
+/** Matches spans that meet `condition` and, once fully decoded, also satisfy `predicate`. */
+export const withSpanPredicate = (
+  condition: SpanCondition,
+  predicate: (span: DecodedSpan) => boolean,
+): SpanCondition => ({
   kind: 'checked',
-  of,
-  passes: (scope, bytes, { start, end }) => passes(decodeStoredSpan({ scope, bytes, start, end })),
+  of: condition,
+  passes: (scope, bytes, { start, end }) => predicate(decodeStoredSpan({ scope, bytes, start, end })),
 });
 
-const equals = (key: string, text: string): SpanCondition => ({
+const attributeEquals = (key: string, text: string): SpanCondition => ({
   kind: 'attribute',
   key,
   test: { kind: 'equals', text, isString: false },
 });
 
-const hasFailed: SpanCondition = {
+const failedSpan: SpanCondition = {
   kind: 'or',
-  of: [{ kind: 'status', value: statusCode.error }, equals('error', 'true')],
+  of: [{ kind: 'status', value: statusCode.error }, attributeEquals('error', 'true')],
 };
 
 /**
- * Jaeger shows lists and maps as JSON, and bytes in base64. The index has no such texts. Base64 without padding could be any
- * word, and searches for words must stay quick.
+ * Jaeger displays arrays and maps as JSON, and bytes as base64, but the index holds neither form. Only padded base64 is
+ * recognized: without padding it could be any word, and searches for ordinary words must stay fast.
  */
-const isWhole = (text: string): boolean => /^(\[.*\]|\{.*\}|[\w+/]+==?)$/s.test(text);
+const isJsonOrBase64 = (text: string): boolean => /^(\[.*\]|\{.*\}|[\w+/]+==?)$/s.test(text);
 
-function attributeCondition(key: string, text: string): SpanCondition {
-  if (!isWhole(text)) return equals(key, text);
-  const shown = checked({ kind: 'attribute', key, test: { kind: 'exists' } }, ({ resource, scope, ...span }) =>
-    [resource, scope, span, ...span.events, ...span.links].some((holder) => hasTag(holder.attributes, key, text)),
+function buildAttributeCondition(key: string, text: string): SpanCondition {
+  if (!isJsonOrBase64(text)) return attributeEquals(key, text);
+  const formattedMatch = withSpanPredicate(
+    { kind: 'attribute', key, test: { kind: 'exists' } },
+    ({ resource, scope, ...span }) =>
+      [resource, scope, span, ...span.events, ...span.links].some((holder) => hasTag(holder.attributes, key, text)),
   );
-  return { kind: 'or', of: [equals(key, text), shown] };
+  return { kind: 'or', of: [attributeEquals(key, text), formattedMatch] };
 }
 
-/** `resource.KEY`: only an attribute of the resource counts. */
-const resourceCondition = (key: string, text: string): SpanCondition =>
-  checked(attributeCondition(key, text), ({ resource }) => hasTag(resource.attributes, key, text));
+/** `resource.KEY` matches resource attributes only. */
+const buildResourceCondition = (key: string, text: string): SpanCondition =>
+  withSpanPredicate(buildAttributeCondition(key, text), ({ resource }) => hasTag(resource.attributes, key, text));
 
 const hasTag = (attributes: Attributes, key: string, text: string): boolean =>
-  attributes.some(([name, value]) => name === key && isShownAs(value, text));
+  attributes.some(([name, value]) => name === key && matchesTagValue(value, text));
 
-function isShownAs(value: AttributeValue, text: string): boolean {
+function matchesTagValue(value: AttributeValue, text: string): boolean {
   if (typeof value === 'number') return value === Number(text);
   if (formatAttributeValue(value) === text) return true;
   const isJson = value !== null && typeof value === 'object' && !(value instanceof Uint8Array);
   if (!isJson) return false;
-  if (Array.isArray(value) && value.some((one: AttributeValue) => isShownAs(one, text))) return true;
+  if (Array.isArray(value) && value.some((element: AttributeValue) => matchesTagValue(element, text))) return true;
   try {
-    // People write spaces, and keys in any order.
+    // Compare as parsed JSON, since users may add whitespace or reorder keys.
     return isDeepStrictEqual(JSON.parse(formatValueAsJson(value)), JSON.parse(text));
   } catch {
     return false;

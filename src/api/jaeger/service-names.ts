@@ -1,4 +1,4 @@
-/** The names of services as Jaeger shows them. It has none for spans without one. */
+/** Maps service names between Quorate and Jaeger, which does not support an empty service name. */
 import { resourceSpans } from '../../otlp/schema.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import { type JsonObject, readObject } from '../../otlp/read-object.ts';
@@ -7,29 +7,36 @@ import { WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 
-/** What a stock Jaeger writes into spans without a name. */
-const missing = 'missing-service-name';
+/** The placeholder that Jaeger itself assigns to spans without a service name. */
+const missingServiceName = 'missing-service-name';
 
-export const shownService = (name: string): string => (name === '' ? missing : name);
+export const toJaegerServiceName = (name: string): string => (name === '' ? missingServiceName : name);
 
-/** The name as it is stored: the opposite of `shownService`. */
-export const storedService = (name: string): string => (name === missing ? '' : name);
+/** The inverse of `toJaegerServiceName`. */
+export const fromJaegerServiceName = (name: string): string => (name === missingServiceName ? '' : name);
 
-/** The same scope, with a name if its resource has none: clients put spans under services by this attribute. */
+/**
+ * Adds the placeholder `service.name` if the scope's resource has none, because clients group spans by that attribute.
+ */
 export function withServiceName(scope: Scope): Scope {
   if (readServiceName(scope.resourceBytes).length > 0) return scope;
   const { resource = {}, ...rest } = readObject(resourceSpans, new WireReader(scope.resourceBytes));
-  const { attributes = [], ...others } = resource as JsonObject;
-  const named = [
+  const { attributes = [], ...resourceFields } = resource as JsonObject;
+  const newAttributes = [
     ...(attributes as JsonObject[]).filter(({ key }) => key !== 'service.name'),
-    { key: 'service.name', value: { stringValue: missing } },
+    { key: 'service.name', value: { stringValue: missingServiceName } },
   ];
-  const resourceBytes = writeObject(resourceSpans, { ...rest, resource: { ...others, attributes: named } });
+  const resourceBytes = writeObject(resourceSpans, {
+    ...rest,
+    resource: { ...resourceFields, attributes: newAttributes },
+  });
   return { ...scope, resourceBytes };
 }
 
-/** Spans that Jaeger shows under this name. */
-export function ofService(name: string): SpanCondition {
-  const is = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
-  return name === missing ? { kind: 'or', of: [is(''), is(missing)] } : is(name);
+/** Matches the spans that Jaeger displays under this service name. */
+export function buildServiceCondition(name: string): SpanCondition {
+  const serviceEquals = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
+  return name === missingServiceName
+    ? { kind: 'or', of: [serviceEquals(''), serviceEquals(missingServiceName)] }
+    : serviceEquals(name);
 }

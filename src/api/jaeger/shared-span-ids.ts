@@ -1,7 +1,7 @@
 /**
- * Zipkin's instrumentation gives a call one span id, for the client's span and for the server's. Jaeger's clients build a
- * tree by id, so the server's span gets an id of its own here, and the children follow it. The stored spans stay as they
- * came.
+ * Zipkin instrumentation uses one span ID for both the client span and the server span of a call. Jaeger clients build
+ * the trace tree by span ID, so responses give the server span a new ID and reparent its children. Stored spans are not
+ * modified.
  */
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
@@ -10,18 +10,18 @@ import { walkExport } from '../../otlp/walk.ts';
 import { encodeBytesField } from '../../otlp/wire.ts';
 import { withServiceName } from './service-names.ts';
 
-const kinds = { server: 2, client: 3 } as const;
+const otlpKinds = { server: 2, client: 3 } as const;
 const idBytes = 8;
-const spansPerStep = 256;
-/** Fields of a span. */
+const spansPerYield = 256;
+/** Protobuf field numbers of an OTLP span. */
 const spanIdField = 2;
 const parentSpanIdField = 4;
 
 /**
- * Returns TracesData bytes of one trace in which no client and server share an id, and each service has a name: the same bytes
- * if that was so. If `isRaw`, the ids stay shared. A job that can pause (Executor.run).
+ * Rewrites the TracesData bytes of one trace so that no client and server span share an ID, and every resource has a
+ * service name. Returns the input if nothing needs to change. If `isRaw`, shared IDs are kept. Yields periodically.
  */
-export function* partingSharedIds(traces: Uint8Array, isRaw: boolean): Generator<void, Uint8Array, void> {
+export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generator<void, Uint8Array, void> {
   const walked = yield* walkExport(traces, noSpanLimits);
   const { spanCount, scopes, spans } = walked;
   const bytes = Buffer.from(traces.buffer, traces.byteOffset, traces.length);
@@ -35,44 +35,46 @@ export function* partingSharedIds(traces: Uint8Array, isRaw: boolean): Generator
       parent: bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength),
       kind,
     });
-    if (row % spansPerStep === 0) yield;
+    if (row % spansPerYield === 0) yield;
   }
-  const newIds = newIdsFor(isRaw ? [] : ids);
-  const named = scopes.map(withServiceName);
-  if (newIds.size === 0 && named.every((scope, at) => scope === scopes[at])) return traces;
-  const spansOf = scopes.map((): Uint8Array[] => []);
+  const newIds = assignServerSpanIds(isRaw ? [] : ids);
+  const namedScopes = scopes.map(withServiceName);
+  if (newIds.size === 0 && namedScopes.every((scope, index) => scope === scopes[index])) return traces;
+  const spansByScope = scopes.map((): Uint8Array[] => []);
   for (const [row, { id, parent, kind }] of ids.entries()) {
-    const own = kind === kinds.server ? newIds.get(id) : undefined;
-    // The server's span is a child of the client's, and all other children of this id are its own.
-    const newParent = own === undefined ? newIds.get(parent) : id;
-    // If a field occurs twice, the last one counts.
+    const newId = kind === otlpKinds.server ? newIds.get(id) : undefined;
+    // The server span becomes a child of the client span, and adopts all other children of the shared ID.
+    const newParent = newId === undefined ? newIds.get(parent) : id;
+    // Append the new IDs: in protobuf, the last occurrence of a field wins.
     const span = Buffer.concat([
       bytes.subarray(spans.start[row], spans.end[row]),
-      ...(own === undefined ? [] : [encodeBytesField(spanIdField, Buffer.from(own, 'hex'))]),
+      ...(newId === undefined ? [] : [encodeBytesField(spanIdField, Buffer.from(newId, 'hex'))]),
       ...(newParent === undefined ? [] : [encodeBytesField(parentSpanIdField, Buffer.from(newParent, 'hex'))]),
     ]);
-    spansOf[spans.scope[row] as number]?.push(span);
-    if (row % spansPerStep === 0) yield;
+    spansByScope[spans.scope[row] as number]?.push(span);
+    if (row % spansPerYield === 0) yield;
   }
-  return Buffer.concat(named.map((scope, at) => encodeResourceSpans(scope, spansOf[at] ?? [])));
+  return Buffer.concat(namedScopes.map((scope, index) => encodeResourceSpans(scope, spansByScope[index] ?? [])));
 }
 
-/** By the id that a client and its server share: the one that the server's span gets. */
-function newIdsFor(spans: readonly { readonly id: string; readonly kind: number }[]): ReadonlyMap<string, string> {
-  const idsOf = (wanted: number): Set<string> =>
-    new Set(spans.filter(({ kind }) => kind === wanted).map(({ id }) => id));
-  const shared = idsOf(kinds.server).intersection(idsOf(kinds.client));
+/** Maps each ID shared by a client and a server span to an unused ID for the server span. */
+function assignServerSpanIds(
+  spans: readonly { readonly id: string; readonly kind: number }[],
+): ReadonlyMap<string, string> {
+  const getIdsByKind = (spanKind: number): Set<string> =>
+    new Set(spans.filter(({ kind }) => kind === spanKind).map(({ id }) => id));
+  const shared = getIdsByKind(otlpKinds.server).intersection(getIdsByKind(otlpKinds.client));
   const newIds = new Map<string, string>();
   if (shared.size === 0) return newIds;
-  const taken = new Set(spans.map(({ id }) => id));
-  let last = 0;
+  const usedIds = new Set(spans.map(({ id }) => id));
+  let counter = 0;
   for (const id of shared) {
-    let own: string;
+    let newId: string;
     do {
-      last += 1;
-      own = last.toString(16).padStart(2 * idBytes, '0');
-    } while (taken.has(own));
-    newIds.set(id, own);
+      counter += 1;
+      newId = counter.toString(16).padStart(2 * idBytes, '0');
+    } while (usedIds.has(newId));
+    newIds.set(id, newId);
   }
   return newIds;
 }

@@ -1,9 +1,9 @@
-/** Found traces as Jaeger's newer API sums them up. Numbers that are 0 are left out, as everywhere in that API. */
+/** Formats a trace summary for Jaeger's v3 API. As everywhere in that API, counts of zero are omitted. */
 import type { JsonObject } from '../../otlp/read-object.ts';
 import type { JaegerSummary } from './search.ts';
-import { shownService } from './service-names.ts';
+import { toJaegerServiceName } from './service-names.ts';
 
-export function summaryObject({
+export function toJaegerSummaryJson({
   traceId,
   startNs,
   durationNs,
@@ -15,18 +15,18 @@ export function summaryObject({
 }: JaegerSummary): JsonObject {
   return {
     traceId,
-    ...(root === null ? {} : { rootServiceName: shownService(root.service), rootOperationName: root.name }),
+    ...(root === null ? {} : { rootServiceName: toJaegerServiceName(root.service), rootOperationName: root.name }),
     minStartTimeUnixNano: String(startNs),
     maxEndTimeUnixNano: String(startNs + durationNs),
-    ...counts(spans, errors),
+    ...toCountFields(spans, errors),
     ...(orphans === 0 ? {} : { orphanSpanCount: orphans }),
     services: services
-      .map((service) => ({ name: shownService(service.name), ...counts(service.spans, service.errors) }))
-      .toSorted((one, other) => (one.name < other.name ? -1 : 1)),
+      .map((service) => ({ name: toJaegerServiceName(service.name), ...toCountFields(service.spans, service.errors) }))
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
   };
 }
 
-const counts = (spanCount: number, errorSpanCount: number): JsonObject => ({
+const toCountFields = (spanCount: number, errorSpanCount: number): JsonObject => ({
   spanCount,
   ...(errorSpanCount === 0 ? {} : { errorSpanCount }),
 });

@@ -1,6 +1,6 @@
 /**
- * Jaeger's first HTTP API, as its older UIs and Grafana's Jaeger data source call it (docs/integrations.md). All answers
- * have the same five fields. Errors have their code in the body, too.
+ * Jaeger's v1 HTTP API, used by older Jaeger UIs and by Grafana's Jaeger data source (docs/integrations.md). Every
+ * response has the same five fields. Error responses repeat the status code in the body.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
@@ -25,119 +25,124 @@ import {
   getStringParameter,
   getStringMapParameter,
 } from '../query/parameters.ts';
-import { monitorRoutes } from './monitor-routes.ts';
-import { findTraces, type JaegerSearch } from './search.ts';
-import { shownService, storedService } from './service-names.ts';
-import { parseTraceId } from './trace-id.ts';
-import { v1Body, type V1Form, writingTraces } from './v1-answer.ts';
+import { jaegerMonitorRoutes } from './monitor-routes.ts';
+import { findJaegerTraces, type JaegerSearch } from './search.ts';
+import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
+import { parseJaegerTraceId } from './trace-id.ts';
+import { buildV1Body, type V1ResponseOptions, encodeV1Traces } from './v1-response.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
-const read = { config: { role: 'read' } } as const;
-const limitDefault = 100;
-const lookbackMs = 48 * 3_600_000;
-const dependenciesMs = 24 * 3_600_000;
-const cutWarning = 'the search took too long, so there can be more traces: choose a shorter time';
+const readRoute = { config: { role: 'read' } } as const;
+const defaultLimit = 100;
+const defaultLookbackMs = 48 * 3_600_000;
+const defaultDependenciesLookbackMs = 24 * 3_600_000;
+const truncationWarning = 'the search took too long, so there can be more traces: choose a shorter time';
 
 export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
-  server.setErrorHandler(createErrorHandler(logger, (message, http) => v1Body(null, [{ code: http, msg: message }])));
-  for (const [route, message] of Object.entries(notServed)) {
+  server.setErrorHandler(
+    createErrorHandler(logger, (message, http) => buildV1Body(null, [{ code: http, msg: message }])),
+  );
+  for (const [route, message] of Object.entries(unsupportedRoutes)) {
     const [method = '', url = ''] = route.split(' ');
     server.route({
       method,
       url,
       config: { role: 'open' },
-      handler: (_, reply) => reply.code(501).send(v1Body(null, [{ code: 501, msg: message }])),
+      handler: (_, reply) => reply.code(501).send(buildV1Body(null, [{ code: 501, msg: message }])),
     });
   }
 
-  await monitorRoutes(server, { store, clock });
+  await jaegerMonitorRoutes(server, { store, clock });
 
-  const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
+  const createListings = ({ services }: Principal, reply: FastifyReply): Listings =>
     new Listings(store.getScopedReads(services), clock, reply);
 
-  server.get<CompatibilityRequest>('/api/services', read, async ({ principal }, reply) => {
-    const services = await listingsFor(principal, reply).services();
-    return v1Body(services.map(shownService));
+  server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) => {
+    const services = await createListings(principal, reply).services();
+    return buildV1Body(services.map(toJaegerServiceName));
   });
 
-  // Grafana does not escape the slashes in a name.
-  server.get<CompatibilityRequest>('/api/services/*', read, async ({ params, principal }, reply) => {
+  // A wildcard route, because Grafana does not escape slashes in a service name.
+  server.get<CompatibilityRequest>('/api/services/*', readRoute, async ({ params, principal }, reply) => {
     const [, service] = /^(.+)\/operations$/s.exec(params['*']) ?? [];
     if (service === undefined)
       throw new QuorateError('no-such-path', 'there is nothing here: ask for /api/services/SERVICE/operations');
-    const operations = await listingsFor(principal, reply).operations(storedService(service));
-    return v1Body([...new Set(operations.map(({ name }) => name))]);
+    const operations = await createListings(principal, reply).operations(fromJaegerServiceName(service));
+    return buildV1Body([...new Set(operations.map(({ name }) => name))]);
   });
 
-  server.get<CompatibilityRequest>('/api/operations', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/operations', readRoute, async ({ query, principal }, reply) => {
     const kind = getStringParameter(query, 'spanKind');
-    const operations = await listingsFor(principal, reply).operations(storedService(requiredService(query)));
-    const wanted = operations.filter((one) => kind === null || one.kind === kind);
-    return v1Body(wanted.map((one) => ({ name: one.name, spanKind: one.kind })));
+    const operations = await createListings(principal, reply).operations(
+      fromJaegerServiceName(getRequiredService(query)),
+    );
+    const matching = operations.filter((operation) => kind === null || operation.kind === kind);
+    return buildV1Body(matching.map((operation) => ({ name: operation.name, spanKind: operation.kind })));
   });
 
-  server.get<CompatibilityRequest>('/api/dependencies', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/dependencies', readRoute, async ({ query, principal }, reply) => {
     const toMs = getIntegerParameter(query, 'endTs') ?? clock.nowMs();
-    const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? dependenciesMs);
+    const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? defaultDependenciesLookbackMs);
     const service = getStringParameter(query, 'service');
-    const found = await listingsFor(principal, reply).dependencies(fromMs, toMs);
-    const shown = found.map(({ parent, child, calls }) => ({
-      parent: shownService(parent),
-      child: shownService(child),
+    const dependencies = await createListings(principal, reply).dependencies(fromMs, toMs);
+    const links = dependencies.map(({ parent, child, calls }) => ({
+      parent: toJaegerServiceName(parent),
+      child: toJaegerServiceName(child),
       callCount: calls,
     }));
-    return v1Body(shown.filter(({ parent, child }) => service === null || [parent, child].includes(service)));
+    return buildV1Body(links.filter(({ parent, child }) => service === null || [parent, child].includes(service)));
   });
 
-  server.get<CompatibilityRequest>('/api/traces/:traceId', read, async ({ params, query, principal }, reply) => {
-    const traceId = parseTraceId(params.traceId);
-    const form = parseForm(query);
+  server.get<CompatibilityRequest>('/api/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {
+    const traceId = parseJaegerTraceId(params.traceId);
+    const options = parseResponseOptions(query);
     const trace = await FullTraceReader.open(store.getScopedReads(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', 'trace not found');
     void reply.headers(buildFreshnessHeaders(store.id, trace.freshness));
-    return sendJsonStream(reply, writingTraces([{ traceId, trace }], form, json), () => trace.release());
+    return sendJsonStream(reply, encodeV1Traces([{ traceId, trace }], options, json), () => trace.release());
   });
 
-  server.get<CompatibilityRequest>('/api/traces', read, async ({ query, principal }, reply) => {
-    const form = parseForm(query);
+  server.get<CompatibilityRequest>('/api/traces', readRoute, async ({ query, principal }, reply) => {
+    const options = parseResponseOptions(query);
     const reads = store.getScopedReads(principal.services);
-    const asked = getRepeatedParameter(query, 'traceID').map(parseTraceId);
-    const found = asked.length > 0 ? null : await findTraces(reads.searches, parseSearch(query, clock.nowMs()));
-    if (found !== null) setSearchHeaders(reply, store.id, found);
-    const traces = found === null ? openTraces(reads, asked, null) : openFoundTraces(reads, found);
-    const warning = found?.isTruncated === true ? cutWarning : null;
-    return sendJsonStream(reply, writingTraces(traces, { ...form, warning }, json), () => void traces.return());
+    const traceIds = getRepeatedParameter(query, 'traceID').map(parseJaegerTraceId);
+    const result =
+      traceIds.length > 0 ? null : await findJaegerTraces(reads.searches, parseSearch(query, clock.nowMs()));
+    if (result !== null) setSearchHeaders(reply, store.id, result);
+    const traces = result === null ? openTraces(reads, traceIds, null) : openFoundTraces(reads, result);
+    const warning = result?.isTruncated === true ? truncationWarning : null;
+    return sendJsonStream(reply, encodeV1Traces(traces, { ...options, warning }, json), () => void traces.return());
   });
 }
 
-/** Paths of Jaeger that Quorate does not serve, and what to do instead. */
-const notServed = {
+/** Jaeger routes that Quorate does not implement, with an error message that suggests an alternative. */
+const unsupportedRoutes = {
   'POST /api/archive/:traceId': 'this node has no archive: the web UI at /ui/ saves a trace as a file',
   'POST /api/transform':
     'this node shows no traces from files: send the file to /v1/traces, and open the trace by its id',
 } as const;
 
-const parseForm = (query: RawParameters): V1Form => ({
+const parseResponseOptions = (query: RawParameters): V1ResponseOptions => ({
   isRaw: getBooleanParameter(query, 'raw'),
   isPretty: getBooleanParameter(query, 'prettyPrint'),
   warning: null,
 });
 
-const requiredService = (query: RawParameters): string =>
+const getRequiredService = (query: RawParameters): string =>
   getRequiredParameter(query, 'service', 'the name of a service');
 
 function parseSearch(query: RawParameters, nowMs: number): JaegerSearch {
-  const service = requiredService(query);
+  const service = getRequiredService(query);
   const endUs = getIntegerParameter(query, 'end') ?? Math.floor(nowMs) * 1_000;
-  const startUs = getIntegerParameter(query, 'start') ?? endUs - lookbackMs * 1_000;
+  const startUs = getIntegerParameter(query, 'start') ?? endUs - defaultLookbackMs * 1_000;
   const minNs = getDurationParameter(query, 'minDuration');
   const maxNs = getDurationParameter(query, 'maxDuration');
   if (minNs !== null && maxNs !== null && maxNs < minNs)
     throw badRequest('maxDuration must not be shorter than minDuration: correct one of them');
-  const limit = getPositiveParameter(query, 'limit') ?? limitDefault;
+  const limit = getPositiveParameter(query, 'limit') ?? defaultLimit;
   return {
-    isOfV1: true,
+    isV1: true,
     service,
     operation: getStringParameter(query, 'operation'),
     minNs,
@@ -148,9 +153,9 @@ function parseSearch(query: RawParameters, nowMs: number): JaegerSearch {
   };
 }
 
-/** The form of early clients: `key:value`. */
+/** Parses the `key:value` form that early clients send. */
 function parseTag(text: string): [key: string, value: string] {
-  const at = text.indexOf(':');
-  if (at === -1) throw badRequest(`tag must be key:value, not ${JSON.stringify(text.slice(0, 64))}`);
-  return [text.slice(0, at), text.slice(at + 1)];
+  const colonIndex = text.indexOf(':');
+  if (colonIndex === -1) throw badRequest(`tag must be key:value, not ${JSON.stringify(text.slice(0, 64))}`);
+  return [text.slice(0, colonIndex), text.slice(colonIndex + 1)];
 }

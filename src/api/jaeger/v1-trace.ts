@@ -1,4 +1,6 @@
-/** Writes stored traces in the JSON of Jaeger's first HTTP API: a tag for whatever OTLP has a field for. */
+/**
+ * Encodes stored traces as the JSON of Jaeger's v1 HTTP API. OTLP fields that have no counterpart there become tags.
+ */
 import { statusCode } from '../../otlp/constants.ts';
 import { nsPerMsNumber, nsPerUs } from '../../common/units.ts';
 import {
@@ -11,8 +13,8 @@ import {
 } from '../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../otlp/format-value.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
-import { shownService } from './service-names.ts';
-import { partingSharedIds } from './shared-span-ids.ts';
+import { toJaegerServiceName } from './service-names.ts';
+import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { type Scope, walkExport } from '../../otlp/walk.ts';
@@ -23,70 +25,73 @@ interface Tag {
   readonly value: string | boolean | number;
 }
 
-/** An attribute in which a stock Jaeger stores its remarks about a span. */
-const storedWarnings = '@jaeger@warnings';
+/** The attribute in which Jaeger itself stores its warnings about a span. */
+const warningsAttribute = '@jaeger@warnings';
 const statusNames = ['', 'OK', 'ERROR'] as const;
 
-/** Jaeger writes ids of 64 bits with 16 digits. */
-export const shortTraceId = (traceId: string): string => traceId.replace(/^0{16}/, '');
+/** Jaeger formats 64-bit trace IDs with 16 hex digits. */
+export const shortenTraceId = (traceId: string): string => traceId.replace(/^0{16}/, '');
 
-export interface V1TraceForm {
-  /** Spans keep the ids that they share. */
+export interface V1TraceOptions {
+  /** Keep the span IDs that client and server spans share. */
   readonly isRaw: boolean;
-  /** With spaces and new lines, for people. */
+  /** Indent the JSON. */
   readonly isPretty: boolean;
-  /** Only then it is known which spans are missing. */
-  readonly isOnePage: boolean;
+  /** True if the trace fits in a single page. Missing parents can be detected only in that case. */
+  readonly isSinglePage: boolean;
 }
 
-/** One trace. Its spans come in any number of pages. */
-export class V1Trace {
+/** Encodes one trace incrementally: `prefix`, then any number of pages, then `suffix`. */
+export class V1TraceEncoder {
   readonly #traceId: string;
-  readonly #form: V1TraceForm;
-  /** The number of each process, by its JSON. */
-  readonly #processes = new Map<string, string>();
-  readonly #known = new Map<DecodedResource, string>();
+  readonly #options: V1TraceOptions;
+  /** Maps the JSON of each distinct process to its ID. */
+  readonly #processIdsByJson = new Map<string, string>();
+  readonly #processIdsByResource = new Map<DecodedResource, string>();
   #hasSpans = false;
-  /** By span id. */
-  #doubts: ReadonlyMap<string, string> = new Map();
-  /** What users should know about the trace. */
+  /** Warnings by span ID. */
+  #spanWarnings: ReadonlyMap<string, string> = new Map();
+  /** Warnings about the whole trace, written as part of `suffix`. */
   readonly warnings: string[] = [];
 
-  constructor(traceId: string, form: V1TraceForm) {
-    this.#traceId = shortTraceId(traceId);
-    this.#form = form;
+  constructor(traceId: string, options: V1TraceOptions) {
+    this.#traceId = shortenTraceId(traceId);
+    this.#options = options;
   }
 
-  /** The text before all spans. */
-  get head(): string {
+  /** The JSON that precedes the spans. */
+  get prefix(): string {
     return `{"traceID":"${this.#traceId}","spans":[`;
   }
 
-  /** The text of the spans in TracesData bytes, span by span. */
-  *writing(page: Uint8Array): Generator<string | void, void, void> {
-    const { isRaw, isOnePage } = this.#form;
-    const traces = yield* partingSharedIds(page, isRaw);
-    if (!isRaw && isOnePage) this.#doubts = yield* findingWarnings(traces);
+  /** Yields the JSON of each span in a page of TracesData bytes. */
+  *encodePage(page: Uint8Array): Generator<string | void, void, void> {
+    const { isRaw, isSinglePage } = this.#options;
+    const traces = yield* splitSharedSpanIds(page, isRaw);
+    if (!isRaw && isSinglePage) this.#spanWarnings = yield* findSpanWarnings(traces);
     for (const span of iterateSpans(traces)) {
-      yield `${this.#hasSpans ? ',' : ''}${this.#json(this.#span(span))}`;
+      yield `${this.#hasSpans ? ',' : ''}${this.#stringify(this.#convertSpan(span))}`;
       this.#hasSpans = true;
     }
   }
 
-  /** The text after all spans. */
-  get tail(): string {
-    const processes = [...this.#processes].map(([json, id]) => `"${id}":${json}`).join(',');
-    return `],"processes":{${processes}},"warnings":${this.#json(this.warnings.length === 0 ? null : this.warnings)}}`;
+  /** The JSON that follows the spans. */
+  get suffix(): string {
+    const processes = [...this.#processIdsByJson].map(([json, id]) => `"${id}":${json}`).join(',');
+    return `],"processes":{${processes}},"warnings":${this.#stringify(this.warnings.length === 0 ? null : this.warnings)}}`;
   }
 
-  #json(value: unknown): string {
-    return this.#form.isPretty ? `\n${JSON.stringify(value, null, 4)}` : JSON.stringify(value);
+  #stringify(value: unknown): string {
+    return this.#options.isPretty ? `\n${JSON.stringify(value, null, 4)}` : JSON.stringify(value);
   }
 
-  #span(span: DecodedSpan): object {
+  #convertSpan(span: DecodedSpan): object {
     const { spanId, parentSpanId, attributes, startTimeUnixNano: startNs, endTimeUnixNano: endNs, events } = span;
-    const stored = attributes.findLast(([key]) => key === storedWarnings)?.[1];
-    const warnings = [Array.isArray(stored) ? stored : [], this.#doubts.get(spanId) ?? []].flat();
+    const storedWarningsValue = attributes.findLast(([key]) => key === warningsAttribute)?.[1];
+    const warnings = [
+      Array.isArray(storedWarningsValue) ? storedWarningsValue : [],
+      this.#spanWarnings.get(spanId) ?? [],
+    ].flat();
     return {
       traceID: this.#traceId,
       spanID: spanId,
@@ -94,48 +99,48 @@ export class V1Trace {
       references: [
         ...(parentSpanId === '' ? [] : [{ refType: 'CHILD_OF', traceID: this.#traceId, spanID: parentSpanId }]),
         ...span.links.map((link) => ({
-          refType: isParent(link.attributes) ? 'CHILD_OF' : 'FOLLOWS_FROM',
-          traceID: shortTraceId(link.traceId),
+          refType: isParentLink(link.attributes) ? 'CHILD_OF' : 'FOLLOWS_FROM',
+          traceID: shortenTraceId(link.traceId),
           spanID: link.spanId,
         })),
       ],
       startTime: Number(startNs / nsPerUs),
       duration: endNs > startNs ? Number((endNs - startNs) / nsPerUs) : 0,
-      tags: tagsOf(span),
+      tags: buildTags(span),
       logs: events.map(({ timeUnixNano, name, attributes: fields }) => ({
         timestamp: Number(timeUnixNano / nsPerUs),
         fields: [
-          ...(name === '' || fields.some(([key]) => key === 'event') ? [] : [textTag('event', name)]),
-          ...fields.map(tagOf),
+          ...(name === '' || fields.some(([key]) => key === 'event') ? [] : [createStringTag('event', name)]),
+          ...fields.map(toTag),
         ],
       })),
-      processID: this.#process(span.resource),
+      processID: this.#getProcessId(span.resource),
       warnings: warnings.length === 0 ? null : warnings,
     };
   }
 
-  #process(resource: DecodedResource): string {
-    const known = this.#known.get(resource);
-    if (known !== undefined) return known;
-    const json = this.#json({
-      serviceName: shownService(resource.serviceName),
-      tags: resource.attributes.filter(([key]) => key !== 'service.name').map(tagOf),
+  #getProcessId(resource: DecodedResource): string {
+    const cached = this.#processIdsByResource.get(resource);
+    if (cached !== undefined) return cached;
+    const json = this.#stringify({
+      serviceName: toJaegerServiceName(resource.serviceName),
+      tags: resource.attributes.filter(([key]) => key !== 'service.name').map(toTag),
     });
-    const id = this.#processes.get(json) ?? `p${this.#processes.size + 1}`;
-    this.#processes.set(json, id);
-    this.#known.set(resource, id);
+    const id = this.#processIdsByJson.get(json) ?? `p${this.#processIdsByJson.size + 1}`;
+    this.#processIdsByJson.set(json, id);
+    this.#processIdsByResource.set(resource, id);
     return id;
   }
 }
 
-/** OpenTracing knew several parents. Its translation to OTLP makes links of them. */
-const isParent = (attributes: Attributes): boolean =>
+/** OpenTracing allows several parents. Translation to OTLP turns them into links. */
+const isParentLink = (attributes: Attributes): boolean =>
   attributes.some(([key, value]) => key === 'opentracing.ref_type' && value === 'child_of');
 
-const textTag = (key: string, value: string): Tag => ({ key, type: 'string', value });
+const createStringTag = (key: string, value: string): Tag => ({ key, type: 'string', value });
 
-function tagsOf({ attributes, scope, kind, status, traceState }: DecodedSpan): Tag[] {
-  const texts = {
+function buildTags({ attributes, scope, kind, status, traceState }: DecodedSpan): Tag[] {
+  const fieldTags = {
     'span.kind': kind === 0 ? '' : (spanKinds[kind] ?? ''),
     'otel.status_code': statusNames[status.code] ?? '',
     'otel.status_description': status.message,
@@ -144,13 +149,13 @@ function tagsOf({ attributes, scope, kind, status, traceState }: DecodedSpan): T
     'w3c.tracestate': traceState,
   };
   return [
-    ...attributes.filter(([key]) => key !== storedWarnings).map(tagOf),
+    ...attributes.filter(([key]) => key !== warningsAttribute).map(toTag),
     ...(status.code === statusCode.error ? [{ key: 'error', type: 'bool', value: true } as const] : []),
-    ...Object.entries(texts).flatMap(([key, text]) => (text === '' ? [] : [textTag(key, text)])),
+    ...Object.entries(fieldTags).flatMap(([key, text]) => (text === '' ? [] : [createStringTag(key, text)])),
   ];
 }
 
-function tagOf([key, value]: readonly [string, AttributeValue]): Tag {
+function toTag([key, value]: readonly [string, AttributeValue]): Tag {
   switch (typeof value) {
     case 'boolean':
       return { key, type: 'bool', value };
@@ -163,54 +168,57 @@ function tagOf([key, value]: readonly [string, AttributeValue]): Tag {
     default:
       return value instanceof Uint8Array
         ? { key, type: 'binary', value: formatAttributeValue(value) }
-        : textTag(key, formatAttributeValue(value));
+        : createStringTag(key, formatAttributeValue(value));
   }
 }
 
-interface PlacedSpan {
+interface SpanInfo {
   readonly id: string;
   readonly parent: string;
   readonly startNs: bigint;
-  /** '' if the resource does not say it. */
+  /** Empty if the resource does not identify its host. */
   readonly host: string;
 }
 
-/** The attributes that tell hosts apart. */
+/** Resource attributes that identify a host, in order of preference. */
 const hostKeys = ['host.id', 'host.ip', 'host.name'];
-const spansPerStep = 256;
+const spansPerYield = 256;
 
-/** By span id, for TracesData bytes that hold a whole trace. A job that can pause. */
-function* findingWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<string, string>, void> {
+/**
+ * Detects missing parents and clock skew in the TracesData bytes of a complete trace, and returns the warnings by span
+ * ID. Yields periodically.
+ */
+function* findSpanWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<string, string>, void> {
   const { spanCount, scopes, spans } = yield* walkExport(trace, noSpanLimits);
-  const hosts = scopes.map(hostOf);
+  const hosts = scopes.map(readHost);
   const bytes = Buffer.from(trace.buffer, trace.byteOffset, trace.length);
   const fields = new SpanFields();
-  const placed = new Map<string, PlacedSpan>();
+  const spansById = new Map<string, SpanInfo>();
   for (let row = 0; row < spanCount; row += 1) {
-    if (row % spansPerStep === 0) yield;
+    if (row % spansPerYield === 0) yield;
     fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;
     const id = bytes.toString('hex', spanIdOffset, spanIdOffset + 8);
     const parent = fields.isRoot(bytes)
       ? ''
       : bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
-    placed.set(id, { id, parent, startNs, host: hosts[spans.scope[row] as number] ?? '' });
+    spansById.set(id, { id, parent, startNs, host: hosts[spans.scope[row] as number] ?? '' });
   }
   const warnings = new Map<string, string>();
-  for (const { id, parent, startNs, host } of placed.values()) {
+  for (const { id, parent, startNs, host } of spansById.values()) {
     if (parent === '') continue;
-    const caller = placed.get(parent);
-    if (caller === undefined) warnings.set(id, `the parent of this span, ${parent}, is not in the trace`);
-    else if (startNs < caller.startNs && (host === '' || host !== caller.host))
+    const parentSpan = spansById.get(parent);
+    if (parentSpan === undefined) warnings.set(id, `the parent of this span, ${parent}, is not in the trace`);
+    else if (startNs < parentSpan.startNs && (host === '' || host !== parentSpan.host))
       warnings.set(
         id,
-        `this span starts ${Number(caller.startNs - startNs) / nsPerMsNumber} ms before its parent: the clocks of their hosts differ`,
+        `this span starts ${Number(parentSpan.startNs - startNs) / nsPerMsNumber} ms before its parent: the clocks of their hosts differ`,
       );
   }
   return warnings;
 }
 
-function hostOf(scope: Scope): string {
+function readHost(scope: Scope): string {
   const attributes = new Map(readScope(scope).resource.attributes);
   return formatAttributeValue(attributes.get(hostKeys.find((key) => attributes.has(key)) ?? '') ?? null);
 }

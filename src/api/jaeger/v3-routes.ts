@@ -1,6 +1,6 @@
 /**
- * Jaeger's newer HTTP API, as its UI calls it from 2.15 on (docs/integrations.md). Traces are OTLP JSON. A UI still asks the
- * first API for a single trace.
+ * Jaeger's v3 HTTP API, used by the Jaeger UI since 2.15 (docs/integrations.md). Traces are returned as OTLP JSON. The
+ * UI still fetches a single trace from the v1 API.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
@@ -22,103 +22,108 @@ import {
   getStringParameter,
   getStringMapParameter,
 } from '../query/parameters.ts';
-import { findTraces, type JaegerSearch } from './search.ts';
-import { shownService, storedService } from './service-names.ts';
-import { partingSharedIds } from './shared-span-ids.ts';
-import { summaryObject } from './summaries.ts';
-import { parseTraceId } from './trace-id.ts';
+import { findJaegerTraces, type JaegerSearch } from './search.ts';
+import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
+import { splitSharedSpanIds } from './shared-span-ids.ts';
+import { toJaegerSummaryJson } from './summaries.ts';
+import { parseJaegerTraceId } from './trace-id.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
-const read = { config: { role: 'read' } } as const;
-const depthDefault = 100;
+const readRoute = { config: { role: 'read' } } as const;
+const defaultSearchDepth = 100;
 
 export async function jaegerV3Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message, http) => ({ error: { httpCode: http, message } })));
 
-  server.get<CompatibilityRequest>('/services', read, async ({ principal }, reply) => {
+  server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => {
     const services = await new Listings(store.getScopedReads(principal.services), clock, reply).services();
-    return { services: services.map(shownService) };
+    return { services: services.map(toJaegerServiceName) };
   });
 
-  server.get<CompatibilityRequest>('/operations', read, async ({ query, principal }, reply) => {
-    const asked = plain(query);
-    const kind = getStringParameter(asked, 'spanKind');
-    const service = getStringParameter(asked, 'service');
+  server.get<CompatibilityRequest>('/operations', readRoute, async ({ query, principal }, reply) => {
+    const parameters = normalizeParameters(query);
+    const kind = getStringParameter(parameters, 'spanKind');
+    const service = getStringParameter(parameters, 'service');
     if (service === null) return { operations: [] };
     const listings = new Listings(store.getScopedReads(principal.services), clock, reply);
-    const operations = await listings.operations(storedService(service));
-    const wanted = operations.filter((one) => kind === null || one.kind === kind);
-    // The UI refuses the whole answer if a kind is missing.
-    return { operations: wanted.map((one) => ({ name: one.name, spanKind: one.kind || 'internal' })) };
+    const operations = await listings.operations(fromJaegerServiceName(service));
+    const matching = operations.filter((operation) => kind === null || operation.kind === kind);
+    // The UI rejects the whole response if any operation lacks a kind.
+    return {
+      operations: matching.map((operation) => ({ name: operation.name, spanKind: operation.kind || 'internal' })),
+    };
   });
 
-  server.get<CompatibilityRequest>('/trace-summaries', read, async ({ query, principal }, reply) => {
-    const found = await findTraces(store.getScopedReads(principal.services).searches, parseSearch(plain(query)));
-    setSearchHeaders(reply, store.id, found);
-    return { summaries: found.traces.map(summaryObject) };
+  server.get<CompatibilityRequest>('/trace-summaries', readRoute, async ({ query, principal }, reply) => {
+    const result = await findJaegerTraces(
+      store.getScopedReads(principal.services).searches,
+      parseSearch(normalizeParameters(query)),
+    );
+    setSearchHeaders(reply, store.id, result);
+    return { summaries: result.traces.map(toJaegerSummaryJson) };
   });
 
-  server.get<CompatibilityRequest>('/traces', read, async ({ query, principal }, reply) => {
-    const asked = plain(query);
-    const isRaw = getBooleanParameter(asked, 'rawTraces');
+  server.get<CompatibilityRequest>('/traces', readRoute, async ({ query, principal }, reply) => {
+    const parameters = normalizeParameters(query);
+    const isRaw = getBooleanParameter(parameters, 'rawTraces');
     const reads = store.getScopedReads(principal.services);
-    const found = await findTraces(reads.searches, parseSearch(asked));
-    setSearchHeaders(reply, store.id, found);
-    return send(reply, openFoundTraces(reads, found), isRaw);
+    const result = await findJaegerTraces(reads.searches, parseSearch(parameters));
+    setSearchHeaders(reply, store.id, result);
+    return sendTraces(reply, openFoundTraces(reads, result), isRaw);
   });
 
-  server.get<CompatibilityRequest>('/traces/:traceId', read, async ({ params, query, principal }, reply) => {
-    const isRaw = getBooleanParameter(plain(query), 'rawTraces');
-    // Here Jaeger takes 8 bytes without their padding, too.
-    const traceId = parseTraceId(params.traceId.replace(/^(?![\da-f]+$)[\w+/-]{11}$/i, '$&='));
-    return send(reply, openTraces(store.getScopedReads(principal.services), [traceId], null), isRaw);
+  server.get<CompatibilityRequest>('/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {
+    const isRaw = getBooleanParameter(normalizeParameters(query), 'rawTraces');
+    // On this route, Jaeger also accepts an unpadded base64 ID of 8 bytes.
+    const traceId = parseJaegerTraceId(params.traceId.replace(/^(?![\da-f]+$)[\w+/-]{11}$/i, '$&='));
+    return sendTraces(reply, openTraces(store.getScopedReads(principal.services), [traceId], null), isRaw);
   });
 
-  /** Answers 404 if there is no trace. */
-  async function send(
+  /** Streams the traces, or responds with 404 if there are none. */
+  async function sendTraces(
     reply: FastifyReply,
     traces: AsyncGenerator<OpenedTrace, void, void>,
     isRaw: boolean,
   ): Promise<FastifyReply> {
-    const text = writingOtlp(traces, isRaw, json);
-    const first = await text.next();
+    const chunks = encodeOtlpResult(traces, isRaw, json);
+    const first = await chunks.next();
     if (first.done === true) throw new QuorateError('not-found', 'no trace was found');
-    const whole = (async function* () {
+    const allChunks = (async function* () {
       yield first.value;
-      yield* text;
+      yield* chunks;
     })();
-    return sendJsonStream(reply, whole, () => void text.return());
+    return sendJsonStream(reply, allChunks, () => void chunks.return());
   }
 }
 
-/** All traces as one `{"result": {"resourceSpans": [...]}}`; nothing if there is none. */
-async function* writingOtlp(
+/** Encodes all traces as a single `{"result": {"resourceSpans": [...]}}`. Yields nothing if there are no traces. */
+async function* encodeOtlpResult(
   traces: AsyncIterable<OpenedTrace>,
   isRaw: boolean,
   json: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
-  const text = new TracesJsonEncoder();
-  let before = '{"result":';
-  const writing = function* (page: Uint8Array): Generator<string | void, void, void> {
-    yield* text.encode(yield* partingSharedIds(page, isRaw));
+  const encoder = new TracesJsonEncoder();
+  let prefix = '{"result":';
+  const encodePage = function* (page: Uint8Array): Generator<string | void, void, void> {
+    yield* encoder.encode(yield* splitSharedSpanIds(page, isRaw));
   };
   for await (const { trace } of traces)
     if (trace !== null)
       for await (const page of trace.pages())
-        for await (const chunk of json.toChunks(writing(page))) {
-          yield before + chunk;
-          before = '';
+        for await (const chunk of json.toChunks(encodePage(page))) {
+          yield prefix + chunk;
+          prefix = '';
         }
-  if (before === '') yield `${text.finish()}}`;
+  if (prefix === '') yield `${encoder.finish()}}`;
 }
 
-/** The parameters by their plain names: `query.serviceName`, and `query.service_name` of older clients. */
-function plain(query: RawParameters): RawParameters {
+/** Normalizes parameter names: `query.serviceName` and the older `query.service_name` both become `serviceName`. */
+function normalizeParameters(query: RawParameters): RawParameters {
   return Object.fromEntries(
     Object.entries(query).map(([name, value]) => {
-      const short = name.replace(/^query\./, '').replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
-      return [short === 'numTraces' ? 'searchDepth' : short, value];
+      const normalized = name.replace(/^query\./, '').replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
+      return [normalized === 'numTraces' ? 'searchDepth' : normalized, value];
     }),
   );
 }
@@ -131,10 +136,10 @@ function parseSearch(query: RawParameters): JaegerSearch {
     throw badRequest('query.startTimeMin and query.startTimeMax are missing: give the time to search');
   const time = { fromNs: parseTime('query.startTimeMin', min), toNs: parseTime('query.startTimeMax', max) };
   if (time.toNs <= time.fromNs) throw badRequest('query.startTimeMin must be before query.startTimeMax');
-  const limit = getIntegerParameter(query, 'searchDepth') ?? depthDefault;
+  const limit = getIntegerParameter(query, 'searchDepth') ?? defaultSearchDepth;
   if (limit < 1) throw badRequest('query.searchDepth must be a number above 0');
   return {
-    isOfV1: false,
+    isV1: false,
     service: getStringParameter(query, 'serviceName'),
     operation: getStringParameter(query, 'operationName'),
     minNs: getDurationParameter(query, 'durationMin'),

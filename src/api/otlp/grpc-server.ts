@@ -25,7 +25,7 @@ import type { Principal, RequestHead, Role } from '../auth/authorizer.ts';
 import { getTempoStreamingAdvice } from '../http/grpc-rejection.ts';
 import { lingerAndClose, sniffConnections, type DetectedProtocol } from '../http/protocol-detection.ts';
 import { requireTls, tlsRequiredMessage } from '../http/tls.ts';
-import { type JaegerMeans, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
+import { type JaegerDeps, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
 import type { Meters } from '../metrics/meters.ts';
 import {
   sendUnaryResponse,
@@ -83,7 +83,7 @@ export interface GrpcServer {
   close(): Promise<void>;
 }
 
-export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerMeans {
+export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerDeps {
   readonly store: Pick<TraceService, 'ready' | 'unconfirmedWriteError'> & {
     /** `signal` is aborted when the call has ended. */
     readonly getScopedReads: (

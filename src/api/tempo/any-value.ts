@@ -1,15 +1,15 @@
-/** Values in Tempo's JSON. */
+/** Converts TraceQL values to Tempo's JSON. */
 import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
 import type { Scalar } from '../../query/traceql/ast.ts';
 
-/** The form of OTLP JSON. A duration is text, such as `1m0.5s`. */
-export function anyValue({ value, type }: Pick<TypedAttribute, 'value' | 'type'>): object {
-  if (type === 'duration' && typeof value === 'bigint') return { stringValue: durationText(value) };
+/** Returns an OTLP JSON AnyValue. A duration becomes a string such as `1m0.5s`. */
+export function toAnyValue({ value, type }: Pick<TypedAttribute, 'value' | 'type'>): object {
+  if (type === 'duration' && typeof value === 'bigint') return { stringValue: formatGoDuration(value) };
   if (value === undefined) return { stringValue: 'nil' };
-  return typeof value === 'object' ? { arrayValue: { values: value.map(scalarValue) } } : scalarValue(value);
+  return typeof value === 'object' ? { arrayValue: { values: value.map(scalarToAnyValue) } } : scalarToAnyValue(value);
 }
 
-function scalarValue(value: Scalar): object {
+function scalarToAnyValue(value: Scalar): object {
   switch (typeof value) {
     case 'string':
       return { stringValue: value };
@@ -22,17 +22,17 @@ function scalarValue(value: Scalar): object {
   }
 }
 
-/** As Go writes it: `0s`, `90ms`, `40m0s`. */
-function durationText(ns: bigint): string {
-  if (ns < 0n) return `-${durationText(-ns)}`;
-  const unit = [
+/** Formats a duration like Go's `time.Duration`: `0s`, `90ms`, `40m0s`. */
+function formatGoDuration(ns: bigint): string {
+  if (ns < 0n) return `-${formatGoDuration(-ns)}`;
+  const subsecondUnits = [
     ['ns', 1],
     ['µs', 1e3],
     ['ms', 1e6],
   ] as const;
-  const small = unit.findLast(([, size]) => ns >= BigInt(size));
+  const subsecondUnit = subsecondUnits.findLast(([, size]) => ns >= BigInt(size));
   if (ns === 0n) return '0s';
-  if (ns < 1_000_000_000n && small !== undefined) return `${Number(ns) / small[1]}${small[0]}`;
+  if (ns < 1_000_000_000n && subsecondUnit !== undefined) return `${Number(ns) / subsecondUnit[1]}${subsecondUnit[0]}`;
   const minutes = ns / 60_000_000_000n;
   const seconds = `${Number(ns % 60_000_000_000n) / 1e9}s`;
   if (minutes === 0n) return seconds;

@@ -1,17 +1,17 @@
 /**
- * The counts behind one metric, as a node hands them to a gateway that adds up those of several clusters. Values of samples
- * cannot be added: the quantiles of two clusters say nothing about both.
+ * The raw counts behind one metric, which a node sends to a gateway that sums them across cells. Final sample values
+ * cannot be merged: the quantiles of two cells do not determine the combined quantile.
  *
- * The gateway asks the route of the metric with `counts=N`: the N-th metric of the query, from the left. With `minutes=1`, the
- * steps are whole minutes.
+ * The gateway calls the normal metrics route with `counts=N`, which selects the Nth metric of the query from the left.
+ * With `minutes=1`, the steps are whole minutes. The keys of this type are part of the wire format.
  */
 import { Packr } from 'msgpackr';
 import { badRequest } from '../../common/errors.ts';
 import { listBaseMetrics } from '../../query/traceql/metrics.ts';
 import type { SeriesCounts } from '../../query/traceql/series.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
-import { countIn } from './parameters.ts';
-import type { CountSpans, MetricQuestion, SpanCounts } from './span-counts.ts';
+import { parseCountParameter } from './parameters.ts';
+import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 
 export interface CellCounts extends Pick<
   SpanCounts,
@@ -20,10 +20,10 @@ export interface CellCounts extends Pick<
   readonly counts: SeriesCounts;
 }
 
-export const countsType = 'application/msgpack';
+export const cellCountsContentType = 'application/msgpack';
 const packr = new Packr({ useRecords: false });
 
-export const packCounts = ({
+export const encodeCellCounts = ({
   series,
   searchedToNs,
   isByMinute,
@@ -32,25 +32,25 @@ export const packCounts = ({
   repeated = 0,
 }: SpanCounts): Buffer =>
   packr.pack({ counts: series.counts, searchedToNs, isByMinute, wholeFromNs, isSample, repeated } satisfies CellCounts);
-export const unpackCounts = (bytes: Buffer): CellCounts => packr.unpack(bytes) as CellCounts;
+export const decodeCellCounts = (bytes: Buffer): CellCounts => packr.unpack(bytes) as CellCounts;
 
-interface AskedCounts {
+interface CellCountsRequest {
   readonly metric: number;
   readonly isByMinute: boolean;
 }
 
-/** null: the request is for the metric itself. Throws `bad-request`. */
-export const countsIn = (query: RawParameters): AskedCounts | null =>
+/** Returns null if the request is for the metric's values rather than its raw counts. Throws `bad-request`. */
+export const parseCellCountsRequest = (query: RawParameters): CellCountsRequest | null =>
   getStringParameter(query, 'counts') === null
     ? null
-    : { metric: countIn(query, 'counts', 0), isByMinute: countIn(query, 'minutes', 0) === 1 };
+    : { metric: parseCountParameter(query, 'counts', 0), isByMinute: parseCountParameter(query, 'minutes', 0) === 1 };
 
-export function countsFor(
-  { metric, isByMinute }: AskedCounts,
-  { gridOf, ...query }: MetricQuestion,
+export function computeCellCounts(
+  { metric, isByMinute }: CellCountsRequest,
+  { getGrid, ...query }: MetricRequest,
   count: CountSpans,
 ): Promise<SpanCounts> {
-  const counted = listBaseMetrics(query)[metric];
-  if (counted === undefined) throw badRequest(`invalid counts: the query has no metric number ${metric}`);
-  return count(counted, isByMinute ? () => gridOf(true) : gridOf);
+  const selected = listBaseMetrics(query)[metric];
+  if (selected === undefined) throw badRequest(`invalid counts: the query has no metric number ${metric}`);
+  return count(selected, isByMinute ? () => getGrid(true) : getGrid);
 }

@@ -1,4 +1,4 @@
-/** Metrics from TraceQL: as series of samples, and as one value for the whole time. */
+/** Tempo's TraceQL metrics routes: range queries return series of samples, and instant queries one value per series. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -13,124 +13,139 @@ import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
 import { type CompatibilityRequest, type RawParameters, getStringParameter } from '../query/parameters.ts';
-import { anyValue } from './any-value.ts';
-import { countsFor, countsIn, countsType, packCounts } from './cell-counts.ts';
-import { type AskedTime, lengthIn, metricTimeIn, traceqlIn } from './parameters.ts';
-import { noneInTime, progressBody } from './progress.ts';
-import type { CountSpans, MetricQuestion } from './span-counts.ts';
+import { toAnyValue } from './any-value.ts';
+import { computeCellCounts, parseCellCountsRequest, cellCountsContentType, encodeCellCounts } from './cell-counts.ts';
+import {
+  type TempoTimeRange,
+  parseTempoDurationNs,
+  parseMetricTimeRange,
+  parseTraceqlParameter,
+} from './parameters.ts';
+import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
+import type { CountSpans, MetricRequest } from './span-counts.ts';
 
-/** Samples of a series, at most, and if the request does not say it. */
-const samplesMax = 10_000;
-const samplesByDefault = 240n;
-/** A step that nobody gave is a multiple of the first of these that is shorter, as in Tempo. */
-const roundSteps = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map((ms) => ms * nsPerMs);
-/** The same if the whole time is shorter than a minute. */
-const roundShortStep = 50n * nsPerMs;
+/** Maximum number of samples per series, and the target number if the request has no step. */
+const maxSamples = 10_000;
+const defaultSamples = 240n;
+/**
+ * As in Tempo, the default step is rounded down to a multiple of the first of these units that is shorter than the
+ * step.
+ */
+const stepUnitsNs = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map((ms) => ms * nsPerMs);
+/** The rounding unit for ranges shorter than a minute. */
+const shortRangeStepUnitNs = 50n * nsPerMs;
 
-export interface MetricOptions extends Pick<ApiOptions, 'clock'>, QueryDeps {
-  /** What counts the spans for a request. */
-  readonly countingFor: (request: FastifyRequest<CompatibilityRequest>, question: MetricQuestion) => CountSpans;
-  /** A gateway tells its cells the steps before it knows whether they count by the minute. */
+export interface MetricRouteOptions extends Pick<ApiOptions, 'clock'>, QueryDeps {
+  /** Creates the function that counts spans for a request. */
+  readonly createCounter: (request: FastifyRequest<CompatibilityRequest>, metricRequest: MetricRequest) => CountSpans;
+  /** A gateway must send the step to its cells before it knows whether they will use per-minute rollups. */
   readonly isGateway: boolean;
 }
 
-export async function metricRoutes(
+export async function tempoMetricRoutes(
   server: FastifyInstance,
-  { clock, store, countingFor, isGateway }: MetricOptions,
+  { clock, store, createCounter, isGateway }: MetricRouteOptions,
 ): Promise<void> {
-  const questionIn = (
+  const parseMetricRequest = (
     query: RawParameters,
-    gridFor: (time: AskedTime, isByMinute: boolean) => SampleGrid,
-  ): MetricQuestion => {
-    const { spans, metric } = traceqlIn(getStringParameter(query, 'q') ?? getStringParameter(query, 'query') ?? '');
+    buildGrid: (time: TempoTimeRange, isByMinute: boolean) => SampleGrid,
+  ): MetricRequest => {
+    const { spans, metric } = parseTraceqlParameter(
+      getStringParameter(query, 'q') ?? getStringParameter(query, 'query') ?? '',
+    );
     if (metric === null) throw badRequest('not a metrics query: end it with a metric such as | rate()');
-    const time = metricTimeIn(query, clock.nowMs());
-    return { spans, metric, time, gridOf: (isByMinute) => gridFor(time, isByMinute) };
+    const time = parseMetricTimeRange(query, clock.nowMs());
+    return { spans, metric, time, getGrid: (isByMinute) => buildGrid(time, isByMinute) };
   };
-  const answer = async (
+  const respond = async (
     request: FastifyRequest<CompatibilityRequest>,
     reply: FastifyReply,
-    question: MetricQuestion,
-    bodyOf: (series: Series) => object,
+    metricRequest: MetricRequest,
+    formatSeries: (series: Series) => object,
   ): Promise<unknown> => {
-    const { spans, metric, time, gridOf } = question;
-    const count = countingFor(request, question);
-    const forGateway = countsIn(request.query);
-    if (forGateway !== null) {
-      const counted = await countsFor(forGateway, question, count);
-      void reply.headers(buildFreshnessHeaders(store.id, counted)).type(countsType);
-      return packCounts(counted);
+    const { spans, metric, time, getGrid } = metricRequest;
+    const count = createCounter(request, metricRequest);
+    const countsRequest = parseCellCountsRequest(request.query);
+    if (countsRequest !== null) {
+      const counts = await computeCellCounts(countsRequest, metricRequest, count);
+      void reply.headers(buildFreshnessHeaders(store.id, counts)).type(cellCountsContentType);
+      return encodeCellCounts(counts);
     }
-    const found =
+    const result =
       metric.kind === 'compare'
         ? await store
             .getScopedReads(request.principal.services)
-            .searches.withSearchView(limits.searchStreamMs, null, (means) =>
-              compareSpans(spans, metric, gridOf(false), means),
+            .searches.withSearchView(limits.searchStreamMs, null, (view) =>
+              compareSpans(spans, metric, getGrid(false), view),
             )
-        : await calculated(count, { spans, metric }, gridOf);
+        : await evaluateMetric(count, { spans, metric }, getGrid);
     return {
-      series: found.series.map(bodyOf),
-      metrics: metricsBody(reply, store.id, { searchedToNs: null, ...found, time }),
+      series: result.series.map(formatSeries),
+      metrics: reportCompleteness(reply, store.id, { searchedToNs: null, ...result, time }),
     };
   };
-  const read = { config: { role: 'read' } } as const;
+  const readRoute = { config: { role: 'read' } } as const;
 
-  server.get<CompatibilityRequest>('/api/metrics/query_range', read, async (request, reply) => {
-    const question = questionIn(request.query, (time, isByMinute) => {
-      const asked = stepIn(request.query, time);
-      // Whole hours are counted much faster (whole-hours.ts).
-      const isLong = getStringParameter(request.query, 'step') === null && 2n * asked >= nsPerHour;
-      if (isLong && (isByMinute || isGateway)) return rangeGrid(time, upTo(asked, nsPerHour));
-      return rangeGrid(time, isByMinute ? upTo(asked, nsPerMinute) : asked);
+  server.get<CompatibilityRequest>('/api/metrics/query_range', readRoute, async (request, reply) => {
+    const metricRequest = parseMetricRequest(request.query, (time, isByMinute) => {
+      const stepNs = parseStepNs(request.query, time);
+      // Hour-aligned steps are counted much faster, from hourly rollups.
+      const isLongDefaultStep = getStringParameter(request.query, 'step') === null && 2n * stepNs >= nsPerHour;
+      if (isLongDefaultStep && (isByMinute || isGateway)) return buildRangeGrid(time, roundUp(stepNs, nsPerHour));
+      return buildRangeGrid(time, isByMinute ? roundUp(stepNs, nsPerMinute) : stepNs);
     });
-    return answer(request, reply, question, rangeBody);
+    return respond(request, reply, metricRequest, formatRangeSeries);
   });
 
-  server.get<CompatibilityRequest>('/api/metrics/query', read, async (request, reply) => {
-    const question = questionIn(request.query, ({ startNs, endNs }, isByMinute) => {
+  server.get<CompatibilityRequest>('/api/metrics/query', readRoute, async (request, reply) => {
+    const metricRequest = parseMetricRequest(request.query, ({ startNs, endNs }, isByMinute) => {
       const unit = isByMinute ? nsPerMinute : nsPerSecond;
       const afterNs = (startNs / unit) * unit;
-      const firstNs = upTo(endNs, unit);
+      const firstNs = roundUp(endNs, unit);
       return { firstNs, stepNs: firstNs - afterNs, count: 1, afterNs };
     });
-    return answer(request, reply, question, instantBody);
+    return respond(request, reply, metricRequest, formatInstantSeries);
   });
 }
 
-interface Found extends Freshness, SearchProgress {
+interface MetricResult extends Freshness, SearchProgress {
   readonly series: readonly Series[];
-  /** There are more series. */
+  /** True if some series were omitted. */
   readonly hasMore: boolean;
-  /** The steps are whole minutes. */
+  /** True if the steps are whole minutes. */
   readonly isByMinute: boolean;
   readonly isSample?: boolean;
+  /** Number of spans that may have been counted twice because they were resent. */
   readonly repeated?: number;
 }
 
-/** A metric, or what is calculated from several. */
-async function calculated(
+/** Evaluates a metric, or an arithmetic expression over metrics. */
+async function evaluateMetric(
   count: CountSpans,
   { spans, metric }: MetricOperand,
-  gridOf: (isByMinute: boolean) => SampleGrid,
-): Promise<Found> {
+  getGrid: (isByMinute: boolean) => SampleGrid,
+): Promise<MetricResult> {
   if (metric.kind !== 'calculation') {
-    const found = await count({ spans, metric }, gridOf);
-    const series = found.series.result(found.wholeFromNs);
-    return { ...found, series, hasMore: found.series.hasMore };
+    const result = await count({ spans, metric }, getGrid);
+    const series = result.series.result(result.wholeFromNs);
+    return { ...result, series, hasMore: result.series.hasMore };
   }
-  const { left: one, right: other } = metric;
-  if (typeof one !== 'object' || typeof other !== 'object') {
-    const found = await calculated(count, (typeof one === 'object' ? one : other) as MetricOperand, gridOf);
-    const seriesOf = (side: typeof one) => (typeof side === 'object' ? found.series : side);
-    return { ...found, series: calculateSeries(metric, seriesOf(one), seriesOf(other)) };
+  const { left: leftOperand, right: rightOperand } = metric;
+  if (typeof leftOperand !== 'object' || typeof rightOperand !== 'object') {
+    const result = await evaluateMetric(
+      count,
+      (typeof leftOperand === 'object' ? leftOperand : rightOperand) as MetricOperand,
+      getGrid,
+    );
+    const resolveOperand = (operand: typeof leftOperand) => (typeof operand === 'object' ? result.series : operand);
+    return { ...result, series: calculateSeries(metric, resolveOperand(leftOperand), resolveOperand(rightOperand)) };
   }
-  // One after the other: each can be as much work as a search.
-  let left = await calculated(count, one, gridOf);
-  const byMinute = (): SampleGrid => gridOf(true);
-  const right = await calculated(count, other, left.isByMinute ? byMinute : gridOf);
-  if (right.isByMinute && !left.isByMinute && !isSameGrid(gridOf(false), gridOf(true)))
-    left = await calculated(count, one, byMinute);
+  // Evaluate the operands sequentially, since each can cost as much as a search.
+  let left = await evaluateMetric(count, leftOperand, getGrid);
+  const getMinuteGrid = (): SampleGrid => getGrid(true);
+  const right = await evaluateMetric(count, rightOperand, left.isByMinute ? getMinuteGrid : getGrid);
+  if (right.isByMinute && !left.isByMinute && !isSameGrid(getGrid(false), getGrid(true)))
+    left = await evaluateMetric(count, leftOperand, getMinuteGrid);
   return {
     ...right,
     series: calculateSeries(metric, left.series, right.series),
@@ -142,53 +157,58 @@ async function calculated(
   };
 }
 
-const upTo = (ns: bigint, unit: bigint): bigint => ((ns + unit - 1n) / unit) * unit;
+const roundUp = (ns: bigint, unit: bigint): bigint => ((ns + unit - 1n) / unit) * unit;
 
-/** The samples stand at whole steps, so the first and the last one can reach outside of the range. */
-function rangeGrid({ startNs, endNs }: AskedTime, stepNs: bigint): SampleGrid {
+/** Samples are aligned to multiples of the step, so the first and last may extend beyond the range. */
+function buildRangeGrid({ startNs, endNs }: TempoTimeRange, stepNs: bigint): SampleGrid {
   const firstNs = (startNs / stepNs) * stepNs;
-  const count = Number((upTo(endNs, stepNs) - firstNs) / stepNs) + 1;
+  const count = Number((roundUp(endNs, stepNs) - firstNs) / stepNs) + 1;
   return { firstNs, stepNs, count, afterNs: firstNs === startNs ? firstNs - stepNs : firstNs };
 }
 
-/** `step` in ns. */
-function stepIn(query: RawParameters, { startNs, endNs }: AskedTime): bigint {
+/** Returns the `step` parameter in nanoseconds, or a default that depends on the range. */
+function parseStepNs(query: RawParameters, { startNs, endNs }: TempoTimeRange): bigint {
   const text = getStringParameter(query, 'step');
   const rangeNs = endNs - startNs;
   if (text === null) {
-    const least = rangeNs / samplesByDefault;
-    const unit = rangeNs < nsPerMinute ? roundShortStep : (roundSteps.find((one) => one < least) ?? nsPerSecond);
-    return least < unit ? unit : (least / unit) * unit;
+    const rawStepNs = rangeNs / defaultSamples;
+    const unit =
+      rangeNs < nsPerMinute ? shortRangeStepUnitNs : (stepUnitsNs.find((unitNs) => unitNs < rawStepNs) ?? nsPerSecond);
+    return rawStepNs < unit ? unit : (rawStepNs / unit) * unit;
   }
-  const stepNs = lengthIn('step', text);
-  if (stepNs * BigInt(samplesMax) >= rangeNs && stepNs > 0n) return stepNs;
-  throw badRequest(`a step of ${text} is too small: a series has at most ${samplesMax} samples`);
+  const stepNs = parseTempoDurationNs('step', text);
+  if (stepNs * BigInt(maxSamples) >= rangeNs && stepNs > 0n) return stepNs;
+  throw badRequest(`a step of ${text} is too small: a series has at most ${maxSamples} samples`);
 }
 
-const labelsBody = ({ labels }: Series): object[] =>
-  labels.map((label) => ({ key: label.name, value: anyValue(label) }));
-/** A zero is left out. */
-const valueBody = (value: number): object => (value === 0 ? {} : { value });
+const formatLabels = ({ labels }: Series): object[] =>
+  labels.map((label) => ({ key: label.name, value: toAnyValue(label) }));
+/** Omits a value of zero, as protobuf JSON does. */
+const formatValue = (value: number): object => (value === 0 ? {} : { value });
 
-const rangeBody = (series: Series): object => ({
-  labels: labelsBody(series),
-  samples: series.samples.map(({ atNs, value }) => ({ timestampMs: String(atNs / 1_000_000n), ...valueBody(value) })),
+const formatRangeSeries = (series: Series): object => ({
+  labels: formatLabels(series),
+  samples: series.samples.map(({ atNs, value }) => ({ timestampMs: String(atNs / 1_000_000n), ...formatValue(value) })),
 });
 
-const instantBody = (series: Series): object => ({
-  labels: labelsBody(series),
-  ...valueBody(series.samples[0]?.value ?? 0),
+const formatInstantSeries = (series: Series): object => ({
+  labels: formatLabels(series),
+  ...formatValue(series.samples[0]?.value ?? 0),
 });
 
-function metricsBody(
+/**
+ * Sets the freshness and partial-result headers, and returns the `metrics` field of the response. Throws if an
+ * incomplete result is empty.
+ */
+function reportCompleteness(
   reply: FastifyReply,
   node: ApiOptions['store']['id'],
-  found: Omit<Found, 'isByMinute'> & { readonly time: AskedTime },
+  result: Omit<MetricResult, 'isByMinute'> & { readonly time: TempoTimeRange },
 ): object {
-  const { time, series, searchedToNs, hasMore, isSample = false, repeated = 0 } = found;
-  if ((searchedToNs !== null || isSample) && series.length === 0) throw noneInTime();
-  void reply.headers({ ...buildFreshnessHeaders(node, found), ...buildResentSpansHeader(repeated) });
+  const { time, series, searchedToNs, hasMore, isSample = false, repeated = 0 } = result;
+  if ((searchedToNs !== null || isSample) && series.length === 0) throw createSearchTimeoutError();
+  void reply.headers({ ...buildFreshnessHeaders(node, result), ...buildResentSpansHeader(repeated) });
   if (hasMore) void reply.header('quorate-more', 'series');
   if (isSample) void reply.header('quorate-partial', 'sample');
-  return progressBody(reply, found, { fromNs: time.startNs, toNs: time.endNs });
+  return reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });
 }

@@ -1,4 +1,4 @@
-/** The parameters of requests in the form of Tempo's API. All functions throw `bad-request`. */
+/** Parses the query parameters of Tempo's API. All functions throw `bad-request` for invalid input. */
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerSecond } from '../../common/units.ts';
@@ -9,94 +9,106 @@ import { parseTraceqlDuration, TraceqlError, unquoteString } from '../../query/t
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { parseTime } from '../query/time-range.ts';
 
-/** Clocks of the senders may be ahead, by hours too. */
+/** The end of an unbounded range. The current time would not do, because a sender's clock can be hours ahead. */
 const endOfTimeNs = 2n ** 64n - 1n;
-const tracesByDefault = 20;
-const spansByDefault = 3;
-const spansMax = 100;
+const defaultTraceLimit = 20;
+const defaultSpansPerSet = 3;
+const maxSpansPerSet = 100;
 
-export function countIn(query: RawParameters, name: string, otherwise: number): number {
+export function parseCountParameter(query: RawParameters, name: string, defaultValue: number): number {
   const text = getStringParameter(query, name);
-  if (text === null) return otherwise;
+  if (text === null) return defaultValue;
   if (/^\d{1,12}$/.test(text)) return Number(text);
   throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a whole number`);
 }
 
-/** ns since the Unix epoch. */
-export interface AskedTime {
+/** Nanoseconds since the Unix epoch. */
+export interface TempoTimeRange {
   readonly startNs: bigint;
   readonly endNs: bigint;
 }
 
-/** A number whose digits tell its unit, or RFC 3339. null if the parameter is absent, empty or 0. */
-function momentIn(query: RawParameters, name: string): bigint | null {
+/**
+ * Parses RFC 3339, or a Unix time whose unit is inferred from its length. Returns null if the parameter is absent,
+ * empty or 0.
+ */
+function parseTimestampNs(query: RawParameters, name: string): bigint | null {
   const text = getStringParameter(query, name);
   if (text === null || /^0+$/.test(text)) return null;
   return /^\d{1,8}$/.test(text) ? BigInt(text) * nsPerSecond : parseTime(name, text);
 }
 
-/** `since`: `5m`, or seconds. */
-function sinceIn(query: RawParameters): bigint | null {
+function parseSinceNs(query: RawParameters): bigint | null {
   const text = getStringParameter(query, 'since');
-  return text === null ? null : lengthIn('since', text);
+  return text === null ? null : parseTempoDurationNs('since', text);
 }
 
-/** A duration in ns: `30s`, or seconds. */
-export function lengthIn(name: string, text: string): bigint {
+/** Parses a duration such as `30s`, or a number of seconds. */
+export function parseTempoDurationNs(name: string, text: string): bigint {
   if (/^\d{1,9}(?:\.\d{1,9})?$/.test(text)) return BigInt(Math.round(Number(text) * 1e9));
   if (/^(?:\d{1,9}(?:\.\d{1,9})?(?:ns|us|µs|ms|s|m|h|d|w|y))+$/.test(text)) return parseTraceqlDuration(text);
   throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a duration such as 30s`);
 }
 
-/** The time of a search, or of a trace: null if nothing about it is said. */
-export function askedTimeIn(query: RawParameters, nowMs: number): AskedTime | null {
-  const [startNs, endNs, since] = [momentIn(query, 'start'), momentIn(query, 'end'), sinceIn(query)];
-  if (since !== null) return metricTimeIn(query, nowMs);
+/** Returns the time range of a search or trace lookup, or null if the request specifies none. */
+export function parseOptionalTimeRange(query: RawParameters, nowMs: number): TempoTimeRange | null {
+  const [startNs, endNs, since] = [
+    parseTimestampNs(query, 'start'),
+    parseTimestampNs(query, 'end'),
+    parseSinceNs(query),
+  ];
+  if (since !== null) return parseMetricTimeRange(query, nowMs);
   if (startNs === null && endNs === null) return null;
   if (startNs === null || endNs === null) throw badRequest('give both start and end, or none of them');
-  return inOrder(query, { startNs, endNs });
+  return validateRange(query, { startNs, endNs });
 }
 
-/** As Tempo does it: the time ends now, and begins `since` before its end, or an hour. */
-export function metricTimeIn(query: RawParameters, nowMs: number): AskedTime {
+/** Applies Tempo's defaults: `end` is now, and `start` is `since` (by default one hour) before the end. */
+export function parseMetricTimeRange(query: RawParameters, nowMs: number): TempoTimeRange {
   const nowNs = BigInt(Math.floor(nowMs)) * 1_000_000n;
-  const endNs = momentIn(query, 'end') ?? nowNs;
+  const endNs = parseTimestampNs(query, 'end') ?? nowNs;
   const startNs =
-    momentIn(query, 'start') ?? (endNs < nowNs ? endNs : nowNs) - (sinceIn(query) ?? 3_600n * nsPerSecond);
-  // Grafana cuts both to whole seconds.
-  const isOneSecond = startNs === endNs && endNs % nsPerSecond === 0n;
-  return inOrder(query, { startNs: startNs < 0n ? 0n : startNs, endNs: isOneSecond ? endNs + nsPerSecond : endNs });
+    parseTimestampNs(query, 'start') ?? (endNs < nowNs ? endNs : nowNs) - (parseSinceNs(query) ?? 3_600n * nsPerSecond);
+  // Grafana truncates both bounds to whole seconds, which can make them equal.
+  const isWithinOneSecond = startNs === endNs && endNs % nsPerSecond === 0n;
+  return validateRange(query, {
+    startNs: startNs < 0n ? 0n : startNs,
+    endNs: isWithinOneSecond ? endNs + nsPerSecond : endNs,
+  });
 }
 
-function inOrder(query: RawParameters, time: AskedTime): AskedTime {
+function validateRange(query: RawParameters, time: TempoTimeRange): TempoTimeRange {
   if (time.startNs < time.endNs) return time;
   const [start, end] = [getStringParameter(query, 'start') ?? '', getStringParameter(query, 'end') ?? ''];
   throw badRequest(`start must be before end: received start=${start} end=${end}`);
 }
 
-/** The whole last second counts, so that a span is found at once. Without `start` and `end`: everything. */
-export function timeIn(query: RawParameters, nowMs: number): TimeRangeNs {
-  const time = askedTimeIn(query, nowMs);
+/**
+ * Extends the range to the end of its last second, so that a new span is found immediately. Without `start` and `end`,
+ * the range is unbounded.
+ */
+export function parseSearchTimeRange(query: RawParameters, nowMs: number): TimeRangeNs {
+  const time = parseOptionalTimeRange(query, nowMs);
   if (time === null) return { fromNs: 0n, toNs: endOfTimeNs };
   return { fromNs: time.startNs, toNs: (time.endNs / nsPerSecond + 1n) * nsPerSecond - 1n };
 }
 
-/** Traces in the answer, each with `spansIn` spans. */
-export function tracesIn(query: RawParameters): number {
-  const limit = countIn(query, 'limit', tracesByDefault);
-  const most = Math.floor(limits.tempoSpansMax / spansIn(query));
-  if (limit >= 1 && limit <= most) return limit;
-  throw badRequest(`invalid limit: it must be a number from 1 to ${most}, or more with a smaller spss`);
+/** Returns `limit`, the maximum number of traces. Its upper bound depends on the number of spans per span set. */
+export function parseTraceLimit(query: RawParameters): number {
+  const limit = parseCountParameter(query, 'limit', defaultTraceLimit);
+  const maxLimit = Math.floor(limits.tempoSpansMax / parseSpansPerSet(query));
+  if (limit >= 1 && limit <= maxLimit) return limit;
+  throw badRequest(`invalid limit: it must be a number from 1 to ${maxLimit}, or more with a smaller spss`);
 }
 
-/** Spans in each set. */
-export function spansIn(query: RawParameters): number {
-  const spans = countIn(query, 'spss', 0);
-  if (spans <= spansMax) return spans === 0 ? spansByDefault : spans;
-  throw badRequest(`spss is at most ${spansMax}, not ${spans}`);
+/** Returns `spss`, the maximum number of spans per span set. */
+export function parseSpansPerSet(query: RawParameters): number {
+  const spans = parseCountParameter(query, 'spss', 0);
+  if (spans <= maxSpansPerSet) return spans === 0 ? defaultSpansPerSet : spans;
+  throw badRequest(`spss is at most ${maxSpansPerSet}, not ${spans}`);
 }
 
-export function traceqlIn(text: string): TraceqlQuery {
+export function parseTraceqlParameter(text: string): TraceqlQuery {
   try {
     return parseTraceql(text);
   } catch (error) {
@@ -105,43 +117,62 @@ export function traceqlIn(text: string): TraceqlQuery {
   }
 }
 
-/** The form of requests before TraceQL: `tags=key=value`, `minDuration` and `maxDuration`. null: they are absent. */
-export function oldFormIn(query: RawParameters): string | null {
+/**
+ * Translates the pre-TraceQL parameters `tags=key=value`, `minDuration` and `maxDuration` into a TraceQL query. Returns
+ * null if there are none.
+ */
+export function translateLegacySearch(query: RawParameters): string | null {
   const tags = getStringParameter(query, 'tags');
-  const conditions = tags === null ? plainTagsIn(query) : tagsIn(tags);
-  for (const [name, sign] of [['minDuration', '>='] as const, ['maxDuration', '<='] as const]) {
+  const conditions = tags === null ? translateTagParameters(query) : translateTags(tags);
+  for (const [name, operator] of [['minDuration', '>='] as const, ['maxDuration', '<='] as const]) {
     const text = getStringParameter(query, name);
     if (text === null) continue;
     if (!/^(?:\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h))+$/.test(text))
       throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a duration such as 100ms`);
-    conditions.push(`traceDuration ${sign} ${parseTraceqlDuration(text)}`);
+    conditions.push(`traceDuration ${operator} ${parseTraceqlDuration(text)}`);
   }
   return conditions.length === 0 ? null : `{ ${conditions.join(' && ')} }`;
 }
 
-const ownNames = ['q', 'tags', 'minDuration', 'maxDuration', 'limit', 'spss', 'start', 'end', 'since', 'consistency'];
+const reservedParameters = [
+  'q',
+  'tags',
+  'minDuration',
+  'maxDuration',
+  'limit',
+  'spss',
+  'start',
+  'end',
+  'since',
+  'consistency',
+];
 
-/** The first versions of Grafana sent each tag as a parameter, and never a time. */
-function plainTagsIn(query: RawParameters): string[] {
+/** Early Grafana versions send each tag as a separate parameter, and never send a time range. */
+function translateTagParameters(query: RawParameters): string[] {
   if (['start', 'end', 'since'].some((name) => getStringParameter(query, name) !== null)) return [];
   return Object.keys(query).flatMap((name) => {
-    const value = ownNames.includes(name) ? null : getStringParameter(query, name);
-    return value === null ? [] : [conditionFor(name, value)];
+    const value = reservedParameters.includes(name) ? null : getStringParameter(query, name);
+    return value === null ? [] : [translateTag(name, value)];
   });
 }
 
-function tagsIn(text: string): string[] {
+function translateTags(text: string): string[] {
   const conditions = new Map<string, string>();
-  for (const [whole, key = '', quoted, plain = ''] of text.matchAll(/([^\s=]+)=(?:"((?:\\.|[^"\\])*)"|(\S*))|\S+/g)) {
-    if (key === '') throw badRequest(`invalid tags: ${JSON.stringify(whole.slice(0, 64))} has no "=": write key=value`);
+  for (const [term, key = '', quoted, bareValue = ''] of text.matchAll(
+    /([^\s=]+)=(?:"((?:\\.|[^"\\])*)"|(\S*))|\S+/g,
+  )) {
+    if (key === '') throw badRequest(`invalid tags: ${JSON.stringify(term.slice(0, 64))} has no "=": write key=value`);
     if (conditions.has(key)) throw badRequest(`invalid tags: ${key} is there twice`);
-    conditions.set(key, conditionFor(key, quoted === undefined ? plain : unescaped(quoted)));
+    conditions.set(key, translateTag(key, quoted === undefined ? bareValue : unescapeTagValue(quoted)));
   }
   return [...conditions.values()];
 }
 
-/** People write `C:\\Windows` without a second backslash, too. */
-function unescaped(quoted: string): string {
+/**
+ * Returns the input unchanged if it has an invalid escape: users often type Windows paths without doubling the
+ * backslash.
+ */
+function unescapeTagValue(quoted: string): string {
   try {
     return unquoteString(`"${quoted}"`, 0);
   } catch (error) {
@@ -150,27 +181,27 @@ function unescaped(quoted: string): string {
   }
 }
 
-/** As Tempo does it, a part of a name is enough, and attributes are compared whole. */
-function conditionFor(key: string, value: string): string {
-  const text = JSON.stringify(value);
-  const part = JSON.stringify(`(?:.|\n)*${value.replaceAll(/[\\.+*?()[\]{}^$|]/g, '\\$&')}(?:.|\n)*`);
+/** As in Tempo, span and service names match by substring, and attributes match exactly. */
+function translateTag(key: string, value: string): string {
+  const literal = JSON.stringify(value);
+  const substringPattern = JSON.stringify(`(?:.|\n)*${value.replaceAll(/[\\.+*?()[\]{}^$|]/g, '\\$&')}(?:.|\n)*`);
   switch (key) {
     case 'name':
-      return `name =~ ${part}`;
+      return `name =~ ${substringPattern}`;
     case 'service.name':
-      return `resource.service.name =~ ${part}`;
+      return `resource.service.name =~ ${substringPattern}`;
     case 'root.name':
-      return `rootName =~ ${part}`;
+      return `rootName =~ ${substringPattern}`;
     case 'root.service.name':
-      return `rootServiceName =~ ${part}`;
+      return `rootServiceName =~ ${substringPattern}`;
     case 'status.code':
       return /^(?:ok|error|unset)$/.test(value) ? `status = ${value}` : 'false';
     case 'error':
       return value === 'true' ? 'status = error' : 'status != error';
     default: {
       const name = `.${JSON.stringify(key)}`;
-      const isNumber = /^-?\d+(?:\.\d+)?$/.test(value) || value === 'true' || value === 'false';
-      return isNumber ? `(${name} = ${text} || ${name} = ${value})` : `${name} = ${text}`;
+      const isNumberOrBoolean = /^-?\d+(?:\.\d+)?$/.test(value) || value === 'true' || value === 'false';
+      return isNumberOrBoolean ? `(${name} = ${literal} || ${name} = ${value})` : `${name} = ${literal}`;
     }
   }
 }

@@ -1,25 +1,28 @@
-/** What an answer says if the time was up before everything was searched. */
+/** Reports that a search timed out before it covered the whole time range. */
 import type { FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
 
-export const noneInTime = (): QuorateError =>
+export const createSearchTimeoutError = (): QuorateError =>
   new QuorateError(
     'unavailable',
     'nothing was found in the time that a search may take, and not everything was searched: ask for a shorter time, or name a service',
   );
 
-const jobs = 100;
+const totalJobs = 100;
 
-/** Says how far the answer goes, in the only fields that Grafana has for it, and in headers. */
-export function progressBody(
+/**
+ * Reports partial progress in the response headers, and returns it as job counts, the only progress fields that Grafana
+ * reads.
+ */
+export function reportSearchProgress(
   reply: FastifyReply,
   { searchedToNs }: SearchProgress,
   { fromNs, toNs }: TimeRangeNs,
 ): object {
   if (searchedToNs === null) return {};
   void reply.headers({ 'quorate-partial': 'time', 'quorate-searched-to': String(searchedToNs) });
-  const share = Number(toNs - searchedToNs) / Number(toNs - fromNs);
-  return { completedJobs: Math.max(0, Math.min(jobs - 1, Math.floor(jobs * share))), totalJobs: jobs };
+  const fraction = Number(toNs - searchedToNs) / Number(toNs - fromNs);
+  return { completedJobs: Math.max(0, Math.min(totalJobs - 1, Math.floor(totalJobs * fraction))), totalJobs };
 }

@@ -1,4 +1,4 @@
-/** The spans that a metric of TraceQL is about, counted on one node. */
+/** Counts the spans selected by a TraceQL metric on one node. */
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { countResentSpans } from '../../query/aggregate/resent-spans.ts';
@@ -17,90 +17,91 @@ import type { SampleGrid } from '../../query/traceql/series.ts';
 import type { Calculation, CompareMetric, Metric, Stage } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { NodeReads } from '../../service/trace-store.ts';
-import type { AskedTime } from './parameters.ts';
-import { noneInTime } from './progress.ts';
+import type { TempoTimeRange } from './parameters.ts';
+import { createSearchTimeoutError } from './progress.ts';
 
-/** What a query asks for, and the samples that the answer has. */
-export interface MetricQuestion {
+/** A parsed metrics query, with its time range and sample grid. */
+export interface MetricRequest {
   readonly spans: Stage;
   readonly metric: Metric | CompareMetric | Calculation;
-  readonly time: AskedTime;
-  readonly gridOf: (isByMinute: boolean) => SampleGrid;
+  readonly time: TempoTimeRange;
+  readonly getGrid: (isByMinute: boolean) => SampleGrid;
 }
 
 export interface SpanCounts extends MetricResult, Freshness {
-  /** The steps are whole minutes. */
+  /** True if the steps are whole minutes. */
   readonly isByMinute: boolean;
-  /** Earlier samples lack spans; null: none does. */
+  /** Samples before this time are incomplete. Null if all samples are complete. */
   readonly wholeFromNs: bigint | null;
-  /** The counts are estimated from some of the spans. */
+  /** True if the counts are estimated from a sample of the spans. */
   readonly isSample?: boolean;
-  /** So many of the spans may count twice. Nodes before version 0.4.0 do not say it. */
+  /** Number of spans that may have been counted twice because they were resent. Nodes before 0.4.0 omit it. */
   readonly repeated?: number;
 }
 
-/** `gridOf`: the samples that were asked for, or the nearest ones whose steps are whole minutes. */
-export type CountSpans = (of: BaseMetric, gridOf: (isByMinute: boolean) => SampleGrid) => Promise<SpanCounts>;
+/** `getGrid` returns the requested sample grid or, if `isByMinute`, the closest grid whose steps are whole minutes. */
+export type CountSpans = (metric: BaseMetric, getGrid: (isByMinute: boolean) => SampleGrid) => Promise<SpanCounts>;
 
 /**
- * Few spans are counted one by one. Many are too, if the index has not counted what is asked for. The index counts by the minute,
- * so shorter steps are estimated.
+ * Scans all spans if the range holds little data, or if rollups cannot evaluate the metric. Otherwise uses the
+ * per-minute rollups or, for steps shorter than a minute, estimates from a sample.
  */
-export const countingOn = (reads: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans => {
-  const count = countingOnce(reads);
-  return async ({ spans, metric }, gridOf) => {
-    const found = await count({ spans, metric }, gridOf);
+export const createSpanCounter = (reads: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans => {
+  const count = createBaseCounter(reads);
+  return async ({ spans, metric }, getGrid) => {
+    const counts = await count({ spans, metric }, getGrid);
     const condition = getMetricSpanCondition(spans, metric);
-    // A span is only once in a whole trace.
-    if (condition === null) return found;
-    const time = getGridTimeRange(gridOf(found.isByMinute));
-    const { repeated } = await reads.searches.withSearchView(limits.searchStreamMs, null, async (means) => ({
-      repeated: await countResentSpans({ condition, time }, means),
+    // Without a span condition the metric was evaluated on assembled traces, which hold no duplicate spans.
+    if (condition === null) return counts;
+    const time = getGridTimeRange(getGrid(counts.isByMinute));
+    const { repeated } = await reads.searches.withSearchView(limits.searchStreamMs, null, async (view) => ({
+      repeated: await countResentSpans({ condition, time }, view),
     }));
-    return { ...found, repeated };
+    return { ...counts, repeated };
   };
 };
 
-const countingOnce =
+/** Counts spans as described above, without checking for resent spans. */
+const createBaseCounter =
   ({ searches, statistics }: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans =>
-  async ({ spans, metric }, gridOf) => {
-    const coarse = gridOf(true);
-    const aggregator = new MetricAggregator(spans, metric, coarse);
+  async ({ spans, metric }, getGrid) => {
+    const minuteGrid = getGrid(true);
+    const aggregator = new MetricAggregator(spans, metric, minuteGrid);
     const { usesRollups } = aggregator;
-    const grid = gridOf(false);
-    const countSpans = (bytesMax: number) =>
+    const grid = getGrid(false);
+    const scanUpTo = (maxBytes: number) =>
       searches.withSearchView(
         limits.searchStreamMs,
         null,
-        async (means): Promise<{ readonly found: MetricResult | null }> => ({
-          found:
-            estimateScanBytes(getGridTimeRange(grid), means) > bytesMax
+        async (view): Promise<{ readonly measured: MetricResult | null }> => ({
+          measured:
+            estimateScanBytes(getGridTimeRange(grid), view) > maxBytes
               ? null
-              : await measureSpans(spans, metric, grid, means),
+              : await measureSpans(spans, metric, grid, view),
         }),
       );
-    const exact = await countSpans(usesRollups ? limits.countedBytesMax : Infinity);
-    if (exact.found !== null)
-      return { ...exact, ...exact.found, isByMinute: false, wholeFromNs: exact.found.searchedToNs };
+    const exact = await scanUpTo(usesRollups ? limits.countedBytesMax : Infinity);
+    if (exact.measured !== null)
+      return { ...exact, ...exact.measured, isByMinute: false, wholeFromNs: exact.measured.searchedToNs };
     const condition = grid.stepNs < nsPerMinute ? getMetricSpanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
-      const { sampled, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (means) =>
-        sampleMetric(condition, metric, grid, means),
+      const { sampled, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (view) =>
+        sampleMetric(condition, metric, grid, view),
       );
-      if (sampled === null) throw noneInTime();
+      if (sampled === null) throw createSearchTimeoutError();
       return { ...freshness, ...sampled, searchedToNs: null, isByMinute: false, wholeFromNs: null };
     }
     if (usesRollups) {
       const { isDecided, summarisedFrom, ...freshness } = await statistics.rollups(
         null,
-        toMinuteSteps(coarse),
+        toMinuteSteps(minuteGrid),
         aggregator,
       );
       const searchedToNs = summarisedFrom === null ? null : BigInt(summarisedFrom) * nsPerMs;
       if (isDecided)
         return { ...freshness, series: aggregator.result(), searchedToNs, isByMinute: true, wholeFromNs: null };
     }
-    const { found, ...freshness } = await countSpans(Infinity);
-    if (found === null) throw noneInTime();
-    return { ...freshness, ...found, isByMinute: false, wholeFromNs: found.searchedToNs };
+    const { measured, ...freshness } = await scanUpTo(Infinity);
+    if (measured === null) throw createSearchTimeoutError();
+    return { ...freshness, ...measured, isByMinute: false, wholeFromNs: measured.searchedToNs };
   };

@@ -1,4 +1,6 @@
-/** Names and values of attributes, which Grafana offers while people type: in the present form, and in that of before 2024. */
+/**
+ * Lists attribute names and values for Grafana's autocompletion, in both the v2 format and the format used before 2024.
+ */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -15,125 +17,132 @@ import type { ApiOptions } from '../api-options.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { markPartial } from '../query/partial-list.ts';
-import { countIn, timeIn } from './parameters.ts';
+import { parseCountParameter, parseSearchTimeRange } from './parameters.ts';
 
-interface Asked {
+interface TagNamesRequest {
   Querystring: RawParameters;
 }
-interface AskedTag extends Asked {
+interface TagValuesRequest extends TagNamesRequest {
   Params: { tag?: string; '*'?: string };
 }
 
-const read = { config: { role: 'read' } } as const;
-const listMax = 5_000;
+const readRoute = { config: { role: 'read' } } as const;
+const maxListLength = 5_000;
 const intrinsicTags = [...Object.keys(intrinsics), ...Object.keys(intrinsicAliases)]
   .filter((name) => !name.startsWith('nestedSet') && name !== 'span:childCount')
   .toSorted();
 const scopes = ['none', 'trace', 'intrinsic', 'event', 'instrumentation', 'link', 'resource', 'span'];
 
-interface Scope {
+interface TagScope {
   readonly name: string;
   readonly tags: readonly string[];
 }
 
 /**
- * Serves `PATH/NAME/values`. Names such as `resource.app.kubernetes.io/name` have slashes, which Grafana sends as they are.
+ * Registers `PATH/NAME/values`. Names such as `resource.app.kubernetes.io/name` contain slashes, which Grafana does not
+ * escape.
  */
-export function serveValues<Query extends object>(
+export function addTagValuesRoute<Query extends object>(
   server: FastifyInstance,
   path: string,
-  answer: (tag: string, request: FastifyRequest<{ Querystring: Query }>, reply: FastifyReply) => Promise<object>,
+  respond: (tag: string, request: FastifyRequest<{ Querystring: Query }>, reply: FastifyReply) => Promise<object>,
 ): void {
-  const handler = (request: FastifyRequest<AskedTag>, reply: FastifyReply): Promise<object> => {
+  const handler = (request: FastifyRequest<TagValuesRequest>, reply: FastifyReply): Promise<object> => {
     const { tag, '*': rest = '' } = request.params;
     const name = tag ?? /^(.+)\/values$/s.exec(rest)?.[1];
     if (name === undefined)
       throw new QuorateError('no-such-path', `there is nothing here: ask for ${path}/NAME/values`);
-    return answer(name, request as unknown as FastifyRequest<{ Querystring: Query }>, reply);
+    return respond(name, request as unknown as FastifyRequest<{ Querystring: Query }>, reply);
   };
-  server.get<AskedTag>(`${path}/:tag/values`, read, handler);
-  server.get<AskedTag>(`${path}/*`, read, handler);
+  server.get<TagValuesRequest>(`${path}/:tag/values`, readRoute, handler);
+  server.get<TagValuesRequest>(`${path}/*`, readRoute, handler);
 }
 
-export async function tagRoutes(
+export async function tempoTagRoutes(
   server: FastifyInstance,
   { clock, store }: Pick<ApiOptions, 'clock' | 'store'>,
 ): Promise<void> {
-  const namesFor = async ({ query, principal }: FastifyRequest<Asked>, reply: FastifyReply) => {
+  const listNames = async ({ query, principal }: FastifyRequest<TagNamesRequest>, reply: FastifyReply) => {
     const scope = getStringParameter(query, 'scope') ?? 'none';
     if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope}: it must be one of ${scopes.join(', ')}`);
-    const time = timeIn(query, clock.nowMs());
-    const limit = listLimit(query);
+    const time = parseSearchTimeRange(query, clock.nowMs());
+    const limit = parseListLimit(query);
     const { searches } = store.getScopedReads(principal.services);
-    return searches.withSearchView(limits.sampleMs, null, async (means) => {
+    return searches.withSearchView(limits.sampleMs, null, async (view) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
-        ? await listTagNames(conditionIn(query), time, means, (reason) => markPartial(reply, reason))
+        ? await listTagNames(parsePartialCondition(query), time, view, (reason) => markPartial(reply, reason))
         : [];
       if ([...names].some(([name, tags]) => (scope === 'none' || scope === name) && tags.size > limit))
         markPartial(reply, 'limit');
-      const found = [...names, ['intrinsic', intrinsicTags] as const].flatMap(([name, tags]): Scope[] =>
+      const tagScopes = [...names, ['intrinsic', intrinsicTags] as const].flatMap(([name, tags]): TagScope[] =>
         (scope === 'none' || scope === name) && [...tags].length > 0
           ? [{ name, tags: [...tags].toSorted().slice(0, limit) }]
           : [],
       );
-      return { scopes: found.toSorted((one, other) => (one.name < other.name ? -1 : 1)) };
+      return { scopes: tagScopes.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
     });
   };
-  /** Those of the first field that has any. */
-  const valuesFor = ({ query, principal }: FastifyRequest<Asked>, reply: FastifyReply, fields: readonly Field[]) => {
-    const wanted = {
-      condition: conditionIn(query) ?? everySpan,
-      time: timeIn(query, clock.nowMs()),
-      limit: listLimit(query),
+  /** Returns the values of the first field that has any. */
+  const listValues = (
+    { query, principal }: FastifyRequest<TagNamesRequest>,
+    reply: FastifyReply,
+    fields: readonly Field[],
+  ) => {
+    const listing = {
+      condition: parsePartialCondition(query) ?? everySpan,
+      time: parseSearchTimeRange(query, clock.nowMs()),
+      limit: parseListLimit(query),
       onPartial: (reason: string) => markPartial(reply, reason),
     };
     const { searches } = store.getScopedReads(principal.services);
-    return searches.withSearchView(limits.sampleMs, null, async (means) => {
+    return searches.withSearchView(limits.sampleMs, null, async (view) => {
       let values: readonly Scalar[] = [];
-      for (const field of fields) if (values.length === 0) values = await listTagValues({ ...wanted, field }, means);
+      for (const field of fields) if (values.length === 0) values = await listTagValues({ ...listing, field }, view);
       return { values };
     });
   };
 
-  server.get<Asked>('/api/v2/search/tags', read, async (request, reply) => {
-    const { scopes: found, ...freshness } = await namesFor(request, reply);
+  server.get<TagNamesRequest>('/api/v2/search/tags', readRoute, async (request, reply) => {
+    const { scopes: tagScopes, ...freshness } = await listNames(request, reply);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    return { scopes: found, metrics: {} };
+    return { scopes: tagScopes, metrics: {} };
   });
-  server.get<Asked>('/api/search/tags', read, async (request, reply) => {
-    const { scopes: found, ...freshness } = await namesFor(request, reply);
+  server.get<TagNamesRequest>('/api/search/tags', readRoute, async (request, reply) => {
+    const { scopes: tagScopes, ...freshness } = await listNames(request, reply);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    const isAsked = getStringParameter(request.query, 'scope') === 'intrinsic';
-    const tags = found.filter(({ name }) => isAsked || name !== 'intrinsic').flatMap((scope) => scope.tags);
+    const includesIntrinsics = getStringParameter(request.query, 'scope') === 'intrinsic';
+    const tags = tagScopes
+      .filter(({ name }) => includesIntrinsics || name !== 'intrinsic')
+      .flatMap((scope) => scope.tags);
     return { tagNames: [...new Set(tags)].toSorted(), metrics: {} };
   });
-  serveValues<RawParameters>(server, '/api/v2/search/tag', async (tag, request, reply) => {
-    const fields = fieldsIn(tag);
-    const { values, ...freshness } = await valuesFor(request, reply, fields);
+  addTagValuesRoute<RawParameters>(server, '/api/v2/search/tag', async (tag, request, reply) => {
+    const fields = parseFields(tag);
+    const { values, ...freshness } = await listValues(request, reply, fields);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    const isWord = fields.some(({ type }) => type === 'status' || type === 'kind');
-    const tagValuesBody = values.map((value) => ({
-      type: isWord ? 'keyword' : typeNames[typeof value],
-      value: textOf(value),
+    const isKeyword = fields.some(({ type }) => type === 'status' || type === 'kind');
+    const typedValues = values.map((value) => ({
+      type: isKeyword ? 'keyword' : typeNames[typeof value],
+      value: formatScalar(value),
     }));
-    return { tagValues: tagValuesBody.toSorted((one, other) => (one.value < other.value ? -1 : 1)), metrics: {} };
+    return { tagValues: typedValues.toSorted((a, b) => (a.value < b.value ? -1 : 1)), metrics: {} };
   });
-  serveValues<RawParameters>(server, '/api/search/tag', async (tag, request, reply) => {
+  addTagValuesRoute<RawParameters>(server, '/api/search/tag', async (tag, request, reply) => {
     const isStatus = tag === 'status.code';
     const fields =
       isStatus || Object.hasOwn(intrinsics, tag)
-        ? fieldsIn(isStatus ? 'status' : tag)
-        : spellings(tag).map(attributeNamed);
-    const { values, ...freshness } = await valuesFor(request, reply, fields);
+        ? parseFields(isStatus ? 'status' : tag)
+        : getNameVariants(tag).map(toAttributeField);
+    const { values, ...freshness } = await listValues(request, reply, fields);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    // The number of a status is its place in the list.
+    // A status code is the status's index in `statuses`.
     const codes = isStatus ? statuses.map((_, code) => String(code)) : [];
-    return { tagValues: [...new Set([...codes, ...values.map(textOf)])].toSorted(), metrics: {} };
+    return { tagValues: [...new Set([...codes, ...values.map(formatScalar)])].toSorted(), metrics: {} };
   });
 }
 
-const attributeNamed = (name: string): Field => ({ kind: 'attribute', level: '', name, type: 'any' });
+const toAttributeField = (name: string): Field => ({ kind: 'attribute', level: '', name, type: 'any' });
 
 const typeNames: Readonly<Record<string, string>> = {
   string: 'string',
@@ -142,20 +151,23 @@ const typeNames: Readonly<Record<string, string>> = {
   boolean: 'bool',
 };
 
-const textOf = (value: Scalar): string =>
+const formatScalar = (value: Scalar): string =>
   typeof value === 'number' && Number.isInteger(value) ? `${value}.0` : String(value);
 
-const listLimit = (query: RawParameters): number => Math.min(listMax, countIn(query, 'limit', listMax) || listMax);
+const parseListLimit = (query: RawParameters): number =>
+  Math.min(maxListLength, parseCountParameter(query, 'limit', maxListLength) || maxListLength);
 
-/** The condition in `q`, as far as it is finished: it comes with every key stroke. */
-function conditionIn(query: RawParameters): SpanCondition | null {
+/** Parses the complete part of `q`. Grafana sends the query on every keystroke, so it is often unfinished. */
+function parsePartialCondition(query: RawParameters): SpanCondition | null {
   const text = getStringParameter(query, 'q');
   const condition = text === null ? null : parseIncompleteQuery(text);
   return condition && (toExactCondition(condition) ?? translateTraceqlExpression(condition).condition);
 }
 
-/** Old versions of Grafana encode a name twice. But `load%fan` is a name, too. */
-function spellings(tag: string): string[] {
+/**
+ * Returns the name as given and URL-decoded. Old Grafana versions encode it twice, but `load%fan` is also a valid name.
+ */
+function getNameVariants(tag: string): string[] {
   try {
     return [...new Set([tag, decodeURIComponent(tag)])];
   } catch {
@@ -163,17 +175,17 @@ function spellings(tag: string): string[] {
   }
 }
 
-/** What the name can mean. */
-function fieldsIn(tag: string): Field[] {
+/** Returns every field that the name can refer to. Throws `bad-request` if there is none. */
+function parseFields(tag: string): Field[] {
   const fields: Field[] = [];
-  let mistake = '';
-  for (const text of spellings(tag))
+  let errorMessage = '';
+  for (const text of getNameVariants(tag))
     try {
       fields.push(parseField(text));
     } catch (error) {
       if (!(error instanceof TraceqlError)) throw error;
-      mistake = error.message;
+      errorMessage = error.message;
     }
   if (fields.length > 0) return fields;
-  throw badRequest(`this is not the name of an attribute, such as span.user or name: ${mistake}`);
+  throw badRequest(`this is not the name of an attribute, such as span.user or name: ${errorMessage}`);
 }

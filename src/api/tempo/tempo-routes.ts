@@ -1,12 +1,12 @@
 /**
- * `/tempo/`: the HTTP API of Grafana Tempo, as far as Grafana uses it (docs/grafana.md). Errors are plain text, which Grafana
- * shows.
+ * `/tempo/`: the subset of Grafana Tempo's HTTP API that Grafana uses (docs/grafana.md). Errors are plain text, which
+ * Grafana displays.
  */
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { ProjectedSpanSet, ProjectedSpan } from '../../query/traceql/projection.ts';
 import type { TraceqlResult } from '../../query/traceql/find-traces.ts';
 import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
-import { anyValue } from './any-value.ts';
+import { toAnyValue } from './any-value.ts';
 import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -15,95 +15,101 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type CompatibilityRequest, getStringParameter } from '../query/parameters.ts';
-import { metricRoutes } from './metric-routes.ts';
-import { oldFormIn, spansIn, timeIn, traceqlIn, tracesIn } from './parameters.ts';
-import { noneInTime, progressBody } from './progress.ts';
-import { countingOn } from './span-counts.ts';
-import { tagRoutes } from './tag-routes.ts';
+import { tempoMetricRoutes } from './metric-routes.ts';
+import {
+  translateLegacySearch,
+  parseSpansPerSet,
+  parseSearchTimeRange,
+  parseTraceqlParameter,
+  parseTraceLimit,
+} from './parameters.ts';
+import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
+import { createSpanCounter } from './span-counts.ts';
+import { tempoTagRoutes } from './tag-routes.ts';
 import { traceByIdRoutes } from './trace-by-id.ts';
 
-/** Grafana of 2024 would use gRPC from 2.2 on. */
-const spokenVersion = '2.1.0';
+/** The Tempo version that Quorate reports. Grafana releases from 2024 would switch to gRPC for 2.2 or later. */
+const reportedTempoVersion = '2.1.0';
 
-const open = { config: { role: 'open' } } as const;
-const read = { config: { role: 'read' } } as const;
+const openRoute = { config: { role: 'open' } } as const;
+const readRoute = { config: { role: 'read' } } as const;
 
 export async function tempoRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
-  // The options that came have the prefix of these routes.
-  const own = { ...options, prefix: '' };
-  await tempoTraceRoutes(server, own);
-  await server.register(tagRoutes, own);
-  await server.register(metricRoutes, {
-    ...own,
+  // `options` carries this plugin's prefix, which nested plugins must not apply again.
+  const nestedOptions = { ...options, prefix: '' };
+  await tempoTraceRoutes(server, nestedOptions);
+  await server.register(tempoTagRoutes, nestedOptions);
+  await server.register(tempoMetricRoutes, {
+    ...nestedOptions,
     isGateway: false,
-    countingFor: ({ principal }) => countingOn(options.store.getScopedReads(principal.services)),
+    createCounter: ({ principal }) => createSpanCounter(options.store.getScopedReads(principal.services)),
   });
 }
 
-/** Traces and searches. */
+/** Registers the status, trace lookup and search routes. */
 export async function tempoTraceRoutes(
   server: FastifyInstance,
   options: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   const { clock, logger, store } = options;
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
-  server.get('/api/echo', open, async (_request, reply) => reply.type('text/plain').send('echo'));
-  server.get('/ready', open, async (_request, reply) => {
+  server.get('/api/echo', openRoute, async (_request, reply) => reply.type('text/plain').send('echo'));
+  server.get('/ready', openRoute, async (_request, reply) => {
     if (!store.ready) throw new QuorateError('not-ready', 'this node is not ready: /readyz says why');
     return reply.type('text/plain').send('ready');
   });
-  server.get('/api/status/buildinfo', open, async () => ({ version: spokenVersion }));
+  server.get('/api/status/buildinfo', openRoute, async () => ({ version: reportedTempoVersion }));
   await traceByIdRoutes(server, options);
 
-  server.get<CompatibilityRequest>('/api/search', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/search', readRoute, async ({ query, principal }, reply) => {
     const text = getStringParameter(query, 'q');
     if (text !== null && getStringParameter(query, 'tags') !== null)
       throw badRequest('tags is the old form of q: give only one of them');
-    const asked = traceqlIn(text ?? oldFormIn(query) ?? '');
-    if (asked.metric !== null) throw badRequest('this query asks for a metric: use /api/metrics/query_range');
+    const traceql = parseTraceqlParameter(text ?? translateLegacySearch(query) ?? '');
+    if (traceql.metric !== null) throw badRequest('this query asks for a metric: use /api/metrics/query_range');
     const search = {
-      query: asked,
-      time: timeIn(query, clock.nowMs()),
-      limit: tracesIn(query),
-      maxSpansPerSet: spansIn(query),
+      query: traceql,
+      time: parseSearchTimeRange(query, clock.nowMs()),
+      limit: parseTraceLimit(query),
+      maxSpansPerSet: parseSpansPerSet(query),
     };
     const { searches } = store.getScopedReads(principal.services);
-    const found = await searches.withSearchView(limits.searchStreamMs, null, (means) => findTraces(search, means));
-    if (found.searchedToNs !== null && found.traces.length === 0) throw noneInTime();
-    void reply.headers(buildFreshnessHeaders(store.id, found));
+    const result = await searches.withSearchView(limits.searchStreamMs, null, (view) => findTraces(search, view));
+    if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
+    void reply.headers(buildFreshnessHeaders(store.id, result));
     return {
-      traces: found.traces.map((trace) => traceBody(trace, text !== null)),
-      metrics: progressBody(reply, found, search.time),
+      traces: result.traces.map((trace) => formatTrace(trace, text !== null)),
+      metrics: reportSearchProgress(reply, result, search.time),
     };
   });
 }
 
-/** What Tempo calls a root that it does not have. */
-const noRoot = '<root span not yet received>';
+/** Tempo's placeholder for the service of a missing root span. */
+const missingRootName = '<root span not yet received>';
 
 /**
  * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `hasSets` is false for
  * requests that select no spans.
  */
-function traceBody({ summary, sets }: TraceqlResult, hasSets: boolean): object {
+function formatTrace({ summary, sets }: TraceqlResult, hasSets: boolean): object {
   const { traceId, root, startNs, durationNs, services } = summary;
   return {
     traceID: traceId,
-    rootServiceName: root === null || root.service === '' ? noRoot : root.service,
+    rootServiceName: root === null || root.service === '' ? missingRootName : root.service,
     ...(root === null ? {} : { rootTraceName: root.name }),
     startTimeUnixNano: String(startNs),
     durationMs: Number(durationNs / 1_000_000n),
-    ...(hasSets ? { ...setsBody(sets), serviceStats: statsOf(services) } : {}),
+    ...(hasSets ? { ...formatSpanSets(sets), serviceStats: formatServiceStats(services) } : {}),
   };
 }
 
-/** Kiali reads only `spanSet`. Of several sets, Grafana would then show only that one. */
-function setsBody(sets: TraceqlResult['sets']): object {
-  const spanSets = sets.map(setBody);
+/** Kiali reads only `spanSet`. Omit it if there are several sets, or Grafana would show only that one. */
+function formatSpanSets(sets: TraceqlResult['sets']): object {
+  const spanSets = sets.map(formatSpanSet);
   return spanSets.length === 1 ? { spanSet: spanSets[0], spanSets } : { spanSets };
 }
 
-const statsOf = (services: TraceSummary['services']): object =>
+const formatServiceStats = (services: TraceSummary['services']): object =>
   Object.fromEntries(
     services.map(({ name, spans, errors }) => [
       name,
@@ -111,19 +117,19 @@ const statsOf = (services: TraceSummary['services']): object =>
     ]),
   );
 
-function setBody({ spans, matched, attributes }: ProjectedSpanSet): object {
-  return { spans: spans.map(spanBody), matched, ...attributesOf(attributes) };
+function formatSpanSet({ spans, matched, attributes }: ProjectedSpanSet): object {
+  return { spans: spans.map(formatSpan), matched, ...formatAttributes(attributes) };
 }
 
-function spanBody({ spanId, name, startNs, durationNs, attributes }: ProjectedSpan): object {
+function formatSpan({ spanId, name, startNs, durationNs, attributes }: ProjectedSpan): object {
   return {
     spanID: spanId,
     ...(name === null ? {} : { name }),
     startTimeUnixNano: String(startNs),
     ...(durationNs === 0n ? {} : { durationNanos: String(durationNs) }),
-    ...attributesOf(attributes),
+    ...formatAttributes(attributes),
   };
 }
 
-const attributesOf = (notes: readonly TypedAttribute[]): object =>
-  notes.length === 0 ? {} : { attributes: notes.map((note) => ({ key: note.name, value: anyValue(note) })) };
+const formatAttributes = (notes: readonly TypedAttribute[]): object =>
+  notes.length === 0 ? {} : { attributes: notes.map((note) => ({ key: note.name, value: toAnyValue(note) })) };

@@ -1,6 +1,6 @@
 /**
- * A trace by its id. Tempo's clients know no pages, so they get all pages at once, up to a limit. The answer says if a part
- * of the trace is missing, and Grafana shows that.
+ * Tempo's trace lookup. Tempo clients do not paginate, so all pages are returned in one response, up to a size limit.
+ * The response reports whether the trace is partial, and Grafana displays that.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
@@ -13,56 +13,61 @@ import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type CompatibilityRequest, parseTraceId } from '../query/parameters.ts';
 import { describeArchiveGap } from '../query/full-trace-reader.ts';
-import { askedTimeIn } from './parameters.ts';
+import { parseOptionalTimeRange } from './parameters.ts';
 
-/** `partial` status of Tempo's TraceByIDResponse. */
-const partial = 1;
+/** The `PARTIAL` status of Tempo's TraceByIDResponse. */
+const partialStatus = 1;
 export async function traceByIdRoutes(
   server: FastifyInstance,
   { clock, json, store }: Pick<ApiOptions, 'clock' | 'json'> & QueryDeps,
 ): Promise<void> {
-  const answer = async (
+  const respond = async (
     request: FastifyRequest<CompatibilityRequest>,
     reply: FastifyReply,
     isV2: boolean,
   ): Promise<FastifyReply> => {
     const { params, query, principal } = request;
-    // A trace is shown whole, whatever part of it the range covers.
-    askedTimeIn(query, clock.nowMs());
+    // The range is only validated: the whole trace is returned, whichever part of it the range covers.
+    parseOptionalTimeRange(query, clock.nowMs());
     const id = parseTraceId(params.traceId);
-    const found = await wholeTrace(store.getScopedReads(principal.services), Buffer.from(id, 'hex'));
-    onDisconnect(reply, found.last.release);
-    void reply.headers(buildFreshnessHeaders(store.id, found.last));
-    const { trace, missing } = found;
-    if (missing !== null) void reply.header('quorate-partial', missing.word);
+    const result = await readAllPages(store.getScopedReads(principal.services), Buffer.from(id, 'hex'));
+    onDisconnect(reply, result.lastPage.release);
+    void reply.headers(buildFreshnessHeaders(store.id, result.lastPage));
+    const { trace, gap } = result;
+    if (gap !== null) void reply.header('quorate-partial', gap.reason);
     if (trace.length === 0 && !isV2) throw new QuorateError('not-found', `no span of trace ${id} is stored`);
     if (request.headers.accept?.includes('protobuf') === true)
-      return reply.type('application/protobuf').send(isV2 ? responseMessage(trace, missing?.sentence ?? null) : trace);
-    const end = missing === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(missing.sentence)}}`;
-    const [prefix, suffix] = isV2 ? ['{"trace":', end] : ['', ''];
+      return reply.type('application/protobuf').send(isV2 ? encodeV2Response(trace, gap?.message ?? null) : trace);
+    const closing = gap === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(gap.message)}}`;
+    const [prefix, suffix] = isV2 ? ['{"trace":', closing] : ['', ''];
     if (trace.length === 0) return reply.type('application/json').send(`${prefix}{}${suffix}`);
     const body = await json.encode(trace);
     const chunks = typeof body === 'string' ? [Buffer.from(body)] : body;
     void reply.type('application/json');
-    return sendStream(reply, wrapped(chunks, isV2 ? null : 'batches', prefix, suffix));
+    return sendStream(reply, wrapJson(chunks, isV2 ? null : 'batches', prefix, suffix));
   };
-  const read = { config: { role: 'read' } } as const;
-  server.get<CompatibilityRequest>('/api/v2/traces/:traceId', read, (request, reply) => answer(request, reply, true));
-  server.get<CompatibilityRequest>('/api/traces/:traceId', read, (request, reply) => answer(request, reply, false));
+  const readRoute = { config: { role: 'read' } } as const;
+  server.get<CompatibilityRequest>('/api/v2/traces/:traceId', readRoute, (request, reply) =>
+    respond(request, reply, true),
+  );
+  server.get<CompatibilityRequest>('/api/traces/:traceId', readRoute, (request, reply) =>
+    respond(request, reply, false),
+  );
 }
 
-interface Missing {
-  readonly word: string;
-  readonly sentence: string;
+interface TraceGap {
+  /** The value of the `quorate-partial` header. */
+  readonly reason: string;
+  readonly message: string;
 }
 
-async function wholeTrace(
+async function readAllPages(
   reads: TraceReads,
   traceId: Uint8Array,
 ): Promise<{
   readonly trace: Uint8Array;
-  readonly missing: Missing | null;
-  readonly last: TraceReadResult;
+  readonly gap: TraceGap | null;
+  readonly lastPage: TraceReadResult;
 }> {
   const pages: Uint8Array[] = [];
   let bytes = 0;
@@ -80,33 +85,33 @@ async function wholeTrace(
       page.release();
       continue;
     }
-    const missing =
+    const gap =
       after !== null
         ? {
-            word: 'page',
-            sentence: 'This trace is too large for Grafana: only its first spans are shown. Quorate shows all of it.',
+            reason: 'page',
+            message: 'This trace is too large for Grafana: only its first spans are shown. Quorate shows all of it.',
           }
         : archiveGap !== null
-          ? { word: 'archive', sentence: archiveGap }
+          ? { reason: 'archive', message: archiveGap }
           : hasExpired
-            ? { word: 'expired', sentence: 'A part of this trace has expired.' }
+            ? { reason: 'expired', message: 'A part of this trace has expired.' }
             : null;
-    // Protobuf messages with lists can be joined by joining their bytes.
-    return { trace: pages.length === 1 ? (pages[0] as Uint8Array) : Buffer.concat(pages), missing, last: page };
+    // Concatenating protobuf messages concatenates their repeated fields.
+    return { trace: pages.length === 1 ? (pages[0] as Uint8Array) : Buffer.concat(pages), gap, lastPage: page };
   }
 }
 
-/** Tempo's TraceByIDResponse { trace = 1, status = 3, message = 4 }. */
-function responseMessage(trace: Uint8Array, message: string | null): Uint8Array {
-  const status = Uint8Array.of(makeTag(3, wireTypes.varint), partial);
+/** Encodes Tempo's TraceByIDResponse { trace = 1, status = 3, message = 4 }. */
+function encodeV2Response(trace: Uint8Array, message: string | null): Uint8Array {
+  const status = Uint8Array.of(makeTag(3, wireTypes.varint), partialStatus);
   return Buffer.concat([
     encodeBytesField(1, trace),
     ...(message === null ? [] : [status, encodeBytesField(4, Buffer.from(message))]),
   ]);
 }
 
-/** OTLP JSON between a prefix and a suffix; `key` replaces the name `resourceSpans` at its beginning. */
-async function* wrapped(
+/** Wraps OTLP JSON in a prefix and a suffix. A non-null `key` replaces the leading key `resourceSpans`. */
+async function* wrapJson(
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   key: string | null,
   prefix: string,

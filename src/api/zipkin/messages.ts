@@ -1,4 +1,4 @@
-/** Zipkin's protobuf messages (zipkin.proto of zipkin-api 1.0), with the names of its JSON. */
+/** Zipkin's protobuf schemas (zipkin.proto in zipkin-api 1.0). Fields have the names that Zipkin's JSON uses. */
 import { defineMessage, repeatedMessageField, messageField, scalarField } from '../../otlp/schema.ts';
 
 const endpoint = defineMessage('Endpoint', [

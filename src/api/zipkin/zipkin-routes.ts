@@ -1,4 +1,4 @@
-/** Zipkin's API v2 for its UI (Lens) and other tools that read spans (docs/integrations.md). */
+/** The read routes of Zipkin's API v2, used by its UI (Lens) and other tools (docs/integrations.md). */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
@@ -15,11 +15,11 @@ import {
   getRequiredParameter,
 } from '../query/parameters.ts';
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
-import { findTraces, parseSearch } from './search.ts';
-import { writingSpans } from './show-spans.ts';
+import { findZipkinTraces, parseZipkinSearch } from './search.ts';
+import { encodeZipkinSpans } from './encode-spans.ts';
 
-const read = { config: { role: 'read' } } as const;
-/** What Lens reads first. */
+const readRoute = { config: { role: 'read' } } as const;
+/** The configuration that Lens fetches on startup. */
 const lensSettings = {
   environment: '',
   queryLimit: 10,
@@ -37,43 +37,43 @@ export async function zipkinRoutes(
   { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
-  const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
+  const createListings = ({ services }: Principal, reply: FastifyReply): Listings =>
     new Listings(store.getScopedReads(services), clock, reply);
-  /** Lower case, sorted, each once, without ''. */
-  const names = (all: readonly string[]): string[] =>
-    [...new Set(all.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
-  /** As they are stored. */
-  const spellings = async (service: string, listings: Listings): Promise<string[]> =>
+  /** Lowercases, deduplicates and sorts the names, and drops empty ones. */
+  const normalizeNames = (names: readonly string[]): string[] =>
+    [...new Set(names.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
+  /** Returns the stored service names that equal `service`, ignoring case. */
+  const findStoredNames = async (service: string, listings: Listings): Promise<string[]> =>
     (await listings.services()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
   server.get('/config.json', { config: { role: 'open' } }, async () => lensSettings);
-  server.get<CompatibilityRequest>('/api/v2/services', read, async ({ principal }, reply) =>
-    names(await listingsFor(principal, reply).services()),
+  server.get<CompatibilityRequest>('/api/v2/services', readRoute, async ({ principal }, reply) =>
+    normalizeNames(await createListings(principal, reply).services()),
   );
-  server.get<CompatibilityRequest>('/api/v2/spans', read, async ({ query, principal }, reply) => {
-    const listings = listingsFor(principal, reply);
-    const stored = await spellings(getRequiredParameter(query, 'serviceName'), listings);
+  server.get<CompatibilityRequest>('/api/v2/spans', readRoute, async ({ query, principal }, reply) => {
+    const listings = createListings(principal, reply);
+    const stored = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
     const operations = await Promise.all(stored.map((service) => listings.operations(service)));
-    return names(operations.flat().map(({ name }) => name));
+    return normalizeNames(operations.flat().map(({ name }) => name));
   });
-  server.get<CompatibilityRequest>('/api/v2/remoteServices', read, async ({ query, principal }, reply) => {
-    const listings = listingsFor(principal, reply);
-    const stored = await spellings(getRequiredParameter(query, 'serviceName'), listings);
-    return names((await Promise.all(stored.map((service) => listings.remoteServices(service)))).flat());
+  server.get<CompatibilityRequest>('/api/v2/remoteServices', readRoute, async ({ query, principal }, reply) => {
+    const listings = createListings(principal, reply);
+    const stored = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
+    return normalizeNames((await Promise.all(stored.map((service) => listings.remoteServices(service)))).flat());
   });
-  server.get<CompatibilityRequest>('/api/v2/autocompleteKeys', read, async ({ principal }, reply) =>
-    listingsFor(principal, reply).attributes(),
+  server.get<CompatibilityRequest>('/api/v2/autocompleteKeys', readRoute, async ({ principal }, reply) =>
+    createListings(principal, reply).attributes(),
   );
-  server.get<CompatibilityRequest>('/api/v2/autocompleteValues', read, async ({ query, principal }, reply) =>
-    (await listingsFor(principal, reply).values(getRequiredParameter(query, 'key'), null)).toSorted(),
+  server.get<CompatibilityRequest>('/api/v2/autocompleteValues', readRoute, async ({ query, principal }, reply) =>
+    (await createListings(principal, reply).values(getRequiredParameter(query, 'key'), null)).toSorted(),
   );
 
-  server.get<CompatibilityRequest>('/api/v2/dependencies', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/dependencies', readRoute, async ({ query, principal }, reply) => {
     const toMs = getPositiveParameter(query, 'endTs');
     if (toMs === null) throw badRequest('the parameter endTs is missing');
     const fromMs = toMs - (getPositiveParameter(query, 'lookback') ?? dayMs);
-    const found = await listingsFor(principal, reply).dependencies(Math.max(0, fromMs), toMs);
-    return found.map(({ parent, child, calls, errors }) => ({
+    const links = await createListings(principal, reply).dependencies(Math.max(0, fromMs), toMs);
+    return links.map(({ parent, child, calls, errors }) => ({
       parent: parent.toLowerCase(),
       child: child.toLowerCase(),
       callCount: calls,
@@ -81,49 +81,49 @@ export async function zipkinRoutes(
     }));
   });
 
-  server.get<CompatibilityRequest>('/api/v2/trace/:traceId', read, async ({ params, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/trace/:traceId', readRoute, async ({ params, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
     const trace = await FullTraceReader.openComplete(store.getScopedReads(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
-    return sendJsonStream(reply, writingTrace(trace), () => trace.release());
+    return sendJsonStream(reply, encodeTrace(trace), () => trace.release());
   });
 
-  server.get<CompatibilityRequest>('/api/v2/traceMany', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/traceMany', readRoute, async ({ query, principal }, reply) => {
     const ids = getRequiredParameter(query, 'traceIds').split(',').map(parseTraceId);
     if (ids.length < 2) throw badRequest('traceIds has one id: ask for /api/v2/trace/TRACE_ID');
     if (new Set(ids).size < ids.length) throw badRequest('traceIds has an id twice: give it once');
-    return send(reply, openTraces(store.getScopedReads(principal.services), ids, null));
+    return sendTraces(reply, openTraces(store.getScopedReads(principal.services), ids, null));
   });
 
-  server.get<CompatibilityRequest>('/api/v2/traces', read, async ({ query, principal }, reply) => {
+  server.get<CompatibilityRequest>('/api/v2/traces', readRoute, async ({ query, principal }, reply) => {
     const reads = store.getScopedReads(principal.services);
-    const search = await parseSearch(query, clock.nowMs(), new Listings(reads, clock, reply));
-    const found = await findTraces(reads.searches, search);
-    setSearchHeaders(reply, store.id, found);
-    return send(reply, openFoundTraces(reads, found));
+    const search = await parseZipkinSearch(query, clock.nowMs(), new Listings(reads, clock, reply));
+    const result = await findZipkinTraces(reads.searches, search);
+    setSearchHeaders(reply, store.id, result);
+    return sendTraces(reply, openFoundTraces(reads, result));
   });
 
-  const send = (reply: FastifyReply, traces: AsyncGenerator<OpenedTrace, void, void>): FastifyReply =>
-    sendJsonStream(reply, writingTraces(traces), () => void traces.return());
+  const sendTraces = (reply: FastifyReply, traces: AsyncGenerator<OpenedTrace, void, void>): FastifyReply =>
+    sendJsonStream(reply, encodeTraces(traces), () => void traces.return());
 
-  async function* writingTrace(trace: FullTraceReader): AsyncGenerator<string, void, void> {
+  async function* encodeTrace(trace: FullTraceReader): AsyncGenerator<string, void, void> {
     let separator = '[';
-    const writing = function* (page: Uint8Array): Generator<string, void, void> {
-      for (const span of writingSpans(page)) {
+    const encodePage = function* (page: Uint8Array): Generator<string, void, void> {
+      for (const span of encodeZipkinSpans(page)) {
         yield separator + span;
         separator = ',';
       }
     };
-    for await (const page of trace.pages()) yield* json.toChunks(writing(page));
+    for await (const page of trace.pages()) yield* json.toChunks(encodePage(page));
     yield separator === '[' ? '[]' : ']';
   }
 
-  async function* writingTraces(traces: AsyncIterable<OpenedTrace>): AsyncGenerator<string, void, void> {
+  async function* encodeTraces(traces: AsyncIterable<OpenedTrace>): AsyncGenerator<string, void, void> {
     let separator = '[';
     for await (const { trace } of traces) {
       if (trace === null) continue;
       yield separator;
-      yield* writingTrace(trace);
+      yield* encodeTrace(trace);
       separator = ',';
     }
     yield separator === '[' ? '[]' : ']';

@@ -2,7 +2,7 @@
  * Converts traces from the JSON of Jaeger's v1 API to OTLP, the inverse of src/api/jaeger/v1-trace.ts. Tags that
  * correspond to an OTLP field are moved back into that field. Jaeger's times are in microseconds.
  */
-import { storedService } from '../../api/jaeger/service-names.ts';
+import { fromJaegerServiceName } from '../../api/jaeger/service-names.ts';
 import { nsPerUs } from '../../common/units.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import type { JsonObject, JsonValue } from '../../otlp/read-object.ts';
@@ -90,7 +90,7 @@ export const isMarkedTruncated = ({ warnings }: JaegerSpan): boolean =>
   warnings?.some((text) => /showing first \d+ spans only/.test(text)) === true;
 
 function convertProcess(process: Process): JsonObject {
-  const service = storedService(process.serviceName ?? '');
+  const service = fromJaegerServiceName(process.serviceName ?? '');
   const name = service === '' ? [] : [convertTag({ key: 'service.name', value: service })];
   return { attributes: [...name, ...listTags(process).map(convertTag)] };
 }

@@ -1,5 +1,5 @@
 /** Translates input records into OTLP export requests, whichever program wrote them. */
-import { translatingSpans, zipkinKinds } from '../../api/zipkin/take-spans.ts';
+import { translateZipkinSpans, zipkinKinds } from '../../api/zipkin/translate-spans.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { enumValuesByName, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
@@ -205,7 +205,7 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
       : span,
   );
   try {
-    const translated = runToCompletion(translatingSpans(Buffer.from(JSON.stringify(timed)), false, 0));
+    const translated = runToCompletion(translateZipkinSpans(Buffer.from(JSON.stringify(timed)), false, 0));
     if (translated.rejected.firstMessage !== null)
       incrementCount(rejected, translated.rejected.firstMessage.replace(/^span \d+: /, ''), translated.rejected.count);
     return translated.spanCount === 0 ? [] : [translated.request];
@@ -226,7 +226,7 @@ function fromProtobuf(bytes: Buffer, collected: CollectedSpans): Uint8Array {
   const inner = bytes.subarray(reader.offset, reader.offset + length);
   if (hasSpans(inner)) return inner;
   try {
-    const { request, rejected } = runToCompletion(translatingSpans(bytes, true, 0));
+    const { request, rejected } = runToCompletion(translateZipkinSpans(bytes, true, 0));
     if (rejected.firstMessage !== null)
       incrementCount(collected.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
     return request;

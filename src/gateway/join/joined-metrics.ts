@@ -3,9 +3,9 @@
  * decides whether a span counts, no cell can tell: then whole traces are read, the newest first.
  */
 import type { FastifyInstance } from 'fastify';
-import { type CellCounts, countsType, unpackCounts } from '../../api/tempo/cell-counts.ts';
-import { type MetricOptions, metricRoutes } from '../../api/tempo/metric-routes.ts';
-import type { CountSpans, MetricQuestion } from '../../api/tempo/span-counts.ts';
+import { type CellCounts, cellCountsContentType, decodeCellCounts } from '../../api/tempo/cell-counts.ts';
+import { type MetricRouteOptions, tempoMetricRoutes } from '../../api/tempo/metric-routes.ts';
+import type { CountSpans, MetricRequest } from '../../api/tempo/span-counts.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
@@ -15,9 +15,12 @@ import { AskedCells, type AskOptions, type CellAnswer, type Parameters } from '.
 
 export async function joinedMetricRoutes(
   server: FastifyInstance,
-  options: AskOptions & Omit<MetricOptions, 'countingFor' | 'isGateway'>,
+  options: AskOptions & Omit<MetricRouteOptions, 'createCounter' | 'isGateway'>,
 ): Promise<void> {
-  const countingFor: MetricOptions['countingFor'] = ({ query, principal, routeOptions }, question): CountSpans => {
+  const createCounter: MetricRouteOptions['createCounter'] = (
+    { query, principal, routeOptions },
+    question,
+  ): CountSpans => {
     const metrics = listBaseMetrics(question);
     return async ({ spans, metric }, gridOf) => {
       if (getMetricSpanCondition(spans, metric) === null) {
@@ -35,7 +38,7 @@ export async function joinedMetricRoutes(
       return AskedCells.during(options, null, async (cells) => {
         const ask = async (isByMinute: boolean): Promise<CellCounts[]> => {
           const parameters = { ...asked, minutes: isByMinute ? 1 : 0 };
-          const answers = await cells.all(routeOptions.url ?? '', () => parameters, countsType);
+          const answers = await cells.all(routeOptions.url ?? '', () => parameters, cellCountsContentType);
           return answers.map(countsOf);
         };
         const isFine = !isSameGrid(gridOf(false), gridOf(true));
@@ -53,19 +56,19 @@ export async function joinedMetricRoutes(
       });
     };
   };
-  await server.register(metricRoutes, { ...options, prefix: '', countingFor, isGateway: true });
+  await server.register(tempoMetricRoutes, { ...options, prefix: '', createCounter, isGateway: true });
 }
 
 /** The cells count for the same steps, whatever time it is there, and whatever step they would choose. */
-function partsOf({ time: { startNs, endNs }, gridOf }: MetricQuestion): Parameters {
-  return { start: momentOf(startNs), end: momentOf(endNs), since: null, step: Number(gridOf(false).stepNs) / 1e9 };
+function partsOf({ time: { startNs, endNs }, getGrid }: MetricRequest): Parameters {
+  return { start: momentOf(startNs), end: momentOf(endNs), since: null, step: Number(getGrid(false).stepNs) / 1e9 };
 }
 
 /** Whole seconds are written as such: nodes before version 0.3.1 read nothing else. */
 const momentOf = (ns: bigint): bigint => (ns % 1_000_000_000n === 0n ? ns / 1_000_000_000n : ns);
 
 function countsOf({ cell, headers, body }: CellAnswer): CellCounts {
-  if (headers['content-type'] === countsType) return unpackCounts(body);
+  if (headers['content-type'] === cellCountsContentType) return decodeCellCounts(body);
   throw new QuorateError(
     'unavailable',
     `a node of cell ${cell} has an earlier version, without metrics for gateways: upgrade it`,

@@ -1,7 +1,7 @@
 /** What Grafana offers while people type, from all cells: names and values of attributes. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { markPartial } from '../../api/query/partial-list.ts';
-import { serveValues } from '../../api/tempo/tag-routes.ts';
+import { addTagValuesRoute } from '../../api/tempo/tag-routes.ts';
 import { AskedCells, type AskOptions, type Parameters } from './asked-cells.ts';
 
 type Query = Record<string, string | string[]>;
@@ -36,13 +36,13 @@ export async function tempoTagRoutes(server: FastifyInstance, options: AskOption
     const found = await ask<{ readonly tagNames: readonly string[] }>('/api/search/tags', query, reply);
     return { tagNames: eachOnce(found.flatMap(({ tagNames }) => tagNames)), metrics: {} };
   });
-  serveValues<Query>(server, '/api/v2/search/tag', async (tag, { query }, reply) => {
+  addTagValuesRoute<Query>(server, '/api/v2/search/tag', async (tag, { query }, reply) => {
     const found = await ask<TypedValues>(`/api/v2/search/tag/${encodeURIComponent(tag)}/values`, query, reply);
     const values = found.flatMap(({ tagValues }) => tagValues);
     const byText = new Map(values.map((one) => [`${one.value}\0${one.type}`, one]));
     return { tagValues: eachOnce([...byText.keys()]).map((key) => byText.get(key)), metrics: {} };
   });
-  serveValues<Query>(server, '/api/search/tag', async (tag, { query }, reply) => {
+  addTagValuesRoute<Query>(server, '/api/search/tag', async (tag, { query }, reply) => {
     const path = `/api/search/tag/${encodeURIComponent(tag)}/values`;
     const found = await ask<{ readonly tagValues: readonly string[] }>(path, query, reply);
     return { tagValues: eachOnce(found.flatMap(({ tagValues }) => tagValues)), metrics: {} };

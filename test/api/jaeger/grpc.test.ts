@@ -1,6 +1,6 @@
 /** Answers over gRPC to Jaeger's clients, and to a stock Jaeger that keeps its traces in Quorate, compared with a real Jaeger's. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { answers, requests } from '../../../src/api/jaeger/grpc-messages.ts';
+import { jaegerResponses, jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { type MessageSchema, tracesData } from '../../../src/otlp/schema.ts';
 import { type JsonObject, readObject } from '../../../src/otlp/read-object.ts';
@@ -44,19 +44,19 @@ afterAll(async () => {
 
 type Schemas = Readonly<Record<string, readonly [request: MessageSchema, answer: MessageSchema]>>;
 const schemas: Schemas = {
-  GetServices: [requests.empty, answers.services],
-  GetOperations: [requests.operations, answers.operations],
-  GetDependencies: [requests.dependencies, answers.dependencies],
-  GetCapabilities: [requests.empty, answers.capabilities],
-  GetTrace: [requests.queryTrace, tracesData],
-  GetTraces: [requests.storageTraces, tracesData],
-  FindTraceIDs: [requests.storageSearch, answers.traceIds],
+  GetServices: [jaegerRequests.empty, jaegerResponses.services],
+  GetOperations: [jaegerRequests.operations, jaegerResponses.operations],
+  GetDependencies: [jaegerRequests.dependencies, jaegerResponses.dependencies],
+  GetCapabilities: [jaegerRequests.empty, jaegerResponses.capabilities],
+  GetTrace: [jaegerRequests.queryTrace, tracesData],
+  GetTraces: [jaegerRequests.storageTraces, tracesData],
+  FindTraceIDs: [jaegerRequests.storageSearch, jaegerResponses.traceIds],
 };
 const searches: Schemas = {
-  'jaeger.api_v3.QueryService/FindTraces': [requests.querySearch, tracesData],
-  'jaeger.storage.v2.TraceReader/FindTraces': [requests.storageSearch, tracesData],
-  'jaeger.api_v3.QueryService/FindTraceSummaries': [requests.querySearch, answers.querySummaries],
-  'jaeger.storage.v2.TraceReader/FindTraceSummaries': [requests.storageSearch, answers.storageSummaries],
+  'jaeger.api_v3.QueryService/FindTraces': [jaegerRequests.querySearch, tracesData],
+  'jaeger.storage.v2.TraceReader/FindTraces': [jaegerRequests.storageSearch, tracesData],
+  'jaeger.api_v3.QueryService/FindTraceSummaries': [jaegerRequests.querySearch, jaegerResponses.querySummaries],
+  'jaeger.storage.v2.TraceReader/FindTraceSummaries': [jaegerRequests.storageSearch, jaegerResponses.storageSummaries],
 };
 
 /** The map of tags of `api_v3` is a list of entries on the wire. */
@@ -74,7 +74,7 @@ async function ask(
   message: JsonObject,
 ): Promise<{ code: number; messages: JsonMap[] }> {
   const path = `${service}/${method}`;
-  const [request, answer] = searches[path] ?? schemas[method] ?? [requests.empty, requests.empty];
+  const [request, answer] = searches[path] ?? schemas[method] ?? [jaegerRequests.empty, jaegerRequests.empty];
   const { code, messages } = await client.all(`/${path}`, writeObject(request, onTheWire(message)));
   return { code, messages: messages.map((one) => readObject(answer, new WireReader(one))) };
 }
@@ -164,7 +164,7 @@ const frontendToCheckout = { parent: 'frontend', child: 'checkout', callCount: '
 describe('a large trace', () => {
   const path = '/jaeger.storage.v2.TraceReader/GetTraces';
   const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
-  const request = writeObject(requests.storageTraces, { query: [{ traceId }] });
+  const request = writeObject(jaegerRequests.storageTraces, { query: [{ traceId }] });
 
   test.each(['node', 'gateway'] as const)('comes from a %s in messages that every client takes', async (by) => {
     const spans = Array.from({ length: 40 }, (_, at) => ({

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Deletion } from '../../../src/common/api-types.ts';
-import { requests } from '../../../src/api/jaeger/grpc-messages.ts';
+import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { jaegerMethods } from '../../../src/api/jaeger/grpc-methods.ts';
 import { readExportResponse } from '../../../src/otlp/responses.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -98,11 +98,18 @@ test.each(Object.entries(tools))('the tool %s of an agent does not know them', a
 test.each([...jaegerMethods.keys()])('%s does not find them', async (path) => {
   const found = { query: { serviceName: '', searchDepth: 1_000 } };
   const asked: Readonly<Record<string, readonly Uint8Array[]>> = {
-    GetOperations: [writeObject(requests.operations, { service: hiddenService })],
-    GetTrace: [...hiddenTraces, ...ownTraces].map((id) => writeObject(requests.queryTrace, { traceId: hexOf(id) })),
-    GetTraces: [writeObject(requests.storageTraces, { query: hiddenTraces.map((id) => ({ traceId: hexOf(id) })) })],
+    GetOperations: [writeObject(jaegerRequests.operations, { service: hiddenService })],
+    GetTrace: [...hiddenTraces, ...ownTraces].map((id) =>
+      writeObject(jaegerRequests.queryTrace, { traceId: hexOf(id) }),
+    ),
+    GetTraces: [
+      writeObject(jaegerRequests.storageTraces, { query: hiddenTraces.map((id) => ({ traceId: hexOf(id) })) }),
+    ],
   };
-  const search = writeObject(path.includes('storage') ? requests.storageSearch : requests.querySearch, found);
+  const search = writeObject(
+    path.includes('storage') ? jaegerRequests.storageSearch : jaegerRequests.querySearch,
+    found,
+  );
   const messages = asked[path.split('/').at(-1) ?? ''] ?? [path.includes('Find') ? search : new Uint8Array(0)];
   const answersOf = async (node: OneNode): Promise<string> => {
     const client = new GrpcClient(node.grpcAddress);

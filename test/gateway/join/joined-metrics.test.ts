@@ -1,7 +1,7 @@
 /** Metrics of TraceQL over several cells are those of one node that has all their spans. */
 import { Packr } from 'msgpackr';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { unpackCounts } from '../../../src/api/tempo/cell-counts.ts';
+import { decodeCellCounts } from '../../../src/api/tempo/cell-counts.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { OneNode } from '../../api/one-node.ts';
 import { eventually } from '../../support/quorate-client.ts';
@@ -120,7 +120,7 @@ test('if one cell has so many spans that it only counts them by the minute, the 
 test('if one cell has counted only the newest spans, the answer has no earlier samples', async () => {
   const wholeFrom = nowMs - 600_000;
   cells.changes.set(1, (body) =>
-    new Packr({ useRecords: false }).pack({ ...unpackCounts(body), wholeFromNs: BigInt(wholeFrom) * 1_000_000n }),
+    new Packr({ useRecords: false }).pack({ ...decodeCellCounts(body), wholeFromNs: BigInt(wholeFrom) * 1_000_000n }),
   );
   const [found] = [...(await seriesOf(cells.url, 'query_range', { q: '{} | rate()', step: '60s' })).values()] as [
     { samples: { timestampMs: string }[] },

@@ -1,13 +1,13 @@
-/** Zipkin's API v2 for its reporters, which write spans (docs/integrations.md). */
+/** The ingest route of Zipkin's API v2, to which reporters send spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { asQuorateError, toExportRejection } from '../http/error-responses.ts';
 import type { ApiOptions, ServerOptions } from '../api-options.ts';
 import { toIncomingBody, getClientInfo, discardBody } from '../otlp/otlp-http.ts';
 import { codingNames, parseContentCoding } from '../otlp/request-body.ts';
-import { translatingSpans } from './take-spans.ts';
+import { translateZipkinSpans } from './translate-spans.ts';
 
-export async function zipkinTakeRoutes(
+export async function zipkinIngestRoutes(
   server: FastifyInstance,
   { clock, executor, intake, limits, logger, meters }: ServerOptions & Pick<ApiOptions, 'executor'>,
 ): Promise<void> {
@@ -17,7 +17,7 @@ export async function zipkinTakeRoutes(
     const { http, headers } = toExportRejection(error);
     return reply.code(http).headers(headers).type('text/plain').send(error.message);
   });
-  // As for exports in OTLP, the body is read after admission.
+  // As with OTLP exports, the body is read only after admission.
   server.removeAllContentTypeParsers();
   server.addContentTypeParser('*', (_request, payload, done) => done(null, payload));
   server.post('/api/v2/spans', { config: { role: 'write' } }, async (request: FastifyRequest, reply) => {
@@ -27,7 +27,7 @@ export async function zipkinTakeRoutes(
       if (coding === undefined)
         throw new QuorateError('unsupported-media-type', `Content-Encoding must be one of ${codingNames}, or none`);
       const isProtobuf = headers['content-type']?.startsWith('application/x-protobuf') === true;
-      let sent = 0;
+      let totalSpans = 0;
       const { mode, rejectedSpans, message } = await intake.ingest({
         protocol: 'http',
         encoding: isProtobuf ? 'protobuf' : 'json',
@@ -35,17 +35,20 @@ export async function zipkinTakeRoutes(
         client: getClientInfo(raw),
         principal,
         translate: async (body) => {
-          const translated = await executor.run(translatingSpans(body, isProtobuf, clock.nowMs()));
-          sent = translated.spanCount + translated.rejected.count;
+          const translated = await executor.run(translateZipkinSpans(body, isProtobuf, clock.nowMs()));
+          totalSpans = translated.spanCount + translated.rejected.count;
           return translated;
         },
       });
-      // Zipkin has no partial success. A reporter drops its batch after 400, and reads no answer after 202: people do.
-      if (rejectedSpans > 0 && rejectedSpans >= sent) throw badRequest(message);
+      // Zipkin has no partial success, and a reporter drops its whole batch on a 400, so fail only if every span was
+      // rejected. Reporters ignore the body of a 202; it is there for humans.
+      if (rejectedSpans > 0 && rejectedSpans >= totalSpans) throw badRequest(message);
       void reply.code(202).header('quorate-mode', mode);
       if (rejectedSpans === 0)
         return await (message === '' ? reply.send() : reply.type('text/plain').send(`${message}\n`));
-      return await reply.type('text/plain').send(`${rejectedSpans} of ${sent} spans were not stored: ${message}\n`);
+      return await reply
+        .type('text/plain')
+        .send(`${rejectedSpans} of ${totalSpans} spans were not stored: ${message}\n`);
     } catch (error) {
       discardBody(raw, limits.requestBytesMax);
       throw error;

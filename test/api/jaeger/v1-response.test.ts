@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { writingTraces } from '../../../src/api/jaeger/v1-answer.ts';
+import { encodeV1Traces } from '../../../src/api/jaeger/v1-response.ts';
 import { openTraces } from '../../../src/api/query/full-trace-reader.ts';
 import type { TraceReads } from '../../../src/service/trace-store.ts';
 
@@ -15,7 +15,7 @@ test('a client that goes away frees the place of a large trace', async () => {
     return { trace: new Uint8Array(0), next: null, expired: false, release };
   }) as unknown as TraceReads['read'];
   const form = { isRaw: true, isPretty: false, warning: null };
-  const text = writingTraces(openTraces({ read }, ['01', '02'], null), form, {
+  const text = encodeV1Traces(openTraces({ read }, ['01', '02'], null), form, {
     toChunks: async function* () {
       yield 'spans';
     },

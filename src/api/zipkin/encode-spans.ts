@@ -1,16 +1,19 @@
-/** Writes stored spans as Zipkin's: tags of text, times in us, names in lower case. Shared span ids stay shared. */
+/**
+ * Encodes stored spans as Zipkin JSON: string tags, times in microseconds, and lowercase names. Span IDs shared by a
+ * client and a server span are kept.
+ */
 import { statusCode } from '../../otlp/constants.ts';
 import { nsPerUs } from '../../common/units.ts';
 import { type AttributeValue, type DecodedEvent, type DecodedSpan, iterateSpans } from '../../otlp/read-trace.ts';
 import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
-import { shortTraceId } from '../jaeger/v1-trace.ts';
-import { zipkinKinds } from './take-spans.ts';
+import { shortenTraceId } from '../jaeger/v1-trace.ts';
+import { zipkinKinds } from './translate-spans.ts';
 
 const kindNames = new Map<number, string>(Object.entries(zipkinKinds).map(([name, kind]) => [kind, name]));
-const internal = 1;
+const internalKind = 1;
 const statusNames = ['', 'OK', 'ERROR'] as const;
 
-/** Attributes that Zipkin has fields for. The name of another service can come from either attribute. */
+/** Attributes that map to fields of a Zipkin endpoint. Where several keys are listed, the first one present is used. */
 const endpointKeys = {
   local: { service: [], ip: ['net.host.ip'], port: ['net.host.port'] },
   remote: {
@@ -20,38 +23,38 @@ const endpointKeys = {
   },
 } as const;
 
-/** The spans of TracesData bytes as JSON, one by one. */
-export function* writingSpans(page: Uint8Array): Generator<string, void, void> {
-  for (const span of iterateSpans(page)) yield JSON.stringify(zipkinSpan(span));
+/** Yields the JSON of each span in a page of TracesData bytes. */
+export function* encodeZipkinSpans(page: Uint8Array): Generator<string, void, void> {
+  for (const span of iterateSpans(page)) yield JSON.stringify(toZipkinSpan(span));
 }
 
-function zipkinSpan(span: DecodedSpan): object {
+function toZipkinSpan(span: DecodedSpan): object {
   const { traceId, spanId, parentSpanId, name, kind, resource, events } = span;
   const attributes = new Map(span.attributes);
-  const flag = (key: string): boolean => attributes.get(key) === true && attributes.delete(key);
-  const [shared, debug] = [flag('zipkin.shared'), flag('zipkin.debug')];
+  const extractFlag = (key: string): boolean => attributes.get(key) === true && attributes.delete(key);
+  const [shared, debug] = [extractFlag('zipkin.shared'), extractFlag('zipkin.debug')];
   const startUs = Number(span.startTimeUnixNano / nsPerUs);
   const durationUs = Math.round(Number(span.endTimeUnixNano - span.startTimeUnixNano) / Number(nsPerUs));
-  const local = { serviceName: resource.serviceName.toLowerCase(), ...endpointIn(attributes, 'local') };
-  const remote = endpointIn(attributes, 'remote');
-  const tags = tagsOf(span, attributes);
+  const local = { serviceName: resource.serviceName.toLowerCase(), ...extractEndpoint(attributes, 'local') };
+  const remote = extractEndpoint(attributes, 'remote');
+  const tags = buildTags(span, attributes);
   return {
-    traceId: shortTraceId(traceId),
+    traceId: shortenTraceId(traceId),
     parentId: parentSpanId === '' ? undefined : parentSpanId,
     id: spanId,
     kind: kindNames.get(kind),
     name: name === '' ? undefined : name.toLowerCase(),
-    // Zipkin cannot tell 0 from none.
+    // Zipkin does not distinguish 0 from unset.
     timestamp: startUs === 0 ? undefined : startUs,
     duration: durationUs > 0 ? durationUs : undefined,
-    localEndpoint: Object.values(local).every((one) => one === '') ? undefined : local,
+    localEndpoint: Object.values(local).every((field) => field === '') ? undefined : local,
     remoteEndpoint: Object.keys(remote).length === 0 ? undefined : remote,
     annotations:
       events.length === 0
         ? undefined
         : events.map((event) => ({
             timestamp: Number(event.timeUnixNano / nsPerUs),
-            value: annotationText(event),
+            value: formatAnnotation(event),
           })),
     tags: Object.keys(tags).length === 0 ? undefined : tags,
     debug: debug || undefined,
@@ -59,10 +62,10 @@ function zipkinSpan(span: DecodedSpan): object {
   };
 }
 
-export const annotationText = ({ name, attributes, droppedAttributesCount: dropped }: DecodedEvent): string =>
+export const formatAnnotation = ({ name, attributes, droppedAttributesCount: dropped }: DecodedEvent): string =>
   attributes.length === 0 ? name : `${name}|${formatValueAsJson(new Map(attributes))}|${dropped}`;
 
-function tagsOf(
+function buildTags(
   { resource, scope, kind, status }: DecodedSpan,
   attributes: ReadonlyMap<string, AttributeValue>,
 ): Record<string, string> {
@@ -71,12 +74,12 @@ function tagsOf(
     'otel.scope.version': scope.version,
     'otel.status_code': statusNames[status.code] ?? '',
     'otel.status_description': status.message,
-    'span.kind': kind === internal ? 'internal' : '',
+    'span.kind': kind === internalKind ? 'internal' : '',
     error: status.code === statusCode.error ? 'true' : '',
   };
   const tags: Record<string, string> = {};
-  const add = (all: Iterable<readonly [string, AttributeValue]>): void => {
-    for (const [key, value] of all) tags[key] = formatAttributeValue(value);
+  const add = (entries: Iterable<readonly [string, AttributeValue]>): void => {
+    for (const [key, value] of entries) tags[key] = formatAttributeValue(value);
   };
   add(resource.attributes.filter(([key]) => key !== 'service.name'));
   add(scope.attributes);
@@ -85,21 +88,21 @@ function tagsOf(
   return tags;
 }
 
-/** Takes the attributes of an endpoint out. */
-function endpointIn(
+/** Builds an endpoint, and removes the attributes that it used from `attributes`. */
+function extractEndpoint(
   attributes: Map<string, AttributeValue>,
   side: keyof typeof endpointKeys,
 ): Record<string, string | number> {
   const keys = endpointKeys[side];
-  const take = (names: readonly string[]): AttributeValue => {
-    const name = names.find((one) => attributes.has(one)) ?? '';
+  const extractFirst = (names: readonly string[]): AttributeValue => {
+    const name = names.find((key) => attributes.has(key)) ?? '';
     const value = attributes.get(name) ?? null;
     attributes.delete(name);
     return value;
   };
-  const service = formatAttributeValue(take(keys.service));
-  const ip = formatAttributeValue(take(keys.ip));
-  const port = Number(formatAttributeValue(take(keys.port)));
+  const service = formatAttributeValue(extractFirst(keys.service));
+  const ip = formatAttributeValue(extractFirst(keys.ip));
+  const port = Number(formatAttributeValue(extractFirst(keys.port)));
   return {
     ...(service === '' ? {} : { serviceName: service.toLowerCase() }),
     ...(ip === '' ? {} : { [ip.includes(':') ? 'ipv6' : 'ipv4']: ip }),

@@ -1,0 +1,248 @@
+/**
+ * Translates Zipkin spans into an OTLP export. Data that has no OTLP field becomes an attribute, named as in the
+ * OpenTelemetry Collector, so that `encode-spans.ts` can reconstruct the original span.
+ */
+import { isIPv4, isIPv6 } from 'node:net';
+import { statusCode } from '../../otlp/constants.ts';
+import { badRequest } from '../../common/errors.ts';
+import { nsPerMs, nsPerUs } from '../../common/units.ts';
+import { tracesData } from '../../otlp/schema.ts';
+import type { SpanRejectionReason } from '../../otlp/span-limits.ts';
+import {
+  type JsonObject,
+  type JsonValue,
+  makeMessageTag,
+  iterateNestedMessages,
+  readObject,
+} from '../../otlp/read-object.ts';
+import type { WalkedExport } from '../../otlp/walk.ts';
+import { WireError, WireReader } from '../../otlp/wire.ts';
+import { writeObject } from '../../otlp/write-object.ts';
+import { findNestingError } from '../http/json-body.ts';
+import { isObject, getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
+import { zipkinSpan } from './messages.ts';
+
+/** Maps Zipkin's span kinds, in protobuf enum order, to OTLP kind numbers. */
+export const zipkinKinds = { CLIENT: 3, SERVER: 2, PRODUCER: 4, CONSUMER: 5 } as const;
+const kindNames = [undefined, ...Object.keys(zipkinKinds)];
+const kindsByName = new Map<unknown, number>([...Object.entries(zipkinKinds), ['INTERNAL', 1]]);
+const maxPort = 65_535;
+/** The latest time that fits in a signed 64-bit integer. */
+const maxTimeNs = 2n ** 63n - 1n;
+
+export interface TranslatedSpans {
+  /** An encoded ExportTraceServiceRequest. */
+  readonly request: Uint8Array;
+  /** Number of spans in `request`. */
+  readonly spanCount: number;
+  /** Spans rejected for a missing or invalid ID. All other spans are in `request`. */
+  readonly rejected: WalkedExport['rejected'];
+}
+
+/** Throws `bad-request` if the body is not a list of spans. Yields periodically. */
+export function* translateZipkinSpans(
+  body: Uint8Array,
+  isProtobuf: boolean,
+  nowMs: number,
+): Generator<void, TranslatedSpans, void> {
+  const spans = isProtobuf ? decodeProtobufSpans(body) : decodeJsonSpans(body);
+  const byService = new Map<string, JsonValue[]>();
+  const countsByReason = new Map<SpanRejectionReason, number>();
+  let firstMessage: string | null = null;
+  let rejectedCount = 0;
+  for (const [index, span] of spans.entries()) {
+    const [reason, message] = validateSpan(span) ?? [];
+    if (reason === undefined) {
+      const service = getStringField(getObjectField(span as JsonObject, 'localEndpoint'), 'serviceName');
+      const serviceSpans = byService.get(service) ?? [];
+      byService.set(service, serviceSpans);
+      serviceSpans.push(toOtlpSpan(span as JsonObject, nowMs));
+    } else {
+      countsByReason.set(reason, (countsByReason.get(reason) ?? 0) + 1);
+      firstMessage ??= `span ${index}: ${message}`;
+      rejectedCount += 1;
+    }
+    yield;
+  }
+  const resourceSpans = [...byService].map(([service, serviceSpans]) => ({
+    resource: { attributes: service === '' ? [] : [createStringAttribute('service.name', service)] },
+    scopeSpans: [{ spans: serviceSpans }],
+  }));
+  yield;
+  const request = writeObject(tracesData, { resourceSpans });
+  return {
+    request,
+    spanCount: spans.length - rejectedCount,
+    rejected: { count: rejectedCount, firstMessage, countsByReason },
+  };
+}
+
+/** A malformed span is returned as null. */
+function decodeProtobufSpans(body: Uint8Array): (JsonObject | null)[] {
+  try {
+    return Array.from(iterateNestedMessages(new WireReader(body), makeMessageTag(1)), ({ bytes, offset, end }) =>
+      decodeSpan(new WireReader(bytes, offset, end)),
+    );
+  } catch (error) {
+    if (error instanceof WireError) throw badRequest(`the body is not a ListOfSpans of Zipkin: ${error.message}`);
+    throw error;
+  }
+}
+
+function decodeSpan(reader: WireReader): JsonObject | null {
+  try {
+    const { kind, tags, ...span } = readObject(zipkinSpan, reader);
+    return {
+      ...span,
+      ...(kind === undefined ? {} : { kind: kindNames[Number(kind)] ?? '' }),
+      tags: Object.fromEntries(
+        ((tags ?? []) as JsonObject[]).map((tag) => [getStringField(tag, 'key'), getStringField(tag, 'value')]),
+      ),
+    };
+  } catch (error) {
+    if (error instanceof WireError) return null;
+    throw error;
+  }
+}
+
+function decodeJsonSpans(body: Uint8Array): unknown[] {
+  // A reporter with no spans may send an empty body.
+  if (body.length === 0) return [];
+  // TextDecoder strips a byte order mark.
+  const json = new TextDecoder().decode(body);
+  const nestingError = findNestingError(json);
+  if (nestingError !== null) throw nestingError;
+  let list: unknown;
+  try {
+    // Some reporters send null for absent fields.
+    list = JSON.parse(json, (_, value: unknown) => value ?? undefined);
+  } catch {
+    list = null;
+  }
+  if (!Array.isArray(list))
+    throw badRequest('the body is not a list of Zipkin spans in JSON: send [{"traceId": ..., "id": ...}]');
+  // The reviver has turned nulls in the list into array holes; make the array dense again.
+  const spans = Array.from<unknown>(list);
+  if (spans.length > 0 && spans.every(isV1Span))
+    throw badRequest("these are spans of Zipkin's format v1: set the encoder of the reporter to JSON_V2 or PROTO3");
+  return spans;
+}
+
+const isV1Span = (span: unknown): boolean =>
+  isObject(span) &&
+  ('binaryAnnotations' in span ||
+    getObjectArrayField(span, 'annotations').some((annotation) => 'endpoint' in annotation));
+
+/**
+ * Returns why the span must be rejected, or null if it is valid. Only IDs are checked: any other invalid field is
+ * ignored.
+ */
+function validateSpan(span: unknown): readonly [reason: SpanRejectionReason, message: string] | null {
+  if (!isObject(span)) return ['trace-id', 'this is not a span: send {"traceId": ..., "id": ...}'];
+  const describeInvalidId = (name: string, digits: number): string =>
+    `${name} must have up to ${digits} hex digits, and not all zeros`;
+  if (parseId(span, 'traceId', 32) === '') return ['trace-id', describeInvalidId('traceId', 32)];
+  if (parseId(span, 'id', 16) === '') return ['span-id', describeInvalidId('id', 16)];
+  // An all-zero ID means that there is no parent.
+  if (parseId(span, 'parentId', 16) === '' && !/^0*$/.test(getStringField(span, 'parentId')))
+    return ['span-id', 'parentId must have up to 16 hex digits'];
+  return null;
+}
+
+function toOtlpSpan(span: JsonObject, nowMs: number): JsonObject {
+  const annotations = getObjectArrayField(span, 'annotations').map((annotation) => ({
+    timeNs: parseTimeNs(annotation, 'timestamp'),
+    value: getStringField(annotation, 'value'),
+  }));
+  const times = [parseTimeNs(span, 'timestamp'), ...annotations.map(({ timeNs }) => timeNs)].filter((ns) => ns > 0n);
+  const start = times[0] ?? BigInt(Math.floor(nowMs)) * nsPerMs;
+  const end = start + parseTimeNs(span, 'duration');
+  const tags = Object.entries(getObjectField(span, 'tags')).map(
+    ([key, value]) => [key, stringifyValue(value)] as const,
+  );
+  const kind = kindsByName.get(getStringField(span, 'kind').toUpperCase());
+  const [spanId, parentSpanId] = [parseId(span, 'id', 16), parseId(span, 'parentId', 16)];
+  return {
+    traceId: parseId(span, 'traceId', 32),
+    spanId,
+    // As in Zipkin, a span cannot be its own parent.
+    ...(parentSpanId === '' || parentSpanId === spanId ? {} : { parentSpanId }),
+    name: getStringField(span, 'name'),
+    ...(kind === undefined ? {} : { kind }),
+    startTimeUnixNano: String(start),
+    endTimeUnixNano: String(end > maxTimeNs ? maxTimeNs : end),
+    attributes: [
+      ...tags.map(([key, value]) => createStringAttribute(key, value)),
+      ...toEndpointAttributes(getObjectField(span, 'localEndpoint'), 'net.host'),
+      ...toEndpointAttributes(getObjectField(span, 'remoteEndpoint'), 'net.peer'),
+      ...['shared', 'debug'].flatMap((name) =>
+        span[name] === true ? [{ key: `zipkin.${name}`, value: { boolValue: true } }] : [],
+      ),
+    ],
+    events: annotations.map(({ timeNs, value }) => ({ timeUnixNano: String(timeNs), name: value })),
+    ...deriveStatus(new Map(tags)),
+  };
+}
+
+/**
+ * Zipkin treats a span with an `error` tag as failed, whatever its value. `error=false`, which OpenTelemetry writes, is
+ * the exception here.
+ */
+function deriveStatus(tags: ReadonlyMap<string, string>): JsonObject {
+  const error = tags.get('error');
+  // Some exporters write the numeric code, or the Collector's name for it.
+  const code = tags.get('otel.status_code')?.replace('STATUS_CODE_', '') ?? '';
+  if (['OK', '1'].includes(code)) return { status: { code: 1 } };
+  if ((error === undefined || error === 'false') && !['ERROR', '2'].includes(code)) return {};
+  const message = tags.get('otel.status_description') ?? (error === 'true' ? '' : (error ?? ''));
+  return { status: { code: statusCode.error, message } };
+}
+
+function toEndpointAttributes(endpoint: JsonObject, prefix: 'net.host' | 'net.peer'): JsonObject[] {
+  const service = prefix === 'net.peer' ? getStringField(endpoint, 'serviceName') : '';
+  // Zipkin ignores invalid addresses.
+  const ip = [parseAddress(endpoint, 'ipv4'), parseAddress(endpoint, 'ipv6')].find(
+    (address) => isIPv4(address) || isIPv6(address),
+  );
+  const port = Math.trunc(Number(endpoint['port'] ?? 0));
+  return [
+    ...(service === '' ? [] : [createStringAttribute('peer.service', service)]),
+    ...(ip === undefined ? [] : [createStringAttribute(`${prefix}.ip`, ip)]),
+    ...(port > 0 && port <= maxPort ? [{ key: `${prefix}.port`, value: { intValue: String(port) } }] : []),
+  ];
+}
+
+/** An address is a string in JSON, and bytes in protobuf, which `readObject` returns as base64. */
+function parseAddress(endpoint: JsonObject, name: 'ipv4' | 'ipv6'): string {
+  const text = getStringField(endpoint, name);
+  if (text === '' || isIPv4(text) || isIPv6(text)) return text;
+  const bytes = Buffer.from(text, 'base64');
+  if (bytes.length === 4) return bytes.join('.');
+  if (bytes.length !== 16) return '';
+  // URL parsing compresses the IPv6 address to its short form.
+  return new URL(`http://[${(bytes.toString('hex').match(/.{4}/g) ?? []).join(':')}]`).hostname.slice(1, -1);
+}
+
+const createStringAttribute = (key: string, value: string): JsonObject => ({ key, value: { stringValue: value } });
+
+/** Returns the ID padded to `digits`, or an empty string if it is missing, invalid or all zeros. */
+function parseId(span: JsonObject, name: string, digits: 16 | 32): string {
+  const id = getStringField(span, name).toLowerCase();
+  return /^[\da-f]+$/.test(id) && id.length <= digits && !/^0+$/.test(id) ? id.padStart(digits, '0') : '';
+}
+
+/** Converts a Zipkin time or duration from microseconds. Returns 0 if it is invalid or negative. */
+function parseTimeNs(object: JsonObject, name: string): bigint {
+  const value = object[name];
+  // Some languages write 1.7e15, or a fractional value.
+  const raw =
+    typeof value === 'string' && /^\d+$/.test(value) ? value : Math.trunc(Number(stringifyValue(value ?? '')));
+  const number = typeof raw === 'string' ? BigInt(raw.slice(0, 20)) : raw > 0 && raw < 1e20 ? BigInt(raw) : 0n;
+  // A value too large to be microseconds is nanoseconds, which JSON parsing has rounded.
+  const us = [number, (number + nsPerUs / 2n) / nsPerUs].find((candidate) => candidate * nsPerUs <= maxTimeNs);
+  return (us ?? 0n) * nsPerUs;
+}
+
+/** Zipkin tag values are strings, but some reporters send numbers. */
+const stringifyValue = (value: JsonValue): string =>
+  typeof value === 'object' ? JSON.stringify(value) : String(value);
