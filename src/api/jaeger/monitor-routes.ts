@@ -80,7 +80,7 @@ export async function jaegerMonitorRoutes(
             metricPoints: sumSlidingWindows(series, stepsPerWindow, stepMs).map((totals, index) => ({
               // Jaeger encodes a missing value as the string "NaN".
               gaugeValue: { doubleValue: measure(totals) ?? 'NaN' },
-              // oxlint-disable-next-line no-restricted-globals -- It writes a time, and does not read the clock.
+              // oxlint-disable-next-line no-restricted-globals -- Formats a given time; does not read the clock.
               timestamp: new Date(getStepsEndMs({ ...steps, count: stepsPerWindow + index })).toISOString(),
             })),
           })),

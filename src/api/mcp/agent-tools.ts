@@ -1,4 +1,4 @@
-/** The tools about AI agents: what they said and did, and what they used. */
+/** MCP tools that analyze AI agents: their conversations and their usage. */
 import { z } from 'zod';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -17,61 +17,67 @@ import { parseQueryParameter } from '../query/query-parameter.ts';
 import type { SpanReader } from '../query/span-reader.ts';
 import { latestNs, parseRange } from '../query/time-range.ts';
 import { ConversationPage } from './conversation.ts';
-import { timeOf, unknownName, whyNothing } from './found-nothing.ts';
-import { quoted, timeText } from './outline.ts';
-import type { AddTool, McpOptions, ReadTrace } from './tool-means.ts';
-import { priceNotes, usageLines, usedText } from './usage-text.ts';
+import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
+import { quoteName, formatIsoTime } from './outline.ts';
+import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
+import { describeMissingPrices, formatUsageLines, formatUsage } from './format-usage.ts';
 
-const tracesMax = 50;
-const valuesMax = 20;
-const conversationBytesMax = 256 * 1024 * 1024;
+const maxTraces = 50;
+const maxValues = 20;
+const maxConversationBytes = 256 * 1024 * 1024;
 
-interface Means extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
-  readonly tool: AddTool;
+interface AgentToolDeps extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
+  readonly addTool: AddTool;
   readonly reads: TraceReads;
-  /** Rejects if there is no such trace. */
-  readonly read: (traceId: string, reader: SpanReader) => Promise<ReadTrace>;
+  /** Rejects if the trace does not exist. */
+  readonly readTrace: (traceId: string, reader: SpanReader) => Promise<LoadedTrace>;
 }
 
-export function addAgentTools({ tool, reads, read, clock, executor, prices = noPrices }: Means): void {
+export function addAgentTools({ addTool, reads, readTrace, clock, executor, prices = noPrices }: AgentToolDeps): void {
   const estimateCost = prices.computeCost.bind(prices);
 
-  /** The newest traces of a conversation, the oldest of them first. */
-  const tracesOf = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
+  /** Finds the most recent traces of a conversation, and returns their IDs from oldest to newest. */
+  const findConversationTraces = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
     const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
     const query: Query = { traces: { kind: 'some', spans }, lastMs: null };
     const time = { fromNs: 0n, toNs: latestNs };
-    const asked = { query, time, limit: tracesMax, after: null, workMs: limits.searchStreamMs };
-    const { traces, end } = await reads.searches.page(asked, null);
-    const reach = end.searchedToNs === null ? '' : `Only spans after ${timeText(end.searchedToNs)} were searched. `;
-    const others = `${reach}To go on, ask find_traces for ${formatQuery(query)} with after=${end.next}, and read_conversation for a traceId.`;
+    const request = { query, time, limit: maxTraces, after: null, workMs: limits.searchStreamMs };
+    const { traces, end } = await reads.searches.page(request, null);
+    const coverageNote =
+      end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
+    const continuationHint = `${coverageNote}To go on, ask find_traces for ${formatQuery(query)} with after=${end.next}, and read_conversation for a traceId.`;
     if (traces.length === 0) {
       const nowMs = clock.nowMs();
-      const why =
+      const explanation =
         end.next === null
-          ? await unknownName(reads, { word: 'conversation', text: id }, { lastMs: dayMs, nowMs })
-          : others;
-      throw new QuorateError('not-found', `No trace of the conversation ${quoted(id)} was found. ${why ?? ''}`.trim());
+          ? await explainUnknownName(reads, { keyword: 'conversation', text: id }, { lastMs: dayMs, nowMs })
+          : continuationHint;
+      throw new QuorateError(
+        'not-found',
+        `No trace of the conversation ${quoteName(id)} was found. ${explanation ?? ''}`.trim(),
+      );
     }
     return {
       ids: traces.toSorted((a, b) => (a.startNs < b.startNs ? -1 : 1)).map(({ traceId }) => traceId),
-      notes: end.next === null ? [] : [`These are its newest ${traces.length} traces. ${others}`],
+      notes: end.next === null ? [] : [`These are its newest ${traces.length} traces. ${continuationHint}`],
     };
   };
 
-  /** What all traces of a conversation used. */
-  const sumOf = async (id: string): Promise<string[]> => {
+  /** Summarizes the usage of all traces of a conversation. */
+  const summarizeUsage = async (id: string): Promise<string[]> => {
     const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
     const calls = toCallSelection({ kind: 'some', spans });
     if (calls === null) return [];
     const steps = createSingleStep(0, clock.nowMs() + dayMs);
     const { usage, searchedToNs } = await reads.searches.usage({ calls, steps, by: 'model', estimateCost }, null);
-    const since = searchedToNs === null ? '' : ` since ${timeText(searchedToNs)}`;
-    const lines = usage.map((one) => `- ${quoted(one.model ?? 'unknown')}: ${usedText(one, 'model')}`);
-    return lines.length === 0 ? [] : [`The whole conversation${since}, by model:`, ...lines, ...priceNotes(usage)];
+    const since = searchedToNs === null ? '' : ` since ${formatIsoTime(searchedToNs)}`;
+    const lines = usage.map((entry) => `- ${quoteName(entry.model ?? 'unknown')}: ${formatUsage(entry, 'model')}`);
+    return lines.length === 0
+      ? []
+      : [`The whole conversation${since}, by model:`, ...lines, ...describeMissingPrices(usage)];
   };
 
-  tool(
+  addTool(
     'read_conversation',
     'Tells what AI agents said and did, step by step: questions, answers, calls of tools with their results, failures, tokens and costs. Of one trace, or of all traces of a conversation.',
     {
@@ -83,25 +89,27 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
       if ((traceId === undefined) === (conversation === undefined))
         throw badRequest('Give either traceId or conversation.');
       const { ids, notes } =
-        conversation === undefined ? { ids: [traceId ?? ''], notes: [] } : await tracesOf(conversation);
-      const sum = conversation === undefined || from > 1 || ids.length === 1 ? [] : await sumOf(conversation);
+        conversation === undefined ? { ids: [traceId ?? ''], notes: [] } : await findConversationTraces(conversation);
+      const usageSummary =
+        conversation === undefined || from > 1 || ids.length === 1 ? [] : await summarizeUsage(conversation);
       const page = new ConversationPage(from);
-      const said = new Conversation();
-      const all = new Set([...sum, ...notes]);
-      let left = conversationBytesMax;
-      for (const one of ids) {
-        if (left <= 0) all.add('Its later traces are left out, as all are very large: find_traces names them.');
-        if (left <= 0 || page.isFull) break;
-        const { spans, bytes, notes: its } = await read(one, reader);
-        page.add(spans, await executor.run(said.readSteps(spans)), sumTraceUsage(spans, estimateCost));
-        for (const note of its) all.add(note);
-        left -= bytes;
+      const transcript = new Conversation();
+      const allNotes = new Set([...usageSummary, ...notes]);
+      let remainingBytes = maxConversationBytes;
+      for (const id of ids) {
+        if (remainingBytes <= 0)
+          allNotes.add('Its later traces are left out, as all are very large: find_traces names them.');
+        if (remainingBytes <= 0 || page.isFull) break;
+        const { spans, bytes, notes: traceNotes } = await readTrace(id, reader);
+        page.add(spans, await executor.run(transcript.readSteps(spans)), sumTraceUsage(spans, estimateCost));
+        for (const note of traceNotes) allNotes.add(note);
+        remainingBytes -= bytes;
       }
-      return page.text([...all]);
+      return page.text([...allNotes]);
     },
   );
 
-  tool(
+  addTool(
     'list_usage',
     'Says what AI agents used: calls, failures, tokens and costs by model, agent, user or conversation; or by tool, which fail most.',
     {
@@ -111,36 +119,42 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
         .describe('Which calls count, as find_traces takes it. agent:, conversation: and said: choose whole traces.'),
       by: z.enum(usageKeys).default('model'),
     },
-    async ({ query: q, by }) => {
-      const asked = parseQueryParameter(q);
-      const calls = toCallSelection(asked.traces);
+    async ({ query: queryString, by }) => {
+      const query = parseQueryParameter(queryString);
+      const calls = toCallSelection(query.traces);
       if (calls === null)
         throw badRequest('Calls are counted one by one: leave out braces and conditions about traces.');
-      const time = parseRange({}, clock.nowMs(), asked.lastMs);
+      const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const { usage, searchedToNs, hasMore } = await reads.searches.usage({ calls, steps, by, estimateCost }, null);
-      const of = by === 'tool' ? 'tools' : 'models';
-      const reach =
+      const callTargets = by === 'tool' ? 'tools' : 'models';
+      const coverageNote =
         searchedToNs === null
           ? []
           : [
-              `There was no time for all: only calls after ${timeText(searchedToNs)} count. Ask for less, such as last:10m.`,
+              `There was no time for all: only calls after ${formatIsoTime(searchedToNs)} count. Ask for less, such as last:10m.`,
             ];
       if (usage.length === 0) {
-        const why = searchedToNs === null ? await whyNothing(reads, asked, clock.nowMs()) : [];
-        const other = by === 'tool' || !q.includes('tool:') ? [] : ['Calls of tools are counted with by=tool.'];
-        return [`No calls of ${of} in ${timeOf(asked)} match.`, ...other, ...reach, ...why].join('\n');
+        const explanation = searchedToNs === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
+        const toolHint =
+          by === 'tool' || !queryString.includes('tool:') ? [] : ['Calls of tools are counted with by=tool.'];
+        return [
+          `No calls of ${callTargets} in ${describeLookback(query)} match.`,
+          ...toolHint,
+          ...coverageNote,
+          ...explanation,
+        ].join('\n');
       }
-      const lines = usageLines(usage, by);
-      const first = by === 'tool' ? 'those that failed most first' : 'those with the most tokens first';
+      const lines = formatUsageLines(usage, by);
+      const sortOrder = by === 'tool' ? 'those that failed most first' : 'those with the most tokens first';
       return [
-        `Calls of ${of} in ${timeOf(asked)} by ${by}, ${first}:`,
-        ...lines.slice(0, valuesMax),
-        ...(lines.length > valuesMax || hasMore
-          ? [`… ${Math.max(1, lines.length - valuesMax)} or more are left out`]
+        `Calls of ${callTargets} in ${describeLookback(query)} by ${by}, ${sortOrder}:`,
+        ...lines.slice(0, maxValues),
+        ...(lines.length > maxValues || hasMore
+          ? [`… ${Math.max(1, lines.length - maxValues)} or more are left out`]
           : []),
-        ...reach,
-        ...priceNotes(usage),
+        ...coverageNote,
+        ...describeMissingPrices(usage),
         ...(by === 'tool' ? ['For failed calls, ask find_traces for tool:NAME error, then read_conversation.'] : []),
       ].join('\n');
     },

@@ -1,85 +1,87 @@
-/** How one trace differs from another, by operation: what took longer, what is only in one, and what failed in one. */
+/** Describes how two traces differ, per operation: in self time, number of calls, failures and attribute values. */
 import { formatDuration } from '../../common/format.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed } from '../../otlp/span-outcome.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
-import { cut, operationOf, selfTimes, sumOf, textOf } from './outline.ts';
+import { truncateWithLength, formatOperation, computeSelfTimes, sumBigInts, sanitize } from './outline.ts';
 
-const linesMax = 25;
-const valuesMax = 25;
-const valueLengthMax = 100;
+const maxOperations = 25;
+const maxAttributeDiffs = 25;
+const maxValueLength = 100;
 
-interface Totals {
+interface OperationTotals {
   readonly calls: number;
   readonly errors: number;
-  /** Of the spans themselves, without the time that their children ran. */
+  /** Self time: the spans' duration minus the time during which a child was running. */
   readonly selfNs: bigint;
 }
-const nothing: Totals = { calls: 0, errors: 0, selfNs: 0n };
+const zeroTotals: OperationTotals = { calls: 0, errors: 0, selfNs: 0n };
 
-/** The operations with the largest differences come first. */
-export function compareTraces(one: readonly DecodedSpan[], other: readonly DecodedSpan[]): string {
-  const [first, second] = [totalsByOperation(one), totalsByOperation(other)];
-  const lines = [...new Set([...first.keys(), ...second.keys()])]
+/** Lists operations with different failure counts first, then those with the largest difference in self time. */
+export function formatTraceDiff(firstSpans: readonly DecodedSpan[], secondSpans: readonly DecodedSpan[]): string {
+  const [firstTotals, secondTotals] = [sumByOperation(firstSpans), sumByOperation(secondSpans)];
+  const differences = [...new Set([...firstTotals.keys(), ...secondTotals.keys()])]
     .map((operation) => {
-      const [a, b] = [first.get(operation) ?? nothing, second.get(operation) ?? nothing];
-      return { operation, a, b, moreNs: a.selfNs - b.selfNs };
+      const [a, b] = [firstTotals.get(operation) ?? zeroTotals, secondTotals.get(operation) ?? zeroTotals];
+      return { operation, a, b, deltaNs: a.selfNs - b.selfNs };
     })
-    .filter(({ a, b, moreNs }) => moreNs !== 0n || a.calls !== b.calls || a.errors !== b.errors)
-    .toSorted((x, y) => Number(abs(y.moreNs) - abs(x.moreNs)));
-  const failures = lines.filter(({ a, b }) => a.errors !== b.errors);
-  const shown = [...new Set([...failures, ...lines])].slice(0, linesMax);
+    .filter(({ a, b, deltaNs }) => deltaNs !== 0n || a.calls !== b.calls || a.errors !== b.errors)
+    .toSorted((x, y) => Number(abs(y.deltaNs) - abs(x.deltaNs)));
+  const failures = differences.filter(({ a, b }) => a.errors !== b.errors);
+  const shown = [...new Set([...failures, ...differences])].slice(0, maxOperations);
   return [
-    `First: ${totalOf(one)}. Second: ${totalOf(other)}.`,
-    lines.length === 0
+    `First: ${formatTotals(firstSpans)}. Second: ${formatTotals(secondSpans)}.`,
+    differences.length === 0
       ? 'Both have the same calls, which took the same time.'
       : 'Own time, calls and failures of each operation, first / second:',
     ...shown.map(
-      ({ operation, a, b, moreNs }) =>
-        `- ${operation}: ${moreNs < 0n ? '' : '+'}${formatDuration(moreNs)} (${formatDuration(a.selfNs)} / ${formatDuration(b.selfNs)}), calls ${a.calls} / ${b.calls}, failed ${a.errors} / ${b.errors}`,
+      ({ operation, a, b, deltaNs }) =>
+        `- ${operation}: ${deltaNs < 0n ? '' : '+'}${formatDuration(deltaNs)} (${formatDuration(a.selfNs)} / ${formatDuration(b.selfNs)}), calls ${a.calls} / ${b.calls}, failed ${a.errors} / ${b.errors}`,
     ),
-    ...(lines.length > shown.length ? [`… ${lines.length - shown.length} operations with smaller differences`] : []),
-    ...differentValues(one, other),
+    ...(differences.length > shown.length
+      ? [`… ${differences.length - shown.length} operations with smaller differences`]
+      : []),
+    ...formatAttributeDiffs(firstSpans, secondSpans),
   ].join('\n');
 }
 
-/** Attributes of operations that both traces have once. */
-function differentValues(one: readonly DecodedSpan[], other: readonly DecodedSpan[]): string[] {
-  const theirs = Map.groupBy(other, operationOf);
-  const lines = [...Map.groupBy(one, operationOf)].flatMap(([operation, [a, ...more]]) => {
-    const [b, ...others] = theirs.get(operation) ?? [];
-    if (a === undefined || b === undefined || more.length + others.length > 0) return [];
-    const [ours, its] = [a, b].map((span) => new Map(span.attributes));
-    return [...new Set([...(ours?.keys() ?? []), ...(its?.keys() ?? [])])]
-      .map((key) => [key, shownValue(ours?.get(key)), shownValue(its?.get(key))] as const)
+/** Lists the differing attributes of operations that occur exactly once in each trace. */
+function formatAttributeDiffs(firstSpans: readonly DecodedSpan[], secondSpans: readonly DecodedSpan[]): string[] {
+  const secondByOperation = Map.groupBy(secondSpans, formatOperation);
+  const lines = [...Map.groupBy(firstSpans, formatOperation)].flatMap(([operation, [a, ...firstRest]]) => {
+    const [b, ...secondRest] = secondByOperation.get(operation) ?? [];
+    if (a === undefined || b === undefined || firstRest.length + secondRest.length > 0) return [];
+    const [firstAttributes, secondAttributes] = [a, b].map((span) => new Map(span.attributes));
+    return [...new Set([...(firstAttributes?.keys() ?? []), ...(secondAttributes?.keys() ?? [])])]
+      .map((key) => [key, formatValue(firstAttributes?.get(key)), formatValue(secondAttributes?.get(key))] as const)
       .filter(([, first, second]) => first !== second)
-      .map(([key, first, second]) => `- ${operation}: ${textOf(key)} = ${first} / ${second}`);
+      .map(([key, first, second]) => `- ${operation}: ${sanitize(key)} = ${first} / ${second}`);
   });
   if (lines.length === 0) return [];
-  const left = lines.length > valuesMax ? [`… ${lines.length - valuesMax} more`] : [];
-  return ['Attributes with different values, first / second:', ...lines.slice(0, valuesMax), ...left];
+  const omittedNote = lines.length > maxAttributeDiffs ? [`… ${lines.length - maxAttributeDiffs} more`] : [];
+  return ['Attributes with different values, first / second:', ...lines.slice(0, maxAttributeDiffs), ...omittedNote];
 }
 
-const shownValue = (value: AttributeValue | undefined): string =>
-  value === undefined ? 'absent' : cut(formatValueAsJson(value), valueLengthMax);
+const formatValue = (value: AttributeValue | undefined): string =>
+  value === undefined ? 'absent' : truncateWithLength(formatValueAsJson(value), maxValueLength);
 
 const abs = (ns: bigint): bigint => (ns < 0n ? -ns : ns);
 
-function totalsByOperation(spans: readonly DecodedSpan[]): Map<string, Totals> {
-  const self = selfTimes(spans);
+function sumByOperation(spans: readonly DecodedSpan[]): Map<string, OperationTotals> {
+  const selfTimesNs = computeSelfTimes(spans);
   return new Map(
-    [...Map.groupBy(spans, operationOf)].map(([operation, alike]) => [
+    [...Map.groupBy(spans, formatOperation)].map(([operation, group]) => [
       operation,
       {
-        calls: alike.length,
-        errors: alike.filter(hasFailed).length,
-        selfNs: sumOf(alike.map((span) => self.get(span) ?? 0n)),
+        calls: group.length,
+        errors: group.filter(hasFailed).length,
+        selfNs: sumBigInts(group.map((span) => selfTimesNs.get(span) ?? 0n)),
       },
     ]),
   );
 }
 
-function totalOf(spans: readonly DecodedSpan[]): string {
-  const longest = spans.map(computeDurationNs).reduce((most, ns) => (ns > most ? ns : most), 0n);
+function formatTotals(spans: readonly DecodedSpan[]): string {
+  const longest = spans.map(computeDurationNs).reduce((maxNs, ns) => (ns > maxNs ? ns : maxNs), 0n);
   return `${formatDuration(longest)}, ${spans.length} spans, ${spans.filter(hasFailed).length} failed`;
 }

@@ -1,15 +1,18 @@
-/** `/mcp`: the Model Context Protocol, through which agents read traces. The node keeps nothing between requests. */
+/**
+ * `/mcp`: the Model Context Protocol endpoint, through which AI agents read traces. It keeps no state between requests.
+ */
 import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';
 import type { Services } from '../../otlp/services.ts';
-import type { McpOptions } from './tool-means.ts';
-import { toolsFor } from './tools.ts';
+import type { McpOptions } from './tool-types.ts';
+import { createMcpServer } from './tools.ts';
 
 export async function mcpRoutes(server: FastifyInstance, options: McpOptions): Promise<void> {
   const { store, logger } = options;
   const handler = createMcpHandler(
-    ({ authInfo }) => toolsFor(store.getScopedReads((authInfo?.extra?.['services'] ?? null) as Services), options),
+    ({ authInfo }) =>
+      createMcpServer(store.getScopedReads((authInfo?.extra?.['services'] ?? null) as Services), options),
     {
       maxSubscriptions: 0,
       onerror: ({ message }) =>
@@ -24,12 +27,12 @@ export async function mcpRoutes(server: FastifyInstance, options: McpOptions): P
     bodyLimit: limits.mcpBodyBytesMax,
     handler: async ({ method, headers, body, principal }, reply) => {
       const { services, name } = principal;
-      const asked = new Request('http://quorate/mcp', { method, headers: headers as Record<string, string> });
-      const answer = await handler.fetch(asked, {
+      const request = new Request('http://quorate/mcp', { method, headers: headers as Record<string, string> });
+      const response = await handler.fetch(request, {
         ...(method === 'POST' ? { parsedBody: body } : {}),
         authInfo: { token: '', clientId: name, scopes: [], extra: { services } },
       });
-      return reply.send(answer);
+      return reply.send(response);
     },
   });
 }

@@ -1,6 +1,6 @@
 /**
- * What agents can ask (docs/agents.md). Each tool asks what the HTTP API also answers, and says it in a short text: an
- * agent pays for every word that it reads.
+ * The MCP tools (docs/agents.md). Each tool runs a query that the HTTP API also offers, and returns the result as
+ * concise text, because an agent pays for every token that it reads.
  */
 import { McpServer } from '@modelcontextprotocol/server';
 import { z } from 'zod';
@@ -34,24 +34,24 @@ import type { SpanReader } from '../query/span-reader.ts';
 import { latestNs, parseRange } from '../query/time-range.ts';
 import { FullTraceReader } from '../query/full-trace-reader.ts';
 import { addAgentTools } from './agent-tools.ts';
-import { compareTraces } from './compare-traces.ts';
-import { comparedSteps } from './compared-steps.ts';
-import { timeOf, unknownName, whyNothing } from './found-nothing.ts';
-import { details, outline, quoted, textOf, timeText } from './outline.ts';
-import { pieceOf } from './quotation.ts';
-import type { AddTool, McpOptions, ReadTrace } from './tool-means.ts';
+import { formatTraceDiff } from './compare-traces.ts';
+import { formatStepDiff } from './step-diff.ts';
+import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
+import { formatSpanDetails, formatOutline, quoteName, sanitize, formatIsoTime } from './outline.ts';
+import { formatAttributePage } from './quotation.ts';
+import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
 import { bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
-const tracesByDefault = 10;
-const tracesMax = 50;
-const seriesMax = 60;
-const differencesMax = 12;
-const examples = 3;
-const valuesMax = 50;
-const attributesMax = 200;
-/** Of what somebody said. */
-const textCharactersMax = 120;
+const defaultTraceLimit = 10;
+const maxTraces = 50;
+const maxSeries = 60;
+const maxDifferences = 12;
+const exampleCount = 3;
+const maxValues = 50;
+const maxAttributes = 200;
+/** Maximum length of an excerpt from a message or error. */
+const maxExcerptLength = 120;
 
 const instructions = `Quorate stores distributed traces: requests, and the spans of work that they caused in each service.
 To find out why something fails or is slow: find_traces for examples, explain_traces for what they have in common, read_trace for one of them.
@@ -64,151 +64,166 @@ service:checkout error | operation:"POST /orders" >200ms | user.id=4711 last:1h 
 tool:pay_credit error | model:opal-4 >10s | agent:support | conversation:c-17 (AI agents, whatever their SDK; agent:, conversation: and said: hold for the whole trace) | text:"steel burr" (anywhere in a span: slow, so add last: or service:) | said.user:refund (also said.assistant: and said.tool:; only in the turn where it was said)
 Either no condition stands in braces, or all do.
 Without last: the last hour counts.`;
-const asFindTraces = 'A query, as find_traces takes it';
+const shortQueryHelp = 'A query, as find_traces takes it';
 
-/** The tools, for one request of a client that may read these services. */
-export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
+/** Creates the MCP server for one request. `reads` is restricted to the services that the client may read. */
+export function createMcpServer(reads: TraceReads, options: McpOptions): McpServer {
   const { clock, executor, logger, readers, prices = noPrices } = options;
   const server = new McpServer({ name: 'quorate', version }, { instructions });
-  const query = z.string().describe(asFindTraces);
-  const traceId = z.string().describe('32 hex digits');
+  const querySchema = z.string().describe(shortQueryHelp);
+  const traceIdSchema = z.string().describe('32 hex digits');
 
-  const tool: AddTool = (name, description, shape, answer) => {
+  const addTool: AddTool = (name, description, shape, handler) => {
     const config = {
       description,
       inputSchema: z.object(shape),
       annotations: { readOnlyHint: true, openWorldHint: false },
     };
-    server.registerTool(name, config, async (asked) => {
+    server.registerTool(name, config, async (args) => {
       const reader = readers.open();
       try {
-        return text(await answer(asked, reader));
+        return toTextResult(await handler(args, reader));
       } catch (error) {
-        const { message, details: more } = asQuorateError(error, logger);
-        const { suggestion } = (more ?? {}) as { readonly suggestion?: string | null };
-        return { ...text(suggestion ? `${message} Try: ${suggestion}` : message), isError: true };
+        const { message, details: errorDetails } = asQuorateError(error, logger);
+        const { suggestion } = (errorDetails ?? {}) as { readonly suggestion?: string | null };
+        return { ...toTextResult(suggestion ? `${message} Try: ${suggestion}` : message), isError: true };
       } finally {
         reader.release();
       }
     });
   };
 
-  const last = z.string().default('1h').describe('How far back: 15m, 1h, 7d');
-  const lastOf = (age: string): { readonly fromMs: number; readonly toMs: number } => {
-    const { lastMs } = parseQueryParameter(`last:${age}`);
+  const lookbackSchema = z.string().default('1h').describe('How far back: 15m, 1h, 7d');
+  const parseLookback = (lookback: string): { readonly fromMs: number; readonly toMs: number } => {
+    const { lastMs } = parseQueryParameter(`last:${lookback}`);
     const toMs = clock.nowMs();
     return { fromMs: toMs - (lastMs ?? 0), toMs };
   };
-  const search = async (q: string, limit: number, after: string | null = null): Promise<Found> => {
-    const asked = parseQueryParameter(q);
-    const time = parseRange({ to: String(latestNs) }, clock.nowMs(), asked.lastMs);
+  const search = async (queryString: string, limit: number, after: string | null = null): Promise<SearchResult> => {
+    const query = parseQueryParameter(queryString);
+    const time = parseRange({ to: String(latestNs) }, clock.nowMs(), query.lastMs);
     const turns = new TurnCollector(prices.computeCost.bind(prices));
-    const request = { query: asked, time, limit, after, workMs: limits.searchStreamMs, visit: turns.visit };
-    return { ...(await reads.searches.page(request, null)), query: asked, turns };
+    const request = { query, time, limit, after, workMs: limits.searchStreamMs, visit: turns.visit };
+    return { ...(await reads.searches.page(request, null)), query, turns };
   };
 
-  tool(
+  addTool(
     'list_services',
     'Lists services with their calls, failures and durations; or the operations of one service.',
-    { last, service: z.string().optional().describe('Lists the operations of this service') },
-    async ({ last: age, service }) => {
-      const { fromMs, toMs } = lastOf(age);
-      const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
+    { last: lookbackSchema, service: z.string().optional().describe('Lists the operations of this service') },
+    async ({ last: lookback, service }) => {
+      const { fromMs, toMs } = parseLookback(lookback);
+      const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
       const grouping = service === undefined ? byService : byOperation(service);
       const { series, summarisedFrom, more } = (await reads.statistics.callRates(null, steps, grouping)).result;
-      const reach = reachOf(summarisedFrom) + describeLimit(more);
+      const coverageNote = describeCoverage(summarisedFrom) + describeLimit(more);
       if (series.length === 0) {
-        const asked = service === undefined ? null : ({ word: 'service', text: service } as const);
-        const why = asked && (await unknownName(reads, asked, { lastMs: toMs - fromMs, nowMs: toMs }));
-        return `No calls in the last ${age}${reach}. ${why ?? 'Try a longer time.'}`;
+        const reference = service === undefined ? null : ({ keyword: 'service', text: service } as const);
+        const explanation =
+          reference && (await explainUnknownName(reads, reference, { lastMs: toMs - fromMs, nowMs: toMs }));
+        return `No calls in the last ${lookback}${coverageNote}. ${explanation ?? 'Try a longer time.'}`;
       }
-      const lines = series.toSorted((a, b) => (b.calls[0] ?? 0) - (a.calls[0] ?? 0)).map(rateOf);
-      return shortened(
-        `${service === undefined ? 'Services' : 'Operations'} of the last ${age}${reach}, the busiest first:`,
+      const lines = series.toSorted((a, b) => (b.calls[0] ?? 0) - (a.calls[0] ?? 0)).map(formatCallRate);
+      return formatList(
+        `${service === undefined ? 'Services' : 'Operations'} of the last ${lookback}${coverageNote}, the busiest first:`,
         lines,
-        seriesMax,
+        maxSeries,
       );
     },
   );
 
-  tool(
+  addTool(
     'list_calls',
     'Lists which services call which others, databases and outside addresses. Most lines end with a query that finds the calls.',
-    { last, service: z.string().optional().describe('Only the calls that this service gets and makes') },
-    async ({ last: age, service = null }) => {
-      const { fromMs, toMs } = lastOf(age);
-      const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
+    {
+      last: lookbackSchema,
+      service: z.string().optional().describe('Only the calls that this service gets and makes'),
+    },
+    async ({ last: lookback, service = null }) => {
+      const { fromMs, toMs } = parseLookback(lookback);
+      const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const { edges, summarisedFrom, more } = (await reads.statistics.serviceMap(null, time, { at: service, hops: 1 }))
         .result;
-      const reach = reachOf(summarisedFrom) + describeLimit(more);
-      const wanted = edges.filter(({ from, to }) => service === null || from === service || to === service);
-      if (wanted.length === 0) {
-        const asked = service === null ? null : ({ word: 'service', text: service } as const);
-        const why = asked && (await unknownName(reads, asked, { lastMs: toMs - fromMs, nowMs: toMs }));
-        return `No calls between services in the last ${age}${reach}. ${why ?? 'Try a longer time.'}`;
+      const coverageNote = describeCoverage(summarisedFrom) + describeLimit(more);
+      const matching = edges.filter(({ from, to }) => service === null || from === service || to === service);
+      if (matching.length === 0) {
+        const reference = service === null ? null : ({ keyword: 'service', text: service } as const);
+        const explanation =
+          reference && (await explainUnknownName(reads, reference, { lastMs: toMs - fromMs, nowMs: toMs }));
+        return `No calls between services in the last ${lookback}${coverageNote}. ${explanation ?? 'Try a longer time.'}`;
       }
-      return shortened(`Calls of the last ${age}${reach}, the busiest first:`, wanted.map(lineOf), seriesMax);
+      return formatList(
+        `Calls of the last ${lookback}${coverageNote}, the busiest first:`,
+        matching.map(formatEdge),
+        maxSeries,
+      );
     },
   );
 
-  tool(
+  addTool(
     'list_attributes',
     'Lists the names of attributes; or with a key, its most frequent values. Both can come from a sample.',
     {
       key: z.string().optional().describe('Lists the values of this attribute, for example user.id'),
       service: z.string().optional().describe('Only on spans of this service'),
-      last,
+      last: lookbackSchema,
     },
-    async ({ key, service = null, last: age }) => {
-      const time = lastOf(age);
+    async ({ key, service = null, last: lookback }) => {
+      const time = parseLookback(lookback);
       if (key === undefined) {
         const { attributes, ...coverage } = (await reads.statistics.attributes(null, time, service)).result;
-        return shortened(
+        return formatList(
           findPartialReasons(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
-          attributes.map(({ name }) => `- ${textOf(name)}`),
-          attributesMax,
+          attributes.map(({ name }) => `- ${sanitize(name)}`),
+          maxAttributes,
         );
       }
-      const wanted = { key, service, prefix: '', limit: valuesMax };
-      const { values, sample, more } = (await reads.statistics.attributeValues(null, time, wanted)).result;
+      const request = { key, service, prefix: '', limit: maxValues };
+      const { values, sample, more } = (await reads.statistics.attributeValues(null, time, request)).result;
       if (values.length === 0)
-        return `No span of the last ${age} has ${textOf(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
+        return `No span of the last ${lookback} has ${sanitize(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
       return [
-        `Values of ${textOf(key)}, and on how many spans of the sample:`,
-        ...values.map(({ value, count }) => `- ${textOf(value)}: ${count}`),
+        `Values of ${sanitize(key)}, and on how many spans of the sample:`,
+        ...values.map(({ value, count }) => `- ${sanitize(value)}: ${count}`),
         ...(more === true ? ['… and rarer values'] : []),
       ].join('\n');
     },
   );
 
-  tool(
+  addTool(
     'find_traces',
     'Finds traces, the newest first, with one line about each.',
     {
       query: z.string().describe(queryHelp),
-      limit: z.number().int().min(1).max(tracesMax).default(tracesByDefault),
+      limit: z.number().int().min(1).max(maxTraces).default(defaultTraceLimit),
       after: z.string().optional().describe('Continues a search: the value that the answer before gave'),
     },
-    async ({ query: q, limit, after = null }) => {
-      const { traces, end, query: asked, turns } = await search(q, limit, after);
-      const reach = end.searchedToNs === null ? '' : `Only spans after ${timeText(end.searchedToNs)} were searched. `;
-      const more = end.next === null ? [] : [`${reach}There can be more: ask again with after=${end.next}`];
-      const expired = end.hasExpired ? ['A part of this time has expired.'] : [];
+    async ({ query: queryString, limit, after = null }) => {
+      const { traces, end, query, turns } = await search(queryString, limit, after);
+      const coverageNote =
+        end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
+      const nextPageHint =
+        end.next === null ? [] : [`${coverageNote}There can be more: ask again with after=${end.next}`];
+      const expiryNote = end.hasExpired ? ['A part of this time has expired.'] : [];
       if (traces.length > 0)
-        return [...traces.map((trace) => summaryOf(trace, turns.get(trace.traceId))), ...more, ...expired].join('\n');
-      if (end.next !== null) return ['No trace found so far.', ...more].join('\n');
-      if (after !== null) return ['There are no more traces.', ...expired].join('\n');
-      const why = await whyNothing(reads, asked, clock.nowMs());
-      return [`No trace matches in ${timeOf(asked)}.`, ...expired, ...why].join('\n');
+        return [
+          ...traces.map((trace) => formatTraceSummary(trace, turns.get(trace.traceId))),
+          ...nextPageHint,
+          ...expiryNote,
+        ].join('\n');
+      if (end.next !== null) return ['No trace found so far.', ...nextPageHint].join('\n');
+      if (after !== null) return ['There are no more traces.', ...expiryNote].join('\n');
+      const explanation = await explainEmptyResult(reads, query, clock.nowMs());
+      return [`No trace matches in ${describeLookback(query)}.`, ...expiryNote, ...explanation].join('\n');
     },
   );
 
-  tool(
+  addTool(
     'explain_traces',
     'Says what traces that match a query have in common, and other traces have not: the likely causes of failures or slowness. It compares samples.',
     {
-      query,
+      query: querySchema,
       against: z
         .string()
         .optional()
@@ -218,81 +233,89 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
         .default(false)
         .describe('Only the slowest 5 % of each operation, compared with others of the same operations'),
     },
-    async ({ query: asked, against, slow }) => {
-      const given = { q: asked, against, ...(slow ? { slow: 'true' } : {}) };
+    async ({ query: queryString, against, slow }) => {
+      const rawParameters = { q: queryString, against, ...(slow ? { slow: 'true' } : {}) };
       const nowMs = clock.nowMs();
-      const parameters = bindParameters(routes.compareTraces.query, given, nowMs);
-      const found = await findDifferences(reads, parameters, nowMs, null);
-      const q = slow ? found.query : asked;
-      if (found.inside === 0)
-        return found.sampled
+      const parameters = bindParameters(routes.compareTraces.query, rawParameters, nowMs);
+      const comparison = await findDifferences(reads, parameters, nowMs, null);
+      const exampleQuery = slow ? comparison.query : queryString;
+      if (comparison.inside === 0)
+        return comparison.sampled
           ? 'No such trace was found, but there was no time for all. Ask for less time, for example last:5m, or try again.'
           : [
               'No trace matches the query.',
-              ...(await whyNothing(reads, parseQueryParameter(asked), clock.nowMs())),
+              ...(await explainEmptyResult(reads, parseQueryParameter(queryString), clock.nowMs())),
             ].join('\n');
-      if (found.outside === 0)
-        return found.sampled
+      if (comparison.outside === 0)
+        return comparison.sampled
           ? 'No other traces were found to compare with, but there was no time for all. Ask for less time, for example last:5m, or try again.'
-          : `All ${found.inside} traces match: there are no others to compare with.`;
-      const { traces } = await search(q, examples);
-      const such = `Examples: ${traces.map(({ traceId: id }) => id).join(', ')}`;
-      if (found.differences.length === 0)
-        return `The ${found.inside} traces have nothing in common that the ${found.outside} others lack.\n${such}`;
-      const lines = found.differences.map(
+          : `All ${comparison.inside} traces match: there are no others to compare with.`;
+      const { traces } = await search(exampleQuery, exampleCount);
+      const examplesLine = `Examples: ${traces.map(({ traceId: id }) => id).join(', ')}`;
+      if (comparison.differences.length === 0)
+        return `The ${comparison.inside} traces have nothing in common that the ${comparison.outside} others lack.\n${examplesLine}`;
+      const lines = comparison.differences.map(
         ({ condition, inside, outside, also, calls }) =>
-          `- ${condition ?? 'they repeat calls'}: ${share(inside, found.inside)} of them, ${share(outside, found.outside)} of the others${also.length === 0 ? '' : `; the same traces have ${also.slice(0, 5).join(', ')}`}${calls ? `; they call ${calls.service} "${textOf(calls.operation)}" ${calls.inside} times instead of ${calls.outside}` : ''}`,
+          `- ${condition ?? 'they repeat calls'}: ${formatPercent(inside, comparison.inside)} of them, ${formatPercent(outside, comparison.outside)} of the others${also.length === 0 ? '' : `; the same traces have ${also.slice(0, 5).join(', ')}`}${calls ? `; they call ${calls.service} "${sanitize(calls.operation)}" ${calls.inside} times instead of ${calls.outside}` : ''}`,
       );
-      return `${shortened(`Compared ${found.inside} traces that match with ${found.outside} others:`, lines, differencesMax)}\n${such}`;
+      return `${formatList(`Compared ${comparison.inside} traces that match with ${comparison.outside} others:`, lines, maxDifferences)}\n${examplesLine}`;
     },
   );
 
-  tool(
+  addTool(
     'group_spans',
     'Counts the spans that match a query by the values of a field or an attribute: calls, failures and durations of each. Shows which customer, version or host is slow or fails.',
     {
-      query,
+      query: querySchema,
       by: z
         .string()
         .describe('service, version, operation, to (what was called), kind, status, or an attribute such as tenant.id'),
       first: z.enum(groupOrderNames).default('calls').describe('What the first values have most of'),
     },
-    async ({ query: q, by, first }) => {
+    async ({ query: queryString, by, first }) => {
       const nowMs = clock.nowMs();
-      const parameters = bindParameters(routes.groupSpans.query, { q, by }, nowMs);
+      const parameters = bindParameters(routes.groupSpans.query, { q: queryString, by }, nowMs);
       const { result } = await findGroups(reads, parameters, nowMs, null);
       const { groups, others, without, counted, summarisedFrom } = result;
-      const rest = [
-        ...(others === null ? [] : [groupOf('other values', others)]),
-        ...(without === null ? [] : [groupOf('without it', without)]),
+      const remainderLines = [
+        ...(others === null ? [] : [formatGroup('other values', others)]),
+        ...(without === null ? [] : [formatGroup('without it', without)]),
       ];
-      const about = [formatCountAccuracy(counted), reachOf(summarisedFrom).slice(2)]
-        .filter((words) => words !== '')
+      const accuracyNote = [formatCountAccuracy(counted), describeCoverage(summarisedFrom).slice(2)]
+        .filter((note) => note !== '')
         .join('; ');
       if (groups.length === 0) {
-        const asked = parseQueryParameter(q);
-        const isWord = usageKeys.some((word) => word === by);
-        const lines = [...rest, ...(isWord ? [`list_usage counts the calls of AI agents by ${by}.`] : [])];
-        const why = without === null ? await whyNothing(reads, asked, clock.nowMs()) : [];
-        const none = without === null ? 'No span matches' : `No span that matches has ${textOf(by)}`;
-        return [`${none} in ${timeOf(asked)}${about === '' ? '' : ` (${about})`}.`, ...lines, ...why].join('\n');
+        const query = parseQueryParameter(queryString);
+        const isUsageKey = usageKeys.some((key) => key === by);
+        const lines = [
+          ...remainderLines,
+          ...(isUsageKey ? [`list_usage counts the calls of AI agents by ${by}.`] : []),
+        ];
+        const explanation = without === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
+        const noMatchMessage = without === null ? 'No span matches' : `No span that matches has ${sanitize(by)}`;
+        return [
+          `${noMatchMessage} in ${describeLookback(query)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}.`,
+          ...lines,
+          ...explanation,
+        ].join('\n');
       }
       const lines = groups
         .toSorted(groupOrders[first])
-        .map((group) => groupOf(JSON.stringify(textOf(group.value)), group));
-      return [shortened(`Spans by ${textOf(by)}${about === '' ? '' : ` (${about})`}:`, lines, seriesMax), ...rest].join(
-        '\n',
-      );
+        .map((group) => formatGroup(JSON.stringify(sanitize(group.value)), group));
+      return [
+        formatList(`Spans by ${sanitize(by)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}:`, lines, maxSeries),
+        ...remainderLines,
+      ].join('\n');
     },
   );
 
-  const read = async (id: string, reader: SpanReader): Promise<ReadTrace> => {
-    const known = parseTraceId(id);
-    const trace = await FullTraceReader.open(reads, known, null);
+  const readTrace = async (id: string, reader: SpanReader): Promise<LoadedTrace> => {
+    const traceId = parseTraceId(id);
+    const trace = await FullTraceReader.open(reads, traceId, null);
     if (trace === null)
       throw new QuorateError(
         'not-found',
-        `No span of trace ${known} is stored: check the id. The trace may also have expired.`,
+        `No span of trace ${traceId} is stored: check the id. The trace may also have expired.`,
       );
     const { spans, bytes, isTruncated } = await reader.read(trace);
     return {
@@ -305,11 +328,11 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     };
   };
 
-  tool(
+  addTool(
     'read_trace',
     'Shows a trace as a tree of its most important spans. With a span id, it shows all that this span says, and the spans below it. With an attribute, too, the whole value in pieces.',
     {
-      traceId,
+      traceId: traceIdSchema,
       spanId: z.string().optional().describe('The id of a span, or its beginning, as the tree shows it in [brackets]'),
       attribute: z.string().optional().describe('An attribute of this span, for example gen_ai.input.messages'),
       from: z
@@ -321,121 +344,125 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     },
     async ({ traceId: id, spanId, attribute, from }, reader) => {
       if (attribute !== undefined && spanId === undefined) throw badRequest('Give the spanId of the attribute, too.');
-      const { spans, notes } = await read(id, reader);
-      if (spanId === undefined) return [...notes, `${spans.length} spans:`, outline(spans)].join('\n');
-      const span = spans.find((one) => one.spanId.startsWith(spanId.toLowerCase()));
-      if (span === undefined) return [...notes, `The trace has no span ${textOf(spanId)}.`].join('\n');
-      if (attribute !== undefined) return pieceOf(span, attribute, from);
-      const under = below(spans, span);
-      return [...notes, details(span), ...(under.length === 0 ? [] : ['Below it:', outline(under, span.spanId)])].join(
-        '\n',
-      );
+      const { spans, notes } = await readTrace(id, reader);
+      if (spanId === undefined) return [...notes, `${spans.length} spans:`, formatOutline(spans)].join('\n');
+      const span = spans.find((candidate) => candidate.spanId.startsWith(spanId.toLowerCase()));
+      if (span === undefined) return [...notes, `The trace has no span ${sanitize(spanId)}.`].join('\n');
+      if (attribute !== undefined) return formatAttributePage(span, attribute, from);
+      const descendants = findDescendants(spans, span);
+      return [
+        ...notes,
+        formatSpanDetails(span),
+        ...(descendants.length === 0 ? [] : ['Below it:', formatOutline(descendants, span.spanId)]),
+      ].join('\n');
     },
   );
 
-  addAgentTools({ ...options, tool, reads, read });
+  addAgentTools({ ...options, addTool, reads, readTrace });
 
-  const stepsOf = async (spans: readonly DecodedSpan[]): Promise<TurnStep[]> => [
+  const readTurnSteps = async (spans: readonly DecodedSpan[]): Promise<TurnStep[]> => [
     ...toTurnSteps(spans, (await executor.run(new Conversation().readSteps(spans))).steps),
   ];
 
-  tool(
+  addTool(
     'compare_traces',
     'Says how one trace differs from another, for example a slow one from a usual one. Of AI agents, it names the first different step.',
-    { traceId, otherTraceId: traceId },
+    { traceId: traceIdSchema, otherTraceId: traceIdSchema },
     async ({ traceId: id, otherTraceId }, reader) => {
-      const [one, other] = [await read(id, reader), await read(otherTraceId, reader)];
-      const steps = comparedSteps(await stepsOf(one.spans), await stepsOf(other.spans));
-      return [...one.notes, ...other.notes, ...steps, compareTraces(one.spans, other.spans)].join('\n');
+      const [first, second] = [await readTrace(id, reader), await readTrace(otherTraceId, reader)];
+      const steps = formatStepDiff(await readTurnSteps(first.spans), await readTurnSteps(second.spans));
+      return [...first.notes, ...second.notes, ...steps, formatTraceDiff(first.spans, second.spans)].join('\n');
     },
   );
   return server;
 }
 
-const nsOf = (ms: number): bigint => BigInt(Math.floor(ms)) * nsPerMs;
+const msToNs = (ms: number): bigint => BigInt(Math.floor(ms)) * nsPerMs;
 
-const text = (body: string): { content: [{ type: 'text'; text: string }] } => ({
+const toTextResult = (body: string): { content: [{ type: 'text'; text: string }] } => ({
   content: [{ type: 'text', text: body }],
 });
 
-interface Found {
+interface SearchResult {
   readonly traces: readonly TraceSummary[];
   readonly end: SearchPageEnd;
   readonly query: Query;
   readonly turns: TurnCollector;
 }
 
-function rateOf({ name, kind, calls: [calls = 0], errors: [errors = 0], fineDurations }: CallSeries): string {
+function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], fineDurations }: CallSeries): string {
   const durations = joinedDurations(fineDurations);
-  const quantile = (of: number): string => formatDuration(BigInt(computeQuantileNs(durations, of) ?? 0));
-  const about = `${textOf(name)}${kind === undefined ? '' : ` (${kind})`}`;
-  if (calls === 0) return `- ${about}: no calls`;
-  return `- ${about}: ${calls} calls, ${share(errors, calls)} failed, p50 ${quantile(0.5)}, p95 ${quantile(0.95)}, p99 ${quantile(0.99)}`;
+  const formatQuantile = (fraction: number): string =>
+    formatDuration(BigInt(computeQuantileNs(durations, fraction) ?? 0));
+  const label = `${sanitize(name)}${kind === undefined ? '' : ` (${kind})`}`;
+  if (calls === 0) return `- ${label}: no calls`;
+  return `- ${label}: ${calls} calls, ${formatPercent(errors, calls)} failed, p50 ${formatQuantile(0.5)}, p95 ${formatQuantile(0.95)}, p99 ${formatQuantile(0.99)}`;
 }
 
-function lineOf({ from, to, query, about, ...calls }: MapEdge): string {
+function formatEdge({ from, to, query, about: isEstimate, ...calls }: MapEdge): string {
   const series = { ...calls, name: `${from} > ${to}`, calls: [calls.calls], errors: [calls.errors] };
-  const line = rateOf({ ...series, durations: [[...calls.durations]], fineDurations: [calls.fineDurations] });
-  return `${line}${about === true ? ' (an estimate)' : ''}${query === undefined ? '' : `: ${textOf(query)}`}`;
+  const line = formatCallRate({ ...series, durations: [[...calls.durations]], fineDurations: [calls.fineDurations] });
+  return `${line}${isEstimate === true ? ' (an estimate)' : ''}${query === undefined ? '' : `: ${sanitize(query)}`}`;
 }
 
-function groupOf(name: string, group: GroupStatistics): string {
+function formatGroup(name: string, group: GroupStatistics): string {
   const [calls, { p50Ns, p95Ns, longestNs }] = [sumCalls(group), group];
-  const [half, most, longest] = [p50Ns ?? 0, p95Ns ?? 0, longestNs].map((ns) => formatDuration(BigInt(ns)));
-  return `- ${name}: ${calls} calls, ${share(sumErrors(group), calls)} failed, p50 ${half}, p95 ${most}, longest ${longest}`;
+  const [p50, p95, longest] = [p50Ns ?? 0, p95Ns ?? 0, longestNs].map((ns) => formatDuration(BigInt(ns)));
+  return `- ${name}: ${calls} calls, ${formatPercent(sumErrors(group), calls)} failed, p50 ${p50}, p95 ${p95}, longest ${longest}`;
 }
 
-function summaryOf(
+function formatTraceSummary(
   { traceId, startNs, durationNs, root, spans, errors, services }: TraceSummary,
   turn: TurnOverview | null,
 ): string {
-  const name = root === null ? 'no root' : `${textOf(root.service)} ${JSON.stringify(textOf(root.name))}`;
-  const names = services.slice(0, 8).map((service) => textOf(service.name));
-  return `- ${traceId} ${timeText(startNs)} ${name} ${formatDuration(durationNs)}, ${spans} spans, ${errors} failed${turn === null ? '' : aboutTurn(turn)}, services: ${names.join(', ')}${services.length > names.length ? ' …' : ''}`;
+  const name = root === null ? 'no root' : `${sanitize(root.service)} ${JSON.stringify(sanitize(root.name))}`;
+  const names = services.slice(0, 8).map((service) => sanitize(service.name));
+  return `- ${traceId} ${formatIsoTime(startNs)} ${name} ${formatDuration(durationNs)}, ${spans} spans, ${errors} failed${turn === null ? '' : formatTurn(turn)}, services: ${names.join(', ')}${services.length > names.length ? ' …' : ''}`;
 }
 
-/** What an AI agent was asked, and what went wrong. */
-function aboutTurn({ conversation, asked, failed, tokens, cost }: TurnOverview): string {
+/** Summarizes the turn of an AI agent: its prompt, failure, tokens and cost. */
+function formatTurn({ conversation, asked: prompt, failed, tokens, cost }: TurnOverview): string {
   const parts = [
-    conversation === null ? null : `conversation ${quoted(conversation)}`,
-    asked === null ? null : `asked ${beginningOf(asked)}`,
-    failed === null ? null : `${quoted(failed.name ?? 'a model')} failed: ${beginningOf(failed.error)}`,
+    conversation === null ? null : `conversation ${quoteName(conversation)}`,
+    prompt === null ? null : `asked ${quoteExcerpt(prompt)}`,
+    failed === null ? null : `${quoteName(failed.name ?? 'a model')} failed: ${quoteExcerpt(failed.error)}`,
     `${tokens} tokens`,
     cost === null ? null : `cost ${formatDollars(cost)}`,
   ];
   return parts.flatMap((part) => (part === null ? [] : `, ${part}`)).join('');
 }
 
-const beginningOf = (said: string): string =>
-  quoted(said.length > textCharactersMax ? `${said.slice(0, textCharactersMax)}…` : said);
+const quoteExcerpt = (content: string): string =>
+  quoteName(content.length > maxExcerptLength ? `${content.slice(0, maxExcerptLength)}…` : content);
 
-/** `12.5 %`, and never 0 % for a few. */
-function share(part: number, whole: number): string {
-  if (part === 0 || whole === 0) return '0 %';
-  const percent = (100 * part) / whole;
+/** For example, `12.5 %`. A nonzero part is never shown as `0 %`. */
+function formatPercent(part: number, total: number): string {
+  if (part === 0 || total === 0) return '0 %';
+  const percent = (100 * part) / total;
   return percent < 0.1 ? '<0.1 %' : `${percent.toFixed(percent >= 10 ? 0 : 1)} %`;
 }
 
-/** If not all of the time was counted: from when on. */
-const reachOf = (summarisedFrom: number | null): string =>
-  summarisedFrom === null ? '' : `, but only since ${timeText(nsOf(summarisedFrom))}: ask for less time`;
+/** Returns a clause that gives the start of the counted range, or an empty string if the whole range was counted. */
+const describeCoverage = (summarisedFrom: number | null): string =>
+  summarisedFrom === null ? '' : `, but only since ${formatIsoTime(msToNs(summarisedFrom))}: ask for less time`;
 
 const describeLimit = (more: true | undefined): string =>
   more === true ? ' (there are too many to list them all)' : '';
 
-const shortened = (title: string, lines: readonly string[], most: number): string =>
-  [title, ...lines.slice(0, most), ...(lines.length > most ? [`… ${lines.length - most} more`] : [])].join('\n');
+const formatList = (title: string, lines: readonly string[], maxLines: number): string =>
+  [title, ...lines.slice(0, maxLines), ...(lines.length > maxLines ? [`… ${lines.length - maxLines} more`] : [])].join(
+    '\n',
+  );
 
-/** All spans that this one caused. */
-function below(spans: readonly DecodedSpan[], top: DecodedSpan): DecodedSpan[] {
+function findDescendants(spans: readonly DecodedSpan[], root: DecodedSpan): DecodedSpan[] {
   const children = Map.groupBy(spans, ({ parentSpanId }) => parentSpanId);
-  const found = new Set<DecodedSpan>();
-  const open = [top];
-  for (let span = open.pop(); span !== undefined; span = open.pop())
+  const descendants = new Set<DecodedSpan>();
+  const stack = [root];
+  for (let span = stack.pop(); span !== undefined; span = stack.pop())
     for (const child of children.get(span.spanId) ?? [])
-      if (child !== top && !found.has(child)) {
-        found.add(child);
-        open.push(child);
+      if (child !== root && !descendants.has(child)) {
+        descendants.add(child);
+        stack.push(child);
       }
-  return [...found];
+  return [...descendants];
 }

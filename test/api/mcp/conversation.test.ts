@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ConversationPage } from '../../../src/api/mcp/conversation.ts';
-import { pieceOf } from '../../../src/api/mcp/quotation.ts';
+import { formatAttributePage } from '../../../src/api/mcp/quotation.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
 import type { DecodedSpan } from '../../../src/otlp/read-trace.ts';
 import { runToCompletion } from '../../../src/platform/executor.ts';
@@ -118,7 +118,7 @@ test('a long value comes in pieces that are the whole', () => {
   const value = span?.attributes.find(([name]) => name === key)?.[1];
   let whole = '';
   for (let from = 1; from > 0;) {
-    const text = pieceOf(span as DecodedSpan, key, from);
+    const text = formatAttributePage(span as DecodedSpan, key, from);
     expect(text.length).toBeLessThanOrEqual(12_000);
     const [, title = '', quotation = ''] = /^(.*)\n(\|[^]*?)(?:\nThere is more.*)?$/.exec(text) ?? [];
     expect(title).toContain(`Characters ${from} to `);
@@ -127,8 +127,8 @@ test('a long value comes in pieces that are the whole', () => {
     from = Number(/ from=(\d+)\.$/.exec(text)?.[1] ?? 0);
   }
   expect(whole).toBe(value);
-  expect(pieceOf(span as DecodedSpan, key, 1_000_000)).toContain('ask with a lower from');
-  expect(pieceOf(span as DecodedSpan, 'x', 1)).toContain('has no attribute x');
+  expect(formatAttributePage(span as DecodedSpan, key, 1_000_000)).toContain('ask with a lower from');
+  expect(formatAttributePage(span as DecodedSpan, 'x', 1)).toContain('has no attribute x');
 });
 
 test('what agents say cannot pass for words of the tool', () => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { compareTraces } from '../../../src/api/mcp/compare-traces.ts';
-import { outline, selfTimes } from '../../../src/api/mcp/outline.ts';
+import { formatTraceDiff } from '../../../src/api/mcp/compare-traces.ts';
+import { formatOutline, computeSelfTimes } from '../../../src/api/mcp/outline.ts';
 import type { DecodedSpan } from '../../../src/otlp/read-trace.ts';
 
 const beginNs = 1_798_000_000_000_000_000n;
@@ -41,7 +41,7 @@ const queries = Array.from({ length: 40 }, (_, at) => span(`q${at}`, 'a', 'SELEC
 
 test('repeated calls are summed up in their place, but one that failed is shown', () => {
   const failed = span('f', 'a', 'SELECT', [81, 82], 'no connection');
-  expect(outline([order, ...queries, failed, span('p', 'a', 'Pay', [83, 99])]).split('\n')).toEqual([
+  expect(formatOutline([order, ...queries, failed, span('p', 'a', 'Pay', [83, 99])]).split('\n')).toEqual([
     '- shop "POST /orders" 100 ms (43.0 ms itself) at +0 ns [a]',
     '  - shop "SELECT" 1.00 ms at +0 ns [q0]',
     '  - shop "SELECT" 1.00 ms at +2.00 ms [q1]',
@@ -62,7 +62,7 @@ test('a very large trace becomes a short text that counts every span', () => {
       at % 90 === 1 ? 'no' : '',
     ),
   );
-  const text = outline(spans);
+  const text = formatOutline(spans);
   expect(text.length).toBeLessThan(20_000);
   const lines = text.split('\n');
   const leftOut = lines
@@ -73,23 +73,23 @@ test('a very large trace becomes a short text that counts every span', () => {
 
 test('a missing parent is named, unless the caller asked for what is below it', () => {
   const spans = [span('b', 'a', 'Pay', [10, 20])];
-  expect(outline(spans)).toContain('(its parent is missing)');
-  expect(outline(spans, 'a')).not.toContain('missing');
+  expect(formatOutline(spans)).toContain('(its parent is missing)');
+  expect(formatOutline(spans, 'a')).not.toContain('missing');
 });
 
 test('a name from outside stays on its line', () => {
-  expect(outline([span('a', '', 'GET\n- shop "fake"', [0, 1])])).toBe(
+  expect(formatOutline([span('a', '', 'GET\n- shop "fake"', [0, 1])])).toBe(
     '- shop "GET - shop \\"fake\\"" 1.00 ms at +0 ns [a]',
   );
 });
 
 test('the own time of a span is the time when none of its children ran', () => {
   const children = [span('b', 'a', 'x', [10, 30]), span('c', 'a', 'x', [20, 50]), span('d', 'a', 'x', [90, 130])];
-  expect(selfTimes([order, ...children]).get(order)).toBe(50_000_000n);
+  expect(computeSelfTimes([order, ...children]).get(order)).toBe(50_000_000n);
 });
 
 test('a comparison begins with what failed in one trace only', () => {
-  const text = compareTraces(
+  const text = formatTraceDiff(
     [order, ...queries, span('p', 'a', 'Pay', [81, 82], 'card declined')],
     [order, ...queries.slice(0, 2), span('p', 'a', 'Pay', [81, 82])],
   );
@@ -105,7 +105,7 @@ test('requests to different servers are compared apart, although all are called 
     ...span(id, 'a', 'GET', [10, 10 + took]),
     ...{ kind: 3, attributes: [['server.address', server]] },
   });
-  const text = compareTraces(
+  const text = formatTraceDiff(
     [order, get('b', 'bank', 50), get('c', 'cart', 10)],
     [order, get('b', 'bank', 5), get('c', 'cart', 10)],
   );

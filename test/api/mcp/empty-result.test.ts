@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { unknownName } from '../../../src/api/mcp/found-nothing.ts';
+import { explainUnknownName } from '../../../src/api/mcp/empty-result.ts';
 import type { ModelUsage } from '../../../src/common/api-types.ts';
 import type { TraceReads } from '../../../src/service/trace-store.ts';
 
@@ -10,7 +10,11 @@ const readsWith = (tools: readonly string[], searchedToNs: bigint | null): Trace
   return { searches } as unknown as TraceReads;
 };
 const ask = (text: string, tools: readonly string[], searchedToNs: bigint | null = null): Promise<string | null> =>
-  unknownName(readsWith(tools, searchedToNs), { word: 'tool', text }, { lastMs: 60_000, nowMs: 1_798_000_000_000 });
+  explainUnknownName(
+    readsWith(tools, searchedToNs),
+    { keyword: 'tool', text },
+    { lastMs: 60_000, nowMs: 1_798_000_000_000 },
+  );
 
 test('an answer only says that a name does not exist if all were looked at', async () => {
   expect(await ask('refund', ['pay_credit'])).toBe(

@@ -1,4 +1,4 @@
-/** What the tools for agents are made with. */
+/** Types shared by the MCP tools. */
 import type { z } from 'zod';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -12,12 +12,12 @@ export type AddTool = <Shape extends z.ZodRawShape>(
   name: string,
   description: string,
   shape: Shape,
-  answer: (asked: z.infer<z.ZodObject<Shape>>, reader: SpanReader) => Promise<string>,
+  handler: (args: z.infer<z.ZodObject<Shape>>, reader: SpanReader) => Promise<string>,
 ) => void;
 
-export interface ReadTrace {
+export interface LoadedTrace {
   readonly spans: readonly DecodedSpan[];
   readonly bytes: number;
-  /** What the reader has to know. */
+  /** Caveats to include in the tool's output. */
   readonly notes: readonly string[];
 }

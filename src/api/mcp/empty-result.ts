@@ -1,0 +1,118 @@
+/**
+ * Explains an empty result. An agent takes a response literally, so the explanation states which time range was
+ * searched, which names do not exist, and what to try next.
+ */
+import { findNearestName } from '../../common/nearest-name.ts';
+import { hourMs, nsPerMs } from '../../common/units.ts';
+import { allCalls } from '../../query/analysis/agent-usage.ts';
+import { type AgentKeyword, findAgentKeyword } from '../../query/language/agent-keywords.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { formatQueryDuration } from '../../query/language/format-value.ts';
+import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { byService } from '../../query/aggregate/call-rates.ts';
+import { createSingleStep } from '../../query/scan/time-steps.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
+import { quoteName } from './outline.ts';
+
+/** Maximum number of names to look up, and of alternatives to list. */
+const maxLookups = 3;
+const maxAlternatives = 8;
+
+/** For example, `the last 1h`. */
+export const describeLookback = ({ lastMs }: Pick<Query, 'lastMs'>): string =>
+  `the last ${formatQueryDuration(BigInt(lastMs ?? hourMs) * nsPerMs)}`;
+
+/** Returns the sentences that follow the "no match" message. */
+export async function explainEmptyResult(reads: TraceReads, query: Query, nowMs: number): Promise<string[]> {
+  const messages: string[] = [];
+  for (const name of collectRequiredNames(query.traces).slice(0, maxLookups)) {
+    const message = await explainUnknownName(reads, name, { lastMs: query.lastMs ?? hourMs, nowMs });
+    if (message !== null) messages.push(message);
+  }
+  if (messages.length > 0) return messages;
+  const relaxedQuery = splitAcrossSpans(query);
+  return [
+    ...(relaxedQuery === null
+      ? []
+      : [`Conditions side by side had to hold for one span. For different spans, ask: ${relaxedQuery}`]),
+    `Add a longer time, such as last:${query.lastMs === null ? '7d' : '30d'}, or leave out a condition.`,
+  ];
+}
+
+export interface NameReference {
+  readonly keyword: 'service' | AgentKeyword;
+  readonly text: string;
+}
+
+/**
+ * Reports that a name does not exist, and suggests alternatives. Returns null if the name exists, or if the listing is
+ * incomplete and has no similar name.
+ */
+export async function explainUnknownName(
+  reads: TraceReads,
+  { keyword, text }: NameReference,
+  time: { readonly lastMs: number; readonly nowMs: number },
+): Promise<string | null> {
+  const { names, isComplete } = await (keyword === 'service'
+    ? listServiceNames(reads, time)
+    : listCallNames(reads, keyword, time));
+  if (names.includes(text)) return null;
+  const similar = findSimilarName(text, names);
+  if (similar === undefined && !isComplete) return null;
+  const notFoundMessage = `${isComplete ? `In ${describeLookback(time)}, there is no` : 'Not found so far:'} ${keyword} ${quoteName(text)}.`;
+  if (similar !== undefined) return `${notFoundMessage} Did you mean ${keyword}:${quoteName(similar)}?`;
+  const alternatives = `${names.slice(0, maxAlternatives).map(quoteName).join(', ')}${names.length > maxAlternatives ? ' and others' : ''}`;
+  return names.length === 0 ? notFoundMessage : `${notFoundMessage} There are ${alternatives}.`;
+}
+
+interface KnownNames {
+  readonly names: readonly string[];
+  readonly isComplete: boolean;
+}
+type Lookback = Parameters<typeof explainUnknownName>[2];
+
+async function listServiceNames({ statistics }: TraceReads, { lastMs, nowMs }: Lookback): Promise<KnownNames> {
+  const { result } = await statistics.callRates(null, createSingleStep(nowMs - lastMs, nowMs), byService);
+  return { names: result.series.map(({ name }) => name), isComplete: result.summarisedFrom === null && !result.more };
+}
+
+async function listCallNames(
+  { searches }: TraceReads,
+  by: AgentKeyword,
+  { lastMs, nowMs }: Lookback,
+): Promise<KnownNames> {
+  const request = { calls: allCalls, steps: createSingleStep(nowMs - lastMs, nowMs), by, estimateCost: () => null };
+  const { usage, searchedToNs, hasMore } = await searches.usage(request, null);
+  return {
+    names: [...new Set(usage.flatMap(({ value }) => value ?? []))],
+    isComplete: searchedToNs === null && !hasMore,
+  };
+}
+
+/** Tries a prefix match first, because long IDs are often truncated. */
+const findSimilarName = (text: string, names: readonly string[]): string | undefined =>
+  (text.length >= 3 ? names.find((name) => name.startsWith(text)) : undefined) ?? findNearestName(text, names);
+
+/** Returns the service, agent, tool and similar names that a matching trace must contain. */
+function collectRequiredNames(query: TraceCondition): NameReference[] {
+  if (query.kind === 'some') return collectSpanNames(query.spans);
+  return query.kind === 'and' ? query.of.flatMap(collectRequiredNames) : [];
+}
+
+function collectSpanNames(spans: SpanCondition): NameReference[] {
+  const match = findAgentKeyword(spans);
+  if (match !== null) return match.test.kind === 'equals' ? [{ keyword: match.keyword, text: match.test.text }] : [];
+  if (spans.kind === 'service' && spans.test.kind === 'equals') return [{ keyword: 'service', text: spans.test.text }];
+  return spans.kind === 'and' ? spans.of.flatMap(collectSpanNames) : [];
+}
+
+/** Rewrites the query so that each condition may match a different span. Returns null if that is already the case. */
+function splitAcrossSpans({ traces, lastMs }: Query): string | null {
+  const parts = traces.kind === 'and' ? traces.of : [traces];
+  const splitParts = parts.flatMap((part): readonly TraceCondition[] =>
+    part.kind === 'some' && part.spans.kind === 'and' && part.spans.of.length > 1
+      ? part.spans.of.map((spans) => ({ kind: 'some', spans }))
+      : [part],
+  );
+  return splitParts.length === parts.length ? null : formatQuery({ traces: { kind: 'and', of: splitParts }, lastMs });
+}

@@ -1,0 +1,54 @@
+/** Formats the usage of AI agents (calls, tokens and cost) for tool output. */
+import { formatDollars, formatDuration } from '../../common/format.ts';
+import type { ModelUsage } from '../../common/api-types.ts';
+import type { Tokens } from '../../otlp/agents/call.ts';
+import type { UsageKey } from '../../query/analysis/agent-usage.ts';
+import { mergeUsage } from '../../query/analysis/usage-accumulator.ts';
+import { quoteName } from './outline.ts';
+
+/**
+ * Returns one line per value of `by`. Tools are sorted by failures. Other values keep their order, which is by tokens.
+ */
+export function formatUsageLines(usage: readonly ModelUsage[], by: UsageKey): string[] {
+  const values = [...Map.groupBy(usage, ({ value }) => value).values()].map(([first, ...rest]) =>
+    rest.reduce(mergeUsage, first as ModelUsage),
+  );
+  const ordered = by === 'tool' ? values.toSorted((a, b) => b.errors - a.errors || b.calls - a.calls) : values;
+  return ordered.map(
+    (entry) => `- ${entry.value === null ? `no ${by} named` : quoteName(entry.value)}: ${formatUsage(entry, by)}`,
+  );
+}
+
+/** For example, `4 calls, 1 failed, 1.02 s each, read 1323 tokens (87 % cached), wrote 86, cost $0.0026`. */
+export function formatUsage(usage: ModelUsage, by: UsageKey): string {
+  const { calls, errors, tookNs } = usage;
+  const meanDuration = formatDuration(BigInt(Math.round(tookNs / Math.max(1, calls))));
+  const callSummary = `${calls} ${calls === 1 ? 'call' : 'calls'}, ${errors} failed, ${meanDuration} each`;
+  return by === 'tool' ? callSummary : `${callSummary}, ${formatTokenCounts(usage)}${formatCostSuffix(usage)}`;
+}
+
+/** For example, `, cost $0.0026`. Returns an empty string if no price is known. */
+export function formatCostSuffix({ cost, unpriced }: Pick<ModelUsage, 'cost' | 'unpriced'>): string {
+  if (cost === null) return '';
+  return unpriced.calls === 0
+    ? `, cost ${formatDollars(cost)}`
+    : `, cost more than ${formatDollars(cost)} (${unpriced.calls} calls have no price)`;
+}
+
+/** Explains how to configure missing prices. Returns no lines if every model has a price. */
+export function describeMissingPrices(usage: readonly ModelUsage[]): string[] {
+  const models = [
+    ...new Set(usage.flatMap(({ unpriced, model }) => (unpriced.read + unpriced.written > 0 ? (model ?? []) : []))),
+  ];
+  return models.length === 0
+    ? []
+    : [
+        `No price is known for ${models.slice(0, 5).map(quoteName).join(', ')}. The operator can give one: --prices FILE.`,
+      ];
+}
+
+/** For example, `read 1323 tokens (87 % cached), wrote 86`. */
+export function formatTokenCounts({ read, cached, written }: Tokens): string {
+  const cachedNote = read === 0 || cached === 0 ? '' : ` (${Math.round((100 * cached) / read)} % cached)`;
+  return `read ${read} tokens${cachedNote}, wrote ${written}`;
+}

@@ -1,0 +1,60 @@
+/** Describes where two runs of an AI agent diverged. */
+import { compareSteps } from '../../otlp/agents/compare-steps.ts';
+import type { TurnStep } from '../../otlp/agents/turn.ts';
+import { quoteName, shortenSpanId } from './outline.ts';
+import { quoteLines } from './quotation.ts';
+
+const maxTextLength = 600;
+const maxCommonSteps = 20;
+
+/** Returns no lines if either trace has no agent steps. */
+export function formatStepDiff(firstSteps: readonly TurnStep[], secondSteps: readonly TurnStep[]): string[] {
+  const comparison = compareSteps(firstSteps, secondSteps);
+  if (comparison === null) return [];
+  const { commonPrefix, divergence, differingArgs, instructionDiff } = comparison;
+  const names = commonPrefix.slice(0, maxCommonSteps).map(describeAction).join(', then ');
+  const omittedNote =
+    commonPrefix.length > maxCommonSteps ? `, and ${commonPrefix.length - maxCommonSteps} more steps` : '';
+  const isSame = divergence.every((step) => step === null);
+  return [
+    ...(commonPrefix.length === 0
+      ? []
+      : [`Both agents ${isSame ? 'took the same steps' : 'began the same'}: ${names}${omittedNote}.`]),
+    ...(isSame
+      ? []
+      : [
+          'The first different step:',
+          ...divergence.flatMap((step, index) => formatStep(runLabels[index] ?? '', step)),
+        ]),
+    ...(differingArgs === null
+      ? []
+      : [
+          `${quoteName(differingArgs[0].tool?.name ?? '')} got other arguments, first / second:`,
+          ...differingArgs.map(formatArguments),
+        ]),
+    ...instructionDiff.flatMap((lines, index) =>
+      lines.length === 0
+        ? []
+        : [`Instructions only in the ${runLabels[index]} trace:`, quoteLines(truncateText(lines.join('\n')))],
+    ),
+  ];
+}
+
+const runLabels = ['first', 'second'];
+
+const describeAction = ({ tool, error }: TurnStep): string =>
+  `${tool === null ? (error === null ? 'answered' : 'asked a model') : quoteName(tool.name)}${error === null ? '' : ' (failed)'}`;
+
+function formatStep(run: string, step: TurnStep | null): string[] {
+  if (step === null) return [`- ${run}: it had ended`];
+  const messageTexts = step.said.at(-1)?.parts.flatMap((part) => (part.kind === 'text' ? [part.text] : [])) ?? [];
+  const text = step.error ?? step.tool?.args ?? messageTexts.join('\n');
+  return [
+    `- ${run}: ${describeAction(step)} [${shortenSpanId(step)}]`,
+    ...(text === '' ? [] : [quoteLines(truncateText(text))]),
+  ];
+}
+
+const formatArguments = ({ tool }: TurnStep): string => quoteLines(truncateText(tool?.args ?? ''));
+const truncateText = (text: string): string =>
+  text.length <= maxTextLength ? text : `${text.slice(0, maxTextLength)}…`;
