@@ -18,19 +18,19 @@ import type { GatewayConfig } from './config/gateway-flags.ts';
 import { QuorateError } from './common/errors.ts';
 import type { Cell } from './gateway/cell.ts';
 import { Cells } from './gateway/cells.ts';
-import { credentialsOf, gatewayDoor } from './gateway/credentials.ts';
-import { endWithRights } from './gateway/end-with-rights.ts';
+import { getUpstreamCredentials, createGatewayAuthorizer } from './gateway/credentials.ts';
+import { closeUnauthorizedStreams } from './gateway/stream-authorization.ts';
 import { ExportSender } from './gateway/export-sender.ts';
-import { createAdminOverrides } from './gateway/join/joined-admin.ts';
-import { joinedDeleting } from './gateway/join/joined-deletions.ts';
-import { joinedLookups } from './gateway/join/joined-lookups.ts';
-import { boundedReads, JoinedReads } from './gateway/join/joined-reads.ts';
-import { joinedRoutes, type JoinedRoutesOptions } from './gateway/join/joined-routes.ts';
-import { askOneCell } from './gateway/join/one-cell.ts';
-import { ownRoutes } from './gateway/own-routes.ts';
-import { OtherSignals } from './gateway/other-signals.ts';
-import { isAboutCluster, passOnRoutes } from './gateway/pass-on.ts';
-import { SentExports } from './gateway/sent-exports.ts';
+import { createAdminOverrides } from './gateway/federation/federated-admin.ts';
+import { createFederatedDeletions } from './gateway/federation/federated-deletions.ts';
+import { federatedLookupRoutes } from './gateway/federation/federated-lookups.ts';
+import { createFederationOptions, FederatedReads } from './gateway/federation/federated-reads.ts';
+import { federatedRoutes, type FederatedRoutesOptions } from './gateway/federation/federated-routes.ts';
+import { forwardToCell } from './gateway/federation/single-cell.ts';
+import { localRoutes } from './gateway/local-routes.ts';
+import { SignalProxy } from './gateway/signal-proxy.ts';
+import { isClusterRoute, proxyRoutes } from './gateway/proxy-routes.ts';
+import { ResendDetector } from './gateway/resend-detector.ts';
 import { TraceRouter } from './gateway/trace-router.ts';
 import type { Logger } from './common/logger.ts';
 import { openCertificates } from './api/auth/node-certificates.ts';
@@ -69,7 +69,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     access,
   });
   if (config.cells !== null) {
-    const load = (text: string): void => cells.use(parseCellsFile(text));
+    const load = (text: string): void => cells.reconfigure(parseCellsFile(text));
     watchedFiles.push(await WatchedFile.open(config.cells, { clock, logger, meters, flag: 'cells', load }));
   }
   const token = auth.authorizer === null ? null : access.token;
@@ -79,14 +79,17 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     cells,
     ...(config.cells === null
       ? {}
-      : { sent: new SentExports(clock), router: new TraceRouter({ clock, executor, meters, limits, cells }) }),
+      : {
+          resendDetector: new ResendDetector(clock),
+          router: new TraceRouter({ clock, executor, meters, limits, cells }),
+        }),
   });
-  const readDeps = boundedReads({
+  const readDeps = createFederationOptions({
     clock,
     codec,
     executor,
     cells: () => cells.all,
-    holders: () => cells.all.flatMap((cell) => cell.holders),
+    lookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new Audit({ clock, logger });
   const intake = new Intake({ store, json, limits, meters, warnings });
@@ -102,53 +105,62 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     tls,
     warnings,
   });
-  const options: ServerOptions = { ...common, authorizer: gatewayDoor(common.authorizer, auth.userResolver) };
-  const signals = new OtherSignals(config.signals);
+  const options: ServerOptions = {
+    ...common,
+    authorizer: createGatewayAuthorizer(common.authorizer, auth.userResolver),
+  };
+  const signals = new SignalProxy(config.signals);
   const httpServer = await createHttpServer(options, async (server) => {
-    endWithRights(server, options);
+    closeUnauthorizedStreams(server, options);
     await server.register(signals.routes);
     await server.register(zipkinIngestRoutes, { ...options, executor, prefix: '/zipkin' });
     const hasMultipleCells = config.cells !== null;
-    const federationOptions: JoinedRoutesOptions = {
+    const federationOptions: FederatedRoutesOptions = {
       ...readDeps,
       json,
       logger,
       meters,
-      credentialsFor: ({ principal }) => credentialsOf(principal, token),
+      getCredentials: ({ principal }) => getUpstreamCredentials(principal, token),
     };
     if (hasMultipleCells) {
-      await server.register(joinedRoutes, federationOptions);
-      const deletionBackend = joinedDeleting({ cells, clock, executor, token });
+      await server.register(federatedRoutes, federationOptions);
+      const deletionBackend = createFederatedDeletions({ cells, clock, executor, token });
       await server.register(deletionRoutes, { ...options, deletionBackend });
-    } else await server.register(joinedLookups, federationOptions);
-    await server.register(passOnRoutes, {
+    } else await server.register(federatedLookupRoutes, federationOptions);
+    await server.register(proxyRoutes, {
       ...options,
       token,
-      passesOn: (route) => !hasMultipleCells || isAboutCluster(route),
-      ask: (request) => askOneCell(cells.all, request),
+      shouldProxy: (route) => !hasMultipleCells || isClusterRoute(route),
+      forward: (request) => forwardToCell(cells.all, request),
       ...(hasMultipleCells && { overrides: createAdminOverrides(cells, token, clock) }),
-      cellForSocket: () => cells.all[0] as Cell,
+      getSocketCell: () => cells.all[0] as Cell,
     });
-    await server.register(ownRoutes, { ...options, cells });
+    await server.register(localRoutes, { ...options, cells });
     await server.register(uiRoutes, options);
     if (options.signInRoutes !== undefined) await server.register(options.signInRoutes, options);
   });
   const grpcServer = createGrpcServer({
     ...options,
     executor,
-    signals: signals.calls,
+    signals: signals.grpcHandlers,
     store: {
       get ready() {
-        return cells.all.some((cell) => cell.answers);
+        return cells.all.some((cell) => cell.isReachable);
       },
       unconfirmedWriteError: new QuorateError(
         'unavailable',
         'no member confirmed the spans in time: send them again later',
       ),
       getScopedReads: (services, { principal, signal }) => {
-        const headers = credentialsOf(principal, token);
-        const client = { headers, takesPartial: false, missing: new Set<string>(), isTold: false, signal };
-        return new JoinedReads({ ...readDeps, client }, services);
+        const headers = getUpstreamCredentials(principal, token);
+        const client = {
+          headers,
+          allowsPartial: false,
+          missingCells: new Set<string>(),
+          hasSentHeaders: false,
+          signal,
+        };
+        return new FederatedReads({ ...readDeps, client }, services);
       },
     },
   });

@@ -1,136 +1,145 @@
 /**
- * One cluster as the gateway sees it. `request` finds the member: the less busy of two that are drawn at random. If that
- * member fails, one other gets the request. Nothing is acknowledged before a member has acknowledged it.
+ * The gateway's client for one cluster. Requests are balanced across members by the power of two choices: the less busy
+ * of two random members. If that member fails, the request is retried once on another. Nothing is acknowledged before a
+ * member has acknowledged it.
  *
- * A cluster without a quorum is not a failure of one member. All its members say so, none is taken out, and the client gets
- * their 503 with its Retry-After.
+ * Loss of quorum is not a failure of any one member. All members report it, none is marked as down, and the client
+ * receives their 503 with its Retry-After.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
 import type { CellConfig, CellState } from '../config/cells-file.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Random } from '../platform/random.ts';
-import { Member, type MemberAnswer, type MemberOptions, type MemberRequest, type SocketAnswer } from './member.ts';
-import { SecondTries } from './second-tries.ts';
+import { Member, type MemberResponse, type MemberOptions, type MemberRequest, type SocketResponse } from './member.ts';
+import { RetryBudget } from './retry-budget.ts';
 
 export interface CellRequest extends MemberRequest {
   /**
-   * If a member fails, another one gets the request. That is safe for an `export`, because no span is shown twice. A `change`
-   * goes to one member only.
+   * Determines whether a failed request is retried on another member. Retrying an `export` is safe, because reads
+   * deduplicate spans. A `change` is never retried.
    */
   readonly kind: 'export' | 'read' | 'change';
-  /** The leader answers if it can. Only it knows how far the others are, and answers of one member do not contradict each other. */
-  readonly isForLeader?: boolean;
-  /** Ends the request, for example because its client has left. */
+  /**
+   * Sends the request to the leader if it is ready. Only the leader has the followers' progress, and responses from a
+   * single member are consistent with each other.
+   */
+  readonly prefersLeader?: boolean;
+  /** Aborts the request, for example when its client disconnects. */
   readonly signal?: AbortSignal;
 }
 
-/** The members tell the addresses of the others. */
-export interface CellOptions extends Omit<MemberOptions, 'onStatus' | 'isConfigured' | 'hasOther'>, CellConfig {
+/** The configured URLs are seeds: the remaining members are discovered from their status responses. */
+export interface CellOptions extends Omit<MemberOptions, 'onStatus' | 'isConfigured' | 'hasHealthyPeer'>, CellConfig {
   readonly random: Pick<Random, 'below'>;
 }
 
-/** Answers by which a member says that it cannot do now what another one may be able to do. */
-const failures: ReadonlySet<number> = new Set([502, 503, 504]);
+/** Statuses which indicate that another member might succeed. */
+const retryableStatuses: ReadonlySet<number> = new Set([502, 503, 504]);
 
 /**
- * Whether another member may do better. A second one would only add to the load of a busy cluster, and a client that is over its
- * limit would get as much again there.
+ * Overload responses are not retried. A retry would add to the load of a busy cluster, and would give a rate-limited
+ * client a second quota.
  */
-const hasFailed = ({ status, headers }: MemberAnswer): boolean =>
-  failures.has(status) && headers[busyHeader] === undefined;
+const shouldTryAnotherMember = ({ status, headers }: MemberResponse): boolean =>
+  retryableStatuses.has(status) && headers[busyHeader] === undefined;
 
 export class Cell {
   readonly name: string;
   state: CellState;
-  /** Its share of the traces, relative to other cells, when spans are routed by trace ID. */
+  /** The cell's share of the traces, relative to other cells, when spans are routed by trace ID. */
   weight: number;
   readonly #options: CellOptions;
-  readonly #secondTries = new SecondTries();
-  /** By URL. */
+  readonly #retryBudget = new RetryBudget();
+  /** Keyed by URL. */
   readonly #members = new Map<string, Member>();
-  #mayKeepByService = true;
+  #mayHaveServiceRetention = true;
 
   constructor(options: CellOptions) {
     this.#options = options;
     this.name = options.name;
     this.state = options.state;
     this.weight = options.weight ?? 1;
-    for (const url of options.urls) this.#add(url);
+    for (const url of options.urls) this.#addMember(url);
   }
 
   get urls(): readonly string[] {
     return this.#options.urls;
   }
 
-  /** Requests whose answer has not ended. */
+  /** Number of requests whose response has not finished. */
   get inFlight(): number {
     return this.members.reduce((sum, { inFlight }) => sum + inFlight, 0);
   }
 
-  /** The members that get requests, if they can take them. */
+  /** The members that may receive requests, regardless of their current health. */
   get members(): readonly Member[] {
     const all = [...this.#members.values()];
-    // Two addresses may lead to one member: that of the operator, and the one that the member tells.
-    const isTold = ({ url, status }: Member): boolean => !this.#options.urls.includes(url) && status !== null;
-    const told = new Set(all.filter((one) => isTold(one) && !one.isOut).map(({ status }) => status?.id));
-    return all.filter((one) => (this.#options.urls.includes(one.url) ? !told.has(one.status?.id) : one.isKnown));
+    // A member can have two addresses: the configured one, and the one that it advertises. Prefer the latter.
+    const isDiscovered = ({ url, status }: Member): boolean => !this.#options.urls.includes(url) && status !== null;
+    const discoveredIds = new Set(
+      all.filter((member) => isDiscovered(member) && !member.isDown).map(({ status }) => status?.id),
+    );
+    return all.filter((member) =>
+      this.#options.urls.includes(member.url) ? !discoveredIds.has(member.status?.id) : member.isKnown,
+    );
   }
 
-  /** Requests that went to a second member. */
-  get secondTries(): number {
-    return this.#secondTries.taken;
+  /** Number of requests that were retried on a second member. */
+  get retryCount(): number {
+    return this.#retryBudget.retryCount;
   }
 
-  /** Whether any member answers, with or without a quorum. */
-  get answers(): boolean {
-    return this.members.some(({ isKnown, isOut }) => isKnown && !isOut);
+  /** Whether any member responds, with or without a quorum. */
+  get isReachable(): boolean {
+    return this.members.some(({ isKnown, isDown }) => isKnown && !isDown);
   }
 
-  /** Whether an export has a chance here. */
-  get takesSpans(): boolean {
-    return this.state === 'write' && this.members.some((member) => member.takesSpans);
+  /** Whether the cell is writable, and some member accepts spans. */
+  get acceptsSpans(): boolean {
+    return this.state === 'write' && this.members.some((member) => member.acceptsSpans);
   }
 
   /** Whether --archive-keep has per-service rules on any member. True until a member has reported its settings. */
-  get mayKeepByService(): boolean {
-    return this.#mayKeepByService;
+  get mayHaveServiceRetention(): boolean {
+    return this.#mayHaveServiceRetention;
   }
 
   /**
-   * Resolves when an answer begins. If no member could do better, that is the 503 of a member. Rejects with `unavailable` if
-   * none answers, and when `signal` is aborted.
+   * Resolves when the response headers arrive. If all attempts fail, the response may be a member's 503. Rejects with
+   * `unavailable` if no member responds, and with the abort reason if `signal` is aborted.
    */
-  async request(asked: CellRequest): Promise<MemberAnswer> {
+  async request(request: CellRequest): Promise<MemberResponse> {
     const { clock } = this.#options;
-    const { kind, signal = null, isForLeader = false } = asked;
-    const sinceMs = clock.monotonicMs();
-    this.#secondTries.asked();
-    const leader = isForLeader && this.members.find(({ isReady, status }) => isReady && status?.role === 'leader');
-    const first = leader || this.#choose(kind, null);
-    if (first === null) throw this.#unavailable();
-    const answer = await this.#ask(first, asked);
-    if (answer !== null && !hasFailed(answer)) return answer;
-    // A member that took that long to say 503 waited for a majority. The next one would wait as long, and the client would give up.
-    const isLate = clock.monotonicMs() - sinceMs > limits.writeDeadlineMs / 2;
-    const second = kind === 'change' || isLate ? null : this.#choose(kind, first);
-    if (second !== null && this.#secondTries.take()) {
-      const other = await this.#ask(second, asked);
-      if (other !== null) {
-        answer?.body.resume();
-        return other;
+    const { kind, signal = null, prefersLeader = false } = request;
+    const startedMs = clock.monotonicMs();
+    this.#retryBudget.asked();
+    const leader = prefersLeader && this.members.find(({ isReady, status }) => isReady && status?.role === 'leader');
+    const first = leader || this.#pickMember(kind, null);
+    if (first === null) throw this.#createUnavailableError();
+    const response = await this.#trySend(first, request);
+    if (response !== null && !shouldTryAnotherMember(response)) return response;
+    // A member that took this long to return 503 was waiting for a quorum. The next one would wait as long, and the
+    // client would time out.
+    const isTooLateToRetry = clock.monotonicMs() - startedMs > limits.writeDeadlineMs / 2;
+    const second = kind === 'change' || isTooLateToRetry ? null : this.#pickMember(kind, first);
+    if (second !== null && this.#retryBudget.tryAcquire()) {
+      const retryResponse = await this.#trySend(second, request);
+      if (retryResponse !== null) {
+        response?.body.resume();
+        return retryResponse;
       }
     }
     signal?.throwIfAborted();
-    if (answer === null) throw this.#unavailable();
-    return answer;
+    if (response === null) throw this.#createUnavailableError();
+    return response;
   }
 
-  /** null: the member did not answer. */
-  async #ask(member: Member, asked: CellRequest): Promise<MemberAnswer | null> {
-    const { signal = null } = asked;
+  /** Returns null if the member did not respond. */
+  async #trySend(member: Member, request: CellRequest): Promise<MemberResponse | null> {
+    const { signal = null } = request;
     try {
-      return await member.send(asked, signal);
+      return await member.send(request, signal);
     } catch (error) {
       signal?.throwIfAborted();
       if (error instanceof QuorateError) throw error;
@@ -139,72 +148,76 @@ export class Cell {
   }
 
   /**
-   * Who must be asked for a trace, so that a client finds what it has just sent. In mode AP, a span is at first only on the member
-   * that took it, so that is every member. If one of them fails, the others have most of its spans.
+   * The targets that a trace lookup must query to provide read-your-writes. In CP mode, that is the cell itself. In AP
+   * mode, a span is initially stored only on the member that received it, so every member is queried. If one of them
+   * fails, the others have most of its spans.
    */
-  get holders(): readonly Pick<Cell, 'name' | 'request'>[] {
+  get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
     const ready = this.members.filter(({ isKnown, isReady }) => isKnown && isReady);
     if (!ready.some(({ status }) => status?.mode === 'ap')) return [this];
     return ready.map((member) => ({
       name: `${this.name}/${member.status?.id}`,
-      request: async (asked) => {
-        const answer = await this.#ask(member, asked);
-        return answer === null || hasFailed(answer) ? this.request(asked) : answer;
+      request: async (request) => {
+        const response = await this.#trySend(member, request);
+        return response === null || shouldTryAnotherMember(response) ? this.request(request) : response;
       },
     }));
   }
 
-  /** Opens a WebSocket to a member: see `Member.openSocket`. Rejects with `unavailable` if none answers. */
-  async openSocket(asked: MemberRequest): Promise<SocketAnswer> {
-    for (let tried: Member | null = null, tries = 0; tries < 2; tries += 1) {
-      const member = this.#choose('read', tried);
+  /** Opens a WebSocket to a member; see `Member.openSocket`. Rejects with `unavailable` if no member responds. */
+  async openSocket(request: MemberRequest): Promise<SocketResponse> {
+    for (let tried: Member | null = null, attempts = 0; attempts < 2; attempts += 1) {
+      const member = this.#pickMember('read', tried);
       if (member === null) break;
-      const answer = await member.openSocket(asked).catch((error: unknown) => {
+      const response = await member.openSocket(request).catch((error: unknown) => {
         if (error instanceof QuorateError) throw error;
         return null;
       });
-      if (answer !== null) return answer;
+      if (response !== null) return response;
       tried = member;
     }
-    throw this.#unavailable();
+    throw this.#createUnavailableError();
   }
 
   async close(): Promise<void> {
     await Promise.all([...this.#members.values()].map((member) => member.close()));
   }
 
-  /** The less busy of two members that are drawn at random. If none can do it, it may be any: one of them may have recovered. */
-  #choose(kind: CellRequest['kind'], tried: Member | null): Member | null {
-    const left = this.members.filter((member) => member !== tried);
-    const able = left.filter((member) => (kind === 'export' ? member.takesSpans : member.isReady));
-    // One that was not ready a moment ago has a better chance than one that is unreachable.
-    const reachable = left.filter(({ isOut }) => !isOut);
-    const among = [able, reachable].find(({ length }) => length > 0) ?? left;
-    const draw = (): Member | undefined => among[this.#options.random.below(Math.max(1, among.length))];
-    const [one, other] = [draw(), draw()];
-    if (one === undefined || other === undefined) return null;
-    return other.inFlight < one.inFlight ? other : one;
+  /**
+   * Picks the less busy of two random members. If no member is eligible, any may be picked, because it may have
+   * recovered.
+   */
+  #pickMember(kind: CellRequest['kind'], tried: Member | null): Member | null {
+    const untried = this.members.filter((member) => member !== tried);
+    const eligible = untried.filter((member) => (kind === 'export' ? member.acceptsSpans : member.isReady));
+    // A member that was recently not ready is more likely to succeed than an unreachable one.
+    const reachable = untried.filter(({ isDown }) => !isDown);
+    const candidates = [eligible, reachable].find(({ length }) => length > 0) ?? untried;
+    const draw = (): Member | undefined => candidates[this.#options.random.below(Math.max(1, candidates.length))];
+    const [a, b] = [draw(), draw()];
+    if (a === undefined || b === undefined) return null;
+    return b.inFlight < a.inFlight ? b : a;
   }
 
-  #add(url: string): void {
+  #addMember(url: string): void {
     const member = new Member(url, {
       ...this.#options,
       isConfigured: this.#options.urls.includes(url),
-      hasOther: (asking) => this.members.some((other) => other !== asking && !other.isOut),
-      onStatus: (one) => {
-        this.#follow(one);
-        this.#updateKeepRules();
+      hasHealthyPeer: (probed) => this.members.some((peer) => peer !== probed && !peer.isDown),
+      onStatus: (updated) => {
+        this.#syncMembership(updated);
+        this.#updateRetentionRules();
       },
     });
     this.#members.set(url, member);
-    member.look();
+    member.probe();
   }
 
-  /** Members come and go: a member that is ready knows which there are. */
-  #follow({ status }: Member): void {
+  /** Adds and removes members according to the membership that a ready member reports. */
+  #syncMembership({ status }: Member): void {
     if (status?.ready !== true) return;
     const urls = new Set(status.members.flatMap(({ http }) => (http === null ? [] : [http])));
-    for (const url of urls) if (!this.#members.has(url)) this.#add(url);
+    for (const url of urls) if (!this.#members.has(url)) this.#addMember(url);
     for (const [url, member] of this.#members) {
       if (urls.has(url) || this.#options.urls.includes(url)) continue;
       this.#members.delete(url);
@@ -212,18 +225,18 @@ export class Cell {
     }
   }
 
-  /** Keeps the previous value if no member knows the rules, for example while all of them restart. */
-  #updateKeepRules(): void {
+  /** Keeps the previous value if no member reports the rules, for example while all of them restart. */
+  #updateRetentionRules(): void {
     const reports = this.members.flatMap(({ status }) => {
       const rules = status?.archive?.settings?.keep;
       if (rules !== undefined) return [rules.some(({ service }) => service !== '*')];
-      // A node without --archive does not know the rules of an archive that other members write.
+      // A node without --archive cannot report the rules of an archive that other members write.
       return status?.ready === true && status.archive?.holdsBack !== true ? [false] : [];
     });
-    if (reports.length > 0) this.#mayKeepByService = reports.includes(true);
+    if (reports.length > 0) this.#mayHaveServiceRetention = reports.includes(true);
   }
 
-  #unavailable(): QuorateError {
+  #createUnavailableError(): QuorateError {
     return new QuorateError(
       'unavailable',
       'no member of the cluster answers this gateway in time: check that the members run, and the addresses that the gateway has',

@@ -1,9 +1,10 @@
 /**
- * The clusters behind a gateway. With `--members` there is one. With `--cells` there are several: an export goes whole to one of
- * them, the less busy of two that are drawn at random, and lookups ask all (docs/cells.md). If traces must stay whole,
- * trace-router.ts selects the cells instead.
+ * The clusters behind a gateway. With `--members` there is one, and with `--cells` there are several. Each export goes
+ * in its entirety to the less busy of two random cells, and lookups query all cells (docs/cells.md). If each trace must
+ * stay in one cell, trace-router.ts selects the cells instead.
  *
- * A cell that fails, is full or is slow costs no export: another one gets it, too. If both store it, its spans are shown once.
+ * Exports are hedged: if a cell fails, is full or is slow, the export is also sent to another cell. If both store it,
+ * reads deduplicate its spans.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
 import { failoverHeader } from '../api/auth/authorizer.ts';
@@ -11,14 +12,14 @@ import type { CellConfig } from '../config/cells-file.ts';
 import { limits } from '../common/limits.ts';
 import { Sleeper } from '../platform/timers.ts';
 import { Cell, type CellOptions, type CellRequest } from './cell.ts';
-import type { MemberAnswer } from './member.ts';
+import type { MemberResponse } from './member.ts';
 
-/** What a cell answers when another one may do better. */
-const failures: ReadonlySet<number> = new Set([429, 502, 503, 504]);
+/** Statuses which indicate that another cell might succeed. */
+const retryableStatuses: ReadonlySet<number> = new Set([429, 502, 503, 504]);
 
-interface Try {
-  readonly answer: MemberAnswer | null;
-  /** Why there is no answer. */
+interface Attempt {
+  readonly response: MemberResponse | null;
+  /** The error, if `response` is null. */
   readonly error: unknown;
 }
 
@@ -30,28 +31,28 @@ export class Cells {
 
   constructor(configs: readonly CellConfig[], options: Omit<CellOptions, keyof CellConfig>) {
     this.#options = options;
-    this.use(configs);
+    this.reconfigure(configs);
   }
 
-  /** Follows these from now on. Requests in progress end as they began. */
-  use(configs: readonly CellConfig[]): void {
-    const before = this.#cells;
-    const wanted = configs.filter(({ state }) => state !== 'gone');
-    const cells = wanted.map((config): [string, Cell] => {
-      const known = before.get(config.name);
-      if (known === undefined || String(known.urls) !== String(config.urls))
+  /** Applies a new list of cells. Requests in progress finish on the cells where they started. */
+  reconfigure(configs: readonly CellConfig[]): void {
+    const previousCells = this.#cells;
+    const active = configs.filter(({ state }) => state !== 'gone');
+    const cells = active.map((config): [string, Cell] => {
+      const existing = previousCells.get(config.name);
+      if (existing === undefined || String(existing.urls) !== String(config.urls))
         return [config.name, new Cell({ ...this.#options, ...config })];
-      known.state = config.state;
-      known.weight = config.weight ?? 1;
-      return [config.name, known];
+      existing.state = config.state;
+      existing.weight = config.weight ?? 1;
+      return [config.name, existing];
     });
     this.#cells = new Map(cells);
     this.#writable = this.all.filter(({ state }) => state === 'write');
     this.#gone = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
-    for (const cell of before.values()) if (!this.all.includes(cell)) void cell.close();
+    for (const cell of previousCells.values()) if (!this.all.includes(cell)) void cell.close();
   }
 
-  /** Those that answer lookups. */
+  /** The cells that serve lookups. */
   get all(): readonly Cell[] {
     return [...this.#cells.values()];
   }
@@ -67,56 +68,71 @@ export class Cells {
   }
 
   /** Sends an export. Resolves and rejects as `Cell.request` does. */
-  async request(asked: CellRequest): Promise<MemberAnswer> {
-    const first = this.#choose(null);
-    const others = this.all.filter((cell) => cell !== first && cell.state === 'write');
-    if (others.length === 0) return first.request(asked);
-    const one = attempt(first, asked);
-    const early = await Promise.race([one, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
-    if (early !== undefined && isGood(early)) return resultOf(early);
-    asked.signal?.throwIfAborted();
-    // The first one may store it, too. Then its spans count in both.
-    const other = attempt(this.#choose(first), { ...asked, headers: { ...asked.headers, [failoverHeader]: '1' } });
-    const sooner = await Promise.race([one.then(orNever), other.then(orNever), Promise.all([one, other])]);
-    if (!Array.isArray(sooner)) return resultOf(sooner);
-    // The second one says how things are now.
-    const [before, last] = sooner;
-    const [told, left] = last.answer === null ? [before, last] : [last, before];
-    left.answer?.body.destroy();
-    return resultOf(told);
+  async request(request: CellRequest): Promise<MemberResponse> {
+    const firstCell = this.#pickCell(null);
+    const others = this.all.filter((cell) => cell !== firstCell && cell.state === 'write');
+    if (others.length === 0) return firstCell.request(request);
+    const primary = tryRequest(firstCell, request);
+    const earlyResult = await Promise.race([primary, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
+    if (earlyResult !== undefined && isFinal(earlyResult)) return unwrapAttempt(earlyResult);
+    request.signal?.throwIfAborted();
+    // The first cell may store the export too, so flag it: its spans could be counted in both cells.
+    const hedge = tryRequest(this.#pickCell(firstCell), {
+      ...request,
+      headers: { ...request.headers, [failoverHeader]: '1' },
+    });
+    const winner = await Promise.race([
+      primary.then(keepIfFinal),
+      hedge.then(keepIfFinal),
+      Promise.all([primary, hedge]),
+    ]);
+    if (!Array.isArray(winner)) return unwrapAttempt(winner);
+    // Both attempts failed. Prefer the second response, because it is more recent.
+    const [primaryResult, hedgeResult] = winner;
+    const [reported, discarded] =
+      hedgeResult.response === null ? [primaryResult, hedgeResult] : [hedgeResult, primaryResult];
+    discarded.response?.body.destroy();
+    return unwrapAttempt(reported);
   }
 
   async close(): Promise<void> {
     await Promise.all(this.all.map((cell) => cell.close()));
   }
 
-  /** The less busy of two that are drawn at random, among those that can take spans. If none can, one may have recovered. */
-  #choose(tried: Cell | null): Cell {
-    const left = this.all.filter((cell) => cell !== tried && cell.state === 'write');
-    const able = left.filter((cell) => cell.takesSpans);
-    const among = able.length > 0 ? able : left;
-    const draw = (): Cell => among[this.#options.random.below(among.length)] as Cell;
-    const [one, other] = [draw(), draw()];
-    return other.inFlight < one.inFlight ? other : one;
+  /**
+   * Picks the less busy of two random cells that accept spans. If none does, any writable cell may be picked, because
+   * it may have recovered.
+   */
+  #pickCell(tried: Cell | null): Cell {
+    const untried = this.all.filter((cell) => cell !== tried && cell.state === 'write');
+    const eligible = untried.filter((cell) => cell.acceptsSpans);
+    const candidates = eligible.length > 0 ? eligible : untried;
+    const draw = (): Cell => candidates[this.#options.random.below(candidates.length)] as Cell;
+    const [a, b] = [draw(), draw()];
+    return b.inFlight < a.inFlight ? b : a;
   }
 }
 
-async function attempt(cell: Cell, asked: CellRequest): Promise<Try> {
+async function tryRequest(cell: Cell, request: CellRequest): Promise<Attempt> {
   try {
-    return { answer: await cell.request(asked), error: null };
+    return { response: await cell.request(request), error: null };
   } catch (error) {
-    return { answer: null, error };
+    return { response: null, error };
   }
 }
 
-/** A busy cell sends the export to another one. A client that is over its limit gets no second allowance there. */
-const isGood = ({ answer }: Try): boolean =>
-  answer !== null && (!failures.has(answer.status) || answer.headers[busyHeader] === 'client');
+/**
+ * Whether to return this result instead of trying another cell. An overloaded cell causes a retry, but a rate-limited
+ * client gets no second quota.
+ */
+const isFinal = ({ response }: Attempt): boolean =>
+  response !== null && (!retryableStatuses.has(response.status) || response.headers[busyHeader] === 'client');
 
-/** Waits for ever if the cell failed. */
-const orNever = (one: Try): Try | Promise<never> => (isGood(one) ? one : new Promise<never>(() => undefined));
+/** Never resolves for a failed attempt, so that it loses a race. */
+const keepIfFinal = (result: Attempt): Attempt | Promise<never> =>
+  isFinal(result) ? result : new Promise<never>(() => undefined);
 
-function resultOf({ answer, error }: Try): MemberAnswer {
-  if (answer === null) throw error;
-  return answer;
+function unwrapAttempt({ response, error }: Attempt): MemberResponse {
+  if (response === null) throw error;
+  return response;
 }

@@ -1,18 +1,21 @@
-/** Ends what a gateway asks for a client when that client leaves. */
+/** Abort signals that cancel a gateway's upstream requests when its client disconnects. */
 import type { FastifyReply } from 'fastify';
 import { onCancel } from '../api/http/streaming.ts';
 import { QuorateError } from '../common/errors.ts';
 
-/** It is aborted when the connection of the client has closed, with an error that is no fault of the gateway. */
-export function clientSignal({ raw }: FastifyReply): AbortSignal {
-  const control = new AbortController();
-  raw.once('close', () => control.abort(new QuorateError('unavailable', 'the client has left')));
-  return control.signal;
+/** Aborted when the client's connection closes, with an error that is not treated as a gateway failure. */
+export function createDisconnectSignal({ raw }: FastifyReply): AbortSignal {
+  const controller = new AbortController();
+  raw.once('close', () => controller.abort(new QuorateError('unavailable', 'the client has left')));
+  return controller.signal;
 }
 
-/** The same for work that costs much: see `onCancel`. */
-export function cancelSignal(reply: FastifyReply): AbortSignal {
-  const control = new AbortController();
-  onCancel(reply, () => control.abort(new QuorateError('unavailable', 'the client has left')));
-  return control.signal;
+/**
+ * Like `createDisconnectSignal`, but also aborted when the client half-closes the connection. Use this for expensive
+ * work.
+ */
+export function createCancelSignal(reply: FastifyReply): AbortSignal {
+  const controller = new AbortController();
+  onCancel(reply, () => controller.abort(new QuorateError('unavailable', 'the client has left')));
+  return controller.signal;
 }

@@ -1,6 +1,6 @@
 /**
- * Where a node stores an export, a gateway sends it to a cluster. The intake has read, decompressed and translated the export
- * by then, so every member gets plain protobuf, the form that costs it least.
+ * Takes the place of a node's store in the ingest path, and sends each export to a cluster. The export has already been
+ * decompressed and converted, so members always receive plain protobuf, the format that is cheapest for them.
  */
 import { buffer } from 'node:stream/consumers';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/intake.ts';
@@ -10,32 +10,32 @@ import { limits } from '../common/limits.ts';
 import { getContentType, readExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Cells } from './cells.ts';
-import { credentialsOf } from './credentials.ts';
-import { ExportJoiner } from './export-joiner.ts';
-import { refusalIn } from './refusal.ts';
-import type { SentExports } from './sent-exports.ts';
+import { getUpstreamCredentials } from './credentials.ts';
+import { ExportBatcher } from './export-batcher.ts';
+import { toNodeError } from './upstream-errors.ts';
+import type { ResendDetector } from './resend-detector.ts';
 import type { TraceRouter } from './trace-router.ts';
 
-/** One cell, or any of them. */
+/** A specific cell, or the set of all cells. */
 type Destination = Pick<Cells, 'request'>;
 
 export interface ExportSenderOptions {
   readonly clock: Clock;
-  /** The token of this gateway; null: it has none. The door of the gateway has let the client in. */
+  /** The gateway's token, or null if it has none. Clients have already been authorized by the gateway. */
   readonly token: string | null;
   readonly cells: Destination;
-  /** Absent: there is one cell, which notices by itself what comes again. */
-  readonly sent?: SentExports;
-  /** Absent: there is one cell. */
+  /** Absent if there is only one cell, which detects resent exports itself. */
+  readonly resendDetector?: ResendDetector;
+  /** Absent if there is only one cell. */
   readonly router?: Pick<TraceRouter, 'isRequired' | 'write'>;
 }
 
 export class ExportSender {
-  /** The gateway refuses nothing by itself: the next member may take it. */
+  /** The gateway never rejects exports up front, because some member may accept them. */
   readonly admissionError = null;
   readonly #options: ExportSenderOptions;
-  /** By destination, then by the Authorization header of the clients, and apart for exports that come again. */
-  readonly #joiners = new WeakMap<Destination, Map<string, ExportJoiner>>();
+  /** Keyed by destination, and then by the client's Authorization header and whether the export is resent. */
+  readonly #batchers = new WeakMap<Destination, Map<string, ExportBatcher>>();
 
   constructor(options: ExportSenderOptions) {
     this.#options = options;
@@ -43,96 +43,98 @@ export class ExportSender {
 
   /** Resolves with the acknowledgement of a member. */
   async write(request: Uint8Array, { authorization }: ExportingClient): Promise<Acknowledgement> {
-    const { cells, clock, router, sent } = this.#options;
-    const noted = sent?.note(request);
-    const isAgain = noted?.isAgain === true;
+    const { cells, clock, router, resendDetector } = this.#options;
+    const tracked = resendDetector?.record(request);
+    const isResend = tracked?.isResend === true;
     if (router?.isRequired === true) {
-      const acknowledgement = await router.write(request, (part, cell, isSecondTry) =>
-        this.#joinerFor(cell, authorization, isAgain || isSecondTry).write(part),
+      const acknowledgement = await router.write(request, (part, cell, isFailover) =>
+        this.#getBatcher(cell, authorization, isResend || isFailover).write(part),
       );
       if (acknowledgement !== null) return acknowledgement;
     }
-    const sinceMs = clock.monotonicMs();
+    const startedMs = clock.monotonicMs();
     try {
-      return await this.#joinerFor(cells, authorization, isAgain).write(request);
+      return await this.#getBatcher(cells, authorization, isResend).write(request);
     } catch (error) {
-      // Refused at once, so no cell has it.
-      const isRefused = error instanceof QuorateError && error.code === 'overloaded';
-      if (isRefused && clock.monotonicMs() - sinceMs < limits.cellPatienceMs) noted?.forget();
+      // The export was rejected before it could be hedged, so no cell has stored it.
+      const isOverloaded = error instanceof QuorateError && error.code === 'overloaded';
+      if (isOverloaded && clock.monotonicMs() - startedMs < limits.cellPatienceMs) tracked?.untrack();
       throw error;
     }
   }
 
-  #joinerFor(destination: Destination, authorization: string | undefined, isAgain: boolean): ExportJoiner {
-    const key = JSON.stringify([authorization, isAgain]);
-    const joiners = this.#joiners.get(destination) ?? new Map<string, ExportJoiner>();
-    let joiner = joiners.get(key);
-    if (joiner === undefined) {
-      // What those before have begun goes on. Their next exports just do not wait for one another.
-      if (joiners.size >= limits.joinersMax) joiners.clear();
-      joiner = new ExportJoiner({
+  #getBatcher(destination: Destination, authorization: string | undefined, isResend: boolean): ExportBatcher {
+    const key = JSON.stringify([authorization, isResend]);
+    const batchers = this.#batchers.get(destination) ?? new Map<string, ExportBatcher>();
+    let batcher = batchers.get(key);
+    if (batcher === undefined) {
+      // Evicted batchers still finish their queued exports. Later exports just start new batches.
+      if (batchers.size >= limits.joinersMax) batchers.clear();
+      batcher = new ExportBatcher({
         clock: this.#options.clock,
-        send: (one) => this.#send(destination, one, authorization, isAgain),
+        send: (batch) => this.#send(destination, batch, authorization, isResend),
       });
-      this.#joiners.set(destination, joiners.set(key, joiner));
+      this.#batchers.set(destination, batchers.set(key, batcher));
     }
-    return joiner;
+    return batcher;
   }
 
   async #send(
     destination: Destination,
     request: Uint8Array,
     authorization: string | undefined,
-    isAgain: boolean,
+    isResend: boolean,
   ): Promise<Acknowledgement> {
     const { clock, token } = this.#options;
-    const control = new AbortController();
-    // A member answers in this time. The gateway adds what a network may take.
-    const cancel = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () => control.abort(late()));
-    // What the client may read does not matter here.
-    const credentials = credentialsOf(authorization === undefined ? {} : { authorization }, token);
+    const controller = new AbortController();
+    // A member responds within the write deadline. The margin allows for network delay.
+    const cancel = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () =>
+      controller.abort(createTimeoutError()),
+    );
+    // The client's read scope is irrelevant for an export.
+    const credentials = getUpstreamCredentials(authorization === undefined ? {} : { authorization }, token);
     try {
-      const answer = await destination.request({
+      const response = await destination.request({
         kind: 'export',
         method: 'POST',
         path: '/v1/traces',
         headers: {
           'content-type': getContentType('protobuf'),
           ...credentials,
-          ...(isAgain ? { [failoverHeader]: '1' } : {}),
+          ...(isResend ? { [failoverHeader]: '1' } : {}),
         },
         body: request,
-        signal: control.signal,
+        signal: controller.signal,
       });
-      const body = await buffer(answer.body).catch(() => {
-        control.signal.throwIfAborted();
-        // The member may have stored the spans. Only a whole answer is an acknowledgement.
+      const body = await buffer(response.body).catch(() => {
+        controller.signal.throwIfAborted();
+        // The member may have stored the spans, but only a complete response is an acknowledgement.
         throw new QuorateError('unavailable', 'the answer of a node broke off: send the request again');
       });
-      const isOwnToken = authorization === undefined && token !== null;
-      // The client has done nothing wrong, and would drop the spans.
-      if (isOwnToken && (answer.status === 401 || answer.status === 403)) throw unknownGateway();
-      if (answer.status !== 200) throw refusalIn(answer, body);
-      const mode = answer.headers['quorate-mode'];
-      if (mode !== 'ap' && mode !== 'cp') throw noNode();
+      const usesGatewayToken = authorization === undefined && token !== null;
+      // Return a retryable error: the client is not at fault, and would drop its spans after a 401 or 403.
+      if (usesGatewayToken && (response.status === 401 || response.status === 403)) throw createGatewayTokenError();
+      if (response.status !== 200) throw toNodeError(response, body);
+      const mode = response.headers['quorate-mode'];
+      if (mode !== 'ap' && mode !== 'cp') throw createNotANodeError();
       return { mode, ...readExportResponse(body) };
     } finally {
       cancel();
-      // A slower cell may still be reading the same export. One acknowledgement is enough.
-      control.abort();
+      // A slower cell may still be receiving the same export. One acknowledgement is enough.
+      controller.abort();
     }
   }
 }
 
-const unknownGateway = (): QuorateError =>
+const createGatewayTokenError = (): QuorateError =>
   new QuorateError(
     'unavailable',
     'the nodes refuse the token of this gateway: give --token-file with a token that has the roles write and read',
   );
-const noNode = (): QuorateError =>
+const createNotANodeError = (): QuorateError =>
   new QuorateError(
     'unavailable',
     'what answered at the address of a node is no node of Quorate, so nothing is stored: check --members or --cells',
   );
-const late = (): QuorateError =>
+const createTimeoutError = (): QuorateError =>
   new QuorateError('unavailable', 'no member confirmed the spans in time: send them again later');

@@ -1,10 +1,10 @@
 /**
- * One member of a cluster as the gateway sees it: how busy it is, and whether requests should go there.
+ * The gateway's client for one cluster member. Tracks the member's load and health.
  *
- * The gateway asks each member every few seconds how it is, and at once when a request failed or got no answer. Only this
- * question decides, so one broken connection takes no member out, and no request of a client is an experiment. A member that
- * does not answer it is out, and is asked again after 1 s, 2 s, and so on. A member that says that there is no quorum is not
- * out: it does what it should.
+ * The gateway probes each member every few seconds, and immediately when a request fails or stalls. Only probes decide
+ * health, so one broken connection does not mark a member as down, and client requests are never used as probes. A
+ * member that fails a probe is down, and is probed again with exponential backoff from 1 s. A member that reports a
+ * lost quorum is not down, because it is working correctly.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
@@ -17,10 +17,10 @@ import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 
-/** How the gateway gets into a member. */
+/** The credentials and TLS settings for connecting to a member. */
 export interface MemberAccess {
   readonly token: string | null;
-  /** The authority that it trusts; null: those that everybody trusts. */
+  /** The trusted certificate authorities, or null for the default ones. */
   readonly ca: string | readonly string[] | null;
   readonly certificate: { readonly cert: string; readonly key: string } | null;
 }
@@ -29,15 +29,15 @@ export interface MemberOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly access: MemberAccess;
-  /** The operator has named it. Other members may name addresses at which only they reach one another. */
+  /** True if the operator configured this address. A discovered address may be reachable only within the cluster. */
   readonly isConfigured: boolean;
-  /** Whether another member answers, and could take over what waits for this one. */
-  readonly hasOther: (member: Member) => boolean;
-  /** Called each time the member has said how it is. */
+  /** Whether another member is up, and could take over the requests that are waiting for this one. */
+  readonly hasHealthyPeer: (member: Member) => boolean;
+  /** Called after each successful probe. */
   readonly onStatus: (member: Member) => void;
 }
 
-/** What a member says about itself and its cluster (`GET /api/v1/cluster`). */
+/** The fields of a member's `GET /api/v1/cluster` response that the gateway uses. */
 interface MemberStatus {
   readonly id: string;
   readonly mode: string;
@@ -55,20 +55,20 @@ interface MemberStatus {
 
 export interface MemberRequest {
   readonly method: string;
-  /** With the query, for example `/api/v1/traces?q=error`. */
+  /** Includes the query string, for example `/api/v1/traces?q=error`. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Uint8Array | null;
 }
 
-/** An answer that has begun. Its reader must read the whole body, or destroy it. */
-export interface MemberAnswer {
+/** A response whose headers have arrived. The caller must consume or destroy the body. */
+export interface MemberResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Readable;
 }
 
-export interface SocketAnswer extends Omit<MemberAnswer, 'body'> {
+export interface SocketResponse extends Omit<MemberResponse, 'body'> {
   readonly socket: Duplex | null;
   readonly body: readonly Buffer[];
 }
@@ -76,29 +76,29 @@ export interface SocketAnswer extends Omit<MemberAnswer, 'body'> {
 const statusPath = '/api/v1/cluster';
 
 /**
- * Connections to a member: for requests, for answers without an end (`streams`), and for the question how the member is
- * (`looks`). None of them waits for the others.
+ * Separate connection pools for ordinary requests, long-lived streams and health probes, so that none of them can block
+ * the others.
  */
-type Pools = Readonly<Record<'requests' | 'streams' | 'looks', Pool>>;
+type Pools = Readonly<Record<'requests' | 'streams' | 'probes', Pool>>;
 
 export class Member {
   readonly url: string;
-  /** What it said last; null: nothing yet, or this gateway may not ask. */
+  /** The latest status. Null before the first probe, or if the gateway is not authorized to read it. */
   status: MemberStatus | null = null;
-  /** Requests whose answer has not ended. */
+  /** Number of requests whose response has not finished. */
   inFlight = 0;
   readonly #options: MemberOptions;
   #pools: Pools;
-  /** Answers without an end, and WebSockets. */
-  #streams = 0;
-  /** Whether it has ever answered. A member may name addresses at which only other members reach it. */
-  #isKnown = false;
-  #isOut = false;
+  /** Number of open event streams and WebSockets. */
+  #streamCount = 0;
+  /** Whether a probe has ever succeeded. A discovered address may be reachable only within the cluster. */
+  #hasResponded = false;
+  #isDown = false;
   readonly #probeBackoff = new Backoff(limits.memberOutMsMin, limits.memberOutMsMax);
-  #lookedMs = -Infinity;
-  #isLooking = false;
+  #lastProbeMs = -Infinity;
+  #isProbing = false;
   #isClosed = false;
-  #cancelLook: () => void = () => undefined;
+  #cancelProbe: () => void = () => undefined;
 
   constructor(url: string, options: MemberOptions) {
     this.url = url;
@@ -107,92 +107,100 @@ export class Member {
   }
 
   get isKnown(): boolean {
-    return this.#isKnown;
+    return this.#hasResponded;
   }
 
-  get isOut(): boolean {
-    return this.#isOut;
+  get isDown(): boolean {
+    return this.#isDown;
   }
 
-  /** Whether it answers lookups, as far as the gateway knows. */
+  /** Whether the member serves lookups, as of the last probe. */
   get isReady(): boolean {
-    return !this.#isOut && this.status?.ready !== false;
+    return !this.#isDown && this.status?.ready !== false;
   }
 
-  /** Whether it takes spans. A member with a full disk still answers lookups. */
-  get takesSpans(): boolean {
+  /** A member with a full disk accepts no spans, but still serves lookups. */
+  get acceptsSpans(): boolean {
     return this.isReady && (this.status?.disk?.level ?? 'ample') === 'ample';
   }
 
-  /** Resolves when the answer begins. Rejects when there is none, also because the member has gone out. */
-  async send(asked: MemberRequest, signal: AbortSignal | null): Promise<MemberAnswer> {
-    const { method, path, headers, body } = asked;
-    const leave = isEndless(asked) ? this.#enterStream() : () => undefined;
-    const cancel = this.#options.clock.after(limits.memberSilenceMs, () => this.lookSoon());
+  /**
+   * Resolves when the response headers arrive. Rejects if there is no response, including when the member is marked as
+   * down in the meantime.
+   */
+  async send(request: MemberRequest, signal: AbortSignal | null): Promise<MemberResponse> {
+    const { method, path, headers, body } = request;
+    const release = isStreaming(request) ? this.#acquireStreamSlot() : () => undefined;
+    const cancel = this.#options.clock.after(limits.memberSilenceMs, () => this.probeSoon());
     this.inFlight += 1;
     try {
-      const pool = isEndless(asked) ? this.#pools.streams : this.#pools.requests;
-      const answering = pool.request({ method, path, headers: { ...headers, [gatewayHeader]: '1' }, body, signal });
-      const answer = await orAborted(answering, signal);
-      answer.body.once('close', () => {
+      const pool = isStreaming(request) ? this.#pools.streams : this.#pools.requests;
+      const pending = pool.request({ method, path, headers: { ...headers, [gatewayHeader]: '1' }, body, signal });
+      const response = await raceWithAbort(pending, signal);
+      response.body.once('close', () => {
         this.inFlight -= 1;
-        leave();
+        release();
       });
-      // Without a handler, an error of a body that nobody reads would end the process. A reader of the body gets the error as well.
-      answer.body.on('error', () => undefined);
-      if (answer.statusCode === 503 && answer.headers[busyHeader] === undefined) this.lookSoon();
-      // It was asked because all members are out. Until its backoff ends, requests would also keep going to those that are still down.
-      else if (this.#isOut && answer.statusCode < 500) this.look();
-      return { status: answer.statusCode, headers: answer.headers, body: answer.body };
+      // Without a handler, an error on an unread body would crash the process. A reader of the body still receives the
+      // error.
+      response.body.on('error', () => undefined);
+      if (response.statusCode === 503 && response.headers[busyHeader] === undefined) this.probeSoon();
+      // The request came here because all members are down. Probe now, or requests would keep going to the members that
+      // are still down until this one's backoff ends.
+      else if (this.#isDown && response.statusCode < 500) this.probe();
+      return { status: response.statusCode, headers: response.headers, body: response.body };
     } catch (error) {
       this.inFlight -= 1;
-      leave();
-      if (signal?.aborted !== true) this.lookSoon();
+      release();
+      if (signal?.aborted !== true) this.probeSoon();
       throw error;
     } finally {
       cancel();
     }
   }
 
-  /** Returns what ends the stream. Throws `overloaded`. */
-  #enterStream(): () => void {
-    if (this.#streams >= limits.memberStreamsMax)
+  /** Returns a function that releases the slot. Throws `overloaded` if there are too many streams. */
+  #acquireStreamSlot(): () => void {
+    if (this.#streamCount >= limits.memberStreamsMax)
       throw new QuorateError(
         'overloaded',
         'too many clients of this gateway read events or follow traces: try again later, or ask a node',
       );
-    this.#streams += 1;
-    return () => (this.#streams -= 1);
+    this.#streamCount += 1;
+    return () => (this.#streamCount -= 1);
   }
 
-  /** Opens a WebSocket. Resolves with `socket: null` if the member gives another answer, for example because of a wrong query. */
-  async openSocket({ path, headers }: MemberRequest): Promise<SocketAnswer> {
-    const { promise, resolve, reject } = Promise.withResolvers<SocketAnswer>();
-    const leave = this.#enterStream();
-    let begun = { status: 0, headers: {} };
+  /**
+   * Opens a WebSocket. Resolves with `socket: null` if the member declines the upgrade, for example because the query
+   * is invalid.
+   */
+  async openSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
+    const { promise, resolve, reject } = Promise.withResolvers<SocketResponse>();
+    const release = this.#acquireStreamSlot();
+    let responseHead = { status: 0, headers: {} };
     const body: Buffer[] = [];
     let bytes = 0;
     this.#pools.streams.dispatch(
       { method: 'GET', path, headers: { ...headers, [gatewayHeader]: '1' }, upgrade: 'websocket' },
       {
         onRequestStart: () => undefined,
-        onRequestUpgrade: (_, status, answered, socket) => {
-          socket.once('close', leave);
-          resolve({ status, headers: answered, socket, body });
+        onRequestUpgrade: (_, status, responseHeaders, socket) => {
+          socket.once('close', release);
+          resolve({ status, headers: responseHeaders, socket, body });
         },
-        onResponseStart: (_, status, answered) => void (begun = { status, headers: answered }),
+        onResponseStart: (_, status, responseHeaders) => void (responseHead = { status, headers: responseHeaders }),
         onResponseData: (controller, chunk) => {
           bytes += chunk.length;
           if (bytes > limits.socketRefusalBytesMax) controller.abort(new Error('this is no answer to a WebSocket'));
           else body.push(chunk);
         },
         onResponseEnd: () => {
-          leave();
-          resolve({ ...begun, socket: null, body });
+          release();
+          resolve({ ...responseHead, socket: null, body });
         },
         onResponseError: (_, error) => {
-          leave();
-          this.lookSoon();
+          release();
+          this.probeSoon();
           reject(error);
         },
       },
@@ -200,73 +208,74 @@ export class Member {
     return promise;
   }
 
-  /** Asks the member how it is, unless it was asked a moment ago. Then it is asked in a moment. */
-  lookSoon(): void {
-    if (this.#isOut) return;
-    const sinceMs = this.#options.clock.monotonicMs() - this.#lookedMs;
-    if (sinceMs >= limits.memberLookMsMin) this.look();
-    else this.#lookAfter(limits.memberLookMsMin - sinceMs);
+  /** Probes the member as soon as the minimum interval between probes allows. */
+  probeSoon(): void {
+    if (this.#isDown) return;
+    const elapsedMs = this.#options.clock.monotonicMs() - this.#lastProbeMs;
+    if (elapsedMs >= limits.memberLookMsMin) this.probe();
+    else this.#scheduleProbe(limits.memberLookMsMin - elapsedMs);
   }
 
-  /** Asks the member how it is, and goes on asking until `close`. */
-  look(): void {
-    if (this.#isLooking || this.#isClosed) return;
-    this.#isLooking = true;
-    this.#lookedMs = this.#options.clock.monotonicMs();
-    void this.#ask().then((nextMs) => {
-      this.#isLooking = false;
-      this.#lookAfter(nextMs);
+  /** Probes the member now, and then periodically until `close`. */
+  probe(): void {
+    if (this.#isProbing || this.#isClosed) return;
+    this.#isProbing = true;
+    this.#lastProbeMs = this.#options.clock.monotonicMs();
+    void this.#fetchStatus().then((delayMs) => {
+      this.#isProbing = false;
+      this.#scheduleProbe(delayMs);
     });
   }
 
-  #lookAfter(ms: number): void {
-    this.#cancelLook();
-    if (!this.#isClosed) this.#cancelLook = this.#options.clock.after(ms, () => this.look());
+  #scheduleProbe(ms: number): void {
+    this.#cancelProbe();
+    if (!this.#isClosed) this.#cancelProbe = this.#options.clock.after(ms, () => this.probe());
   }
 
-  /** Resolves with the time until the next question. */
-  async #ask(): Promise<number> {
+  /** Runs one probe. Resolves with the delay until the next. */
+  async #fetchStatus(): Promise<number> {
     const { access, clock, logger, onStatus } = this.#options;
-    const control = new AbortController();
-    const cancel = clock.after(limits.memberAnswerMs, () => control.abort(new Error('no answer in time')));
+    const controller = new AbortController();
+    const cancel = clock.after(limits.memberAnswerMs, () => controller.abort(new Error('no answer in time')));
     const authorization = access.token === null ? {} : { authorization: `Bearer ${access.token}` };
     try {
-      const { statusCode, body } = await this.#pools.looks.request({
+      const { statusCode, body } = await this.#pools.probes.request({
         method: 'GET',
         path: statusPath,
         headers: { ...authorization, [gatewayHeader]: '1' },
-        signal: control.signal,
+        signal: controller.signal,
       });
       const text = await body.text();
-      const isRefused = statusCode === 401 || statusCode === 403;
-      if (statusCode !== 200 && !isRefused) throw new Error(`it answered ${statusCode} to GET ${statusPath}`);
-      if (this.#isOut) logger.info({ member: this.url }, 'a member answers again, and gets requests');
-      if (isRefused && !this.#isKnown)
+      const isDenied = statusCode === 401 || statusCode === 403;
+      if (statusCode !== 200 && !isDenied) throw new Error(`it answered ${statusCode} to GET ${statusPath}`);
+      if (this.#isDown) logger.info({ member: this.url }, 'a member answers again, and gets requests');
+      if (isDenied && !this.#hasResponded)
         logger.warn(
           { member: this.url },
           'a member does not tell this gateway how it is, nor which other members there are: give --token-file with a token that has the role read',
         );
-      this.#isOut = false;
-      this.#isKnown = true;
+      this.#isDown = false;
+      this.#hasResponded = true;
       this.#probeBackoff.reset();
-      this.status = isRefused ? null : (JSON.parse(text) as MemberStatus);
+      this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       onStatus(this);
       return limits.memberLookMs;
     } catch (error) {
-      // Requests that wait for the member fail now, and go to another one. The only one may just be busy, and gets a second chance.
-      if (this.#isOut || this.#options.hasOther(this)) this.#disconnect(toError(error));
-      if (!this.#isOut) this.#takeOut(toError(error));
+      // Fail the pending requests now, so that they are retried on another member. If this is the only member, it may
+      // just be busy, so wait for a second failed probe.
+      if (this.#isDown || this.#options.hasHealthyPeer(this)) this.#disconnect(toError(error));
+      if (!this.#isDown) this.#markDown(toError(error));
       return this.#probeBackoff.next();
     } finally {
       cancel();
     }
   }
 
-  #takeOut(error: Error): void {
+  #markDown(error: Error): void {
     if (this.#isClosed) return;
-    this.#isOut = true;
+    this.#isDown = true;
     const reason = 'code' in error ? String(error.code) : error.message;
-    if (this.#isKnown || this.#options.isConfigured)
+    if (this.#hasResponded || this.#options.isConfigured)
       this.#options.logger.warn(
         { member: this.url, reason },
         'a member does not answer: requests go to the others until it does',
@@ -282,43 +291,43 @@ export class Member {
   #connect(): Pools {
     const { ca, certificate } = this.#options.access;
     const connect = { timeout: limits.memberAnswerMs, ...(ca === null ? {} : { ca: [ca].flat() }), ...certificate };
-    // The gateway watches the time itself.
-    const poolOf = (connections: number): Pool =>
+    // Disable undici's timeouts, because the gateway enforces its own.
+    const createPool = (connections: number): Pool =>
       new Pool(this.url, { connections, headersTimeout: 0, bodyTimeout: 0, connect });
     return {
-      requests: poolOf(limits.memberConnectionsMax),
-      streams: poolOf(limits.memberStreamsMax),
-      looks: poolOf(1),
+      requests: createPool(limits.memberConnectionsMax),
+      streams: createPool(limits.memberStreamsMax),
+      probes: createPool(1),
     };
   }
 
-  /** Sends it nothing more. Requests in progress end first. */
+  /** Stops probing, and closes the connections once the requests in progress have finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelLook();
+    this.#cancelProbe();
     await Promise.all(Object.values(this.#pools).map((pool) => pool.close()));
   }
 }
 
-const isEndless = ({ method, path, headers }: MemberRequest): boolean =>
+const isStreaming = ({ method, path, headers }: MemberRequest): boolean =>
   method === 'GET' &&
   (/^\/api\/v1\/(?:events|tail)\b/.test(path) || String(headers['accept']).includes('text/event-stream'));
 
-/** Rejects once `signal` is aborted. undici does not do that while a request waits for a connection. */
-async function orAborted<Answer extends { readonly body: Readable }>(
-  answering: Promise<Answer>,
+/** Rejects as soon as `signal` is aborted, which undici does not do while a request is waiting for a connection. */
+async function raceWithAbort<Result extends { readonly body: Readable }>(
+  pending: Promise<Result>,
   signal: AbortSignal | null,
-): Promise<Answer> {
-  if (signal === null) return answering;
+): Promise<Result> {
+  if (signal === null) return pending;
   const aborted = Promise.withResolvers<never>();
   const abort = (): void => {
     aborted.reject(signal.reason);
-    answering.then(({ body }) => body.on('error', () => undefined).destroy()).catch(() => undefined);
+    pending.then(({ body }) => body.on('error', () => undefined).destroy()).catch(() => undefined);
   };
   if (signal.aborted) abort();
   signal.addEventListener('abort', abort, { once: true });
   try {
-    return await Promise.race([answering, aborted.promise]);
+    return await Promise.race([pending, aborted.promise]);
   } finally {
     signal.removeEventListener('abort', abort);
   }

@@ -14,7 +14,7 @@ export interface WeightedCell {
 
 /** Returns a function that selects the cell for a trace. `cells` must not be empty. */
 export function createCellSelector<Cell extends WeightedCell>(cells: readonly Cell[]): (trace: Fingerprint) => Cell {
-  // The order of the cells file must not break ties.
+  // Sort by name, so that ties do not depend on the order of the cells file.
   const candidates = cells
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .map((cell) => ({ cell, weight: cell.weight, seed: crc32(Buffer.from(cell.name)) }));

@@ -5,7 +5,7 @@ import { putBytes, putFieldHeader, bytesFieldSize } from '../otlp/wire.ts';
 const resourceSpansField = 1;
 /** `scope_spans` in ResourceSpans, and `spans` in ScopeSpans. */
 const childField = 2;
-const spansPerPause = 4_096;
+const spansPerYield = 4_096;
 
 /** A message under construction: its own fields, its children, and the encoded size of both. */
 interface Message<Child> {
@@ -14,7 +14,10 @@ interface Message<Child> {
   size: number;
 }
 
-/** Encodes an export with the spans at `rows` of `walked`, in ascending order. A job that can pause (Executor.run). */
+/**
+ * Encodes an export that contains the spans at `rows` of `walked`. `rows` must be in ascending order. Yields
+ * periodically.
+ */
 export function* extractSpans(
   request: Uint8Array,
   walked: WalkedExport,
@@ -25,17 +28,17 @@ export function* extractSpans(
   const part = Buffer.allocUnsafe(
     resources.reduce((sum, { size }) => sum + bytesFieldSize(resourceSpansField, size), 0),
   );
-  let at = 0;
+  let offset = 0;
   let written = 0;
   for (const resource of resources) {
-    at = putBytes(part, putFieldHeader(part, at, resourceSpansField, resource.size), resource.fields);
+    offset = putBytes(part, putFieldHeader(part, offset, resourceSpansField, resource.size), resource.fields);
     for (const scope of resource.children) {
-      at = putBytes(part, putFieldHeader(part, at, childField, scope.size), scope.fields);
+      offset = putBytes(part, putFieldHeader(part, offset, childField, scope.size), scope.fields);
       for (const row of scope.children) {
         const span = request.subarray(start[row], end[row]);
-        at = putBytes(part, putFieldHeader(part, at, childField, span.length), span);
+        offset = putBytes(part, putFieldHeader(part, offset, childField, span.length), span);
         written += 1;
-        if (written % spansPerPause === 0) yield;
+        if (written % spansPerYield === 0) yield;
       }
     }
   }

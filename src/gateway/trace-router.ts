@@ -20,10 +20,10 @@ import type { Cell } from './cell.ts';
 import { createCellSelector } from './rendezvous-hash.ts';
 import { extractSpans } from './split-export.ts';
 
-export type RoutedCell = Pick<Cell, 'name' | 'weight' | 'takesSpans' | 'mayKeepByService' | 'request'>;
+export type RoutedCell = Pick<Cell, 'name' | 'weight' | 'acceptsSpans' | 'mayHaveServiceRetention' | 'request'>;
 
-/** Sends an export to one cell. `isSecondTry`: another cell may have stored these spans. */
-export type SendPart = (part: Uint8Array, cell: RoutedCell, isSecondTry: boolean) => Promise<Acknowledgement>;
+/** Sends an export to one cell. `isFailover` is true if another cell may have stored these spans. */
+export type SendPart = (part: Uint8Array, cell: RoutedCell, isFailover: boolean) => Promise<Acknowledgement>;
 
 export interface TraceRouterOptions {
   readonly clock: Clock;
@@ -37,23 +37,24 @@ export interface TraceRouterOptions {
 interface Delivery {
   readonly request: Uint8Array;
   readonly walked: WalkedExport;
-  /** The cells that accepted exports when it arrived. */
+  /** The cells that were writable when the export arrived. */
   readonly cells: readonly RoutedCell[];
   readonly send: SendPart;
 }
 
-const spansPerPause = 4_096;
+const spansPerYield = 4_096;
 
 export class TraceRouter {
   readonly #options: TraceRouterOptions;
   readonly #spanLimits: SpanLimits;
-  /** By the name of the cell that owns the spans. */
+  /** Keyed by the name of the cell that owns the spans. */
   readonly #failoverSpans = new Map<string, number>();
 
   constructor(options: TraceRouterOptions) {
     const { cells, meters } = options;
     this.#options = options;
-    // Nodes enforce their own limits. These two bound the memory of the walk, and no node accepts larger spans.
+    // Nodes enforce their own limits. These two only bound the memory used for parsing, and no node accepts larger
+    // spans.
     const { spansPerRequestMax } = options.limits;
     this.#spanLimits = { ...noSpanLimits, spanBytesMax: limits.spanBytesMax, spansPerRequestMax };
     meters.gauge(
@@ -72,10 +73,13 @@ export class TraceRouter {
   /** Whether exports must be routed by trace ID. */
   get isRequired(): boolean {
     const { writable } = this.#options.cells;
-    return writable.length > 1 && writable.some((cell) => cell.mayKeepByService);
+    return writable.length > 1 && writable.some((cell) => cell.mayHaveServiceRetention);
   }
 
-  /** Resolves with null, without sending anything, if the export is malformed or has no valid span. Any node can explain why. */
+  /**
+   * Resolves with null, without sending anything, if the export is malformed or has no valid span. The caller can then
+   * get the error from any node.
+   */
   async write(request: Uint8Array, send: SendPart): Promise<Acknowledgement | null> {
     const walked = await this.#run(request, walkExport(request, this.#spanLimits)).catch((error: unknown) => {
       if (error instanceof WireError) return null;
@@ -85,7 +89,9 @@ export class TraceRouter {
     const delivery = { request, walked, send, cells: this.#options.cells.writable };
     const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
     const owners = await this.#run(request, assignRows(delivery, rows, delivery.cells));
-    const stored = await mergeAcknowledgements([...owners].map(([owner, own]) => this.#deliver(delivery, owner, own)));
+    const stored = await mergeAcknowledgements(
+      [...owners].map(([owner, cellRows]) => this.#deliver(delivery, owner, cellRows)),
+    );
     const { count, firstMessage, countsByReason } = walked.rejected;
     if (firstMessage === null) return stored;
     this.#options.meters.countSpans(0, countsByReason);
@@ -94,27 +100,30 @@ export class TraceRouter {
 
   async #deliver(delivery: Delivery, owner: RoutedCell, rows: readonly number[]): Promise<Acknowledgement> {
     const others = delivery.cells.filter((cell) => cell !== owner);
-    const findAvailable = (): readonly RoutedCell[] => others.filter((cell) => cell.takesSpans);
-    const failOver = async (cells: readonly RoutedCell[], isSecondTry: boolean): Promise<Acknowledgement> => {
+    const findAvailable = (): readonly RoutedCell[] => others.filter((cell) => cell.acceptsSpans);
+    const failOver = async (cells: readonly RoutedCell[], isFailover: boolean): Promise<Acknowledgement> => {
       this.#failoverSpans.set(owner.name, (this.#failoverSpans.get(owner.name) ?? 0) + rows.length);
       const parts = await this.#run(delivery.request, assignRows(delivery, rows, cells));
-      return mergeAcknowledgements([...parts].map(([cell, own]) => this.#send(delivery, cell, own, isSecondTry)));
+      return mergeAcknowledgements(
+        [...parts].map(([cell, cellRows]) => this.#send(delivery, cell, cellRows, isFailover)),
+      );
     };
-    if (!owner.takesSpans && findAvailable().length > 0) return failOver(findAvailable(), false);
+    if (!owner.acceptsSpans && findAvailable().length > 0) return failOver(findAvailable(), false);
 
     const first = this.#send(delivery, owner, rows, false);
     if (others.length === 0) return first;
-    const patience = new Sleeper(this.#options.clock);
+    const hedgeDelay = new Sleeper(this.#options.clock);
     try {
-      const acknowledgement = await Promise.race([first, patience.sleep(limits.cellPatienceMs)]);
+      const acknowledgement = await Promise.race([first, hedgeDelay.sleep(limits.cellPatienceMs)]);
       if (acknowledgement !== undefined) return acknowledgement;
     } catch (error) {
-      // A client that exceeds its allowance gets no second one in another cell.
+      // A rate-limited client gets no second quota in another cell.
       if (!isRetryable(error) || error.client !== null) throw error;
     } finally {
-      patience.wake();
+      hedgeDelay.wake();
     }
-    // The first request is not cancelled: if a slow owner stores the spans after all, the trace stays whole.
+    // The first request is not canceled: if a slow owner stores the spans after all, the trace stays complete in that
+    // cell.
     const second = failOver(findAvailable().length > 0 ? findAvailable() : others, true);
     return Promise.any([first, second]).catch(() => second);
   }
@@ -123,15 +132,11 @@ export class TraceRouter {
     { request, walked, send }: Delivery,
     cell: RoutedCell,
     rows: readonly number[],
-    isSecondTry: boolean,
+    isFailover: boolean,
   ): Promise<Acknowledgement> {
-    if (rows.length === walked.spanCount && walked.rejected.count === 0) return send(request, cell, isSecondTry);
-    const acknowledgement = await send(
-      await this.#run(request, extractSpans(request, walked, rows)),
-      cell,
-      isSecondTry,
-    );
-    // The node numbers the spans of its part, but the client knows only their positions in the export.
+    if (rows.length === walked.spanCount && walked.rejected.count === 0) return send(request, cell, isFailover);
+    const acknowledgement = await send(await this.#run(request, extractSpans(request, walked, rows)), cell, isFailover);
+    // The node numbers spans within its part, so translate that to their position in the client's export.
     const message = acknowledgement.message.replace(
       /^span (\d+):/,
       (_, position: string) => `span ${rows[Number(position)] ?? position}:`,
@@ -153,12 +158,12 @@ function* assignRows(
   const selectCell = createCellSelector(cells);
   const view = new DataView(request.buffer, request.byteOffset, request.byteLength);
   const groups = new Map<RoutedCell, number[]>();
-  for (const [at, row] of rows.entries()) {
+  for (const [i, row] of rows.entries()) {
     const cell = selectCell(computeFingerprintAt(view, walked.spans.traceIdOffset[row] as number));
     const group = groups.get(cell);
     if (group === undefined) groups.set(cell, [row]);
     else group.push(row);
-    if ((at + 1) % spansPerPause === 0) yield;
+    if ((i + 1) % spansPerYield === 0) yield;
   }
   return groups;
 }
@@ -171,10 +176,10 @@ async function mergeAcknowledgements(parts: readonly Promise<Acknowledgement>[])
   const results = await Promise.allSettled(parts);
   const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
   if (errors.length > 0) throw errors.find(isRetryable) ?? errors[0];
-  const all = await Promise.all(parts);
+  const acknowledgements = await Promise.all(parts);
   return {
-    mode: all.some(({ mode }) => mode === 'ap') ? 'ap' : 'cp',
-    rejectedSpans: all.reduce((sum, { rejectedSpans }) => sum + rejectedSpans, 0),
-    message: all.find(({ message }) => message !== '')?.message ?? '',
+    mode: acknowledgements.some(({ mode }) => mode === 'ap') ? 'ap' : 'cp',
+    rejectedSpans: acknowledgements.reduce((sum, { rejectedSpans }) => sum + rejectedSpans, 0),
+    message: acknowledgements.find(({ message }) => message !== '')?.message ?? '',
   };
 }

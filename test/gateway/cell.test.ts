@@ -27,7 +27,7 @@ afterEach(async () => {
   await Promise.all(members.map(async (member) => member.stop().catch(() => undefined)));
 });
 
-const answering = (): string[] => cell.members.flatMap(({ isOut, status }) => (isOut ? [] : [status?.id ?? '']));
+const answering = (): string[] => cell.members.flatMap(({ isDown, status }) => (isDown ? [] : [status?.id ?? '']));
 const knows = (...ids: readonly string[]): Promise<unknown> =>
   eventually(`${ids.join(', ')} and no other`, async () => answering().toSorted().join() === ids.join());
 
@@ -89,7 +89,7 @@ test.each(['node', 'client'])('a busy member (%s) has the last word: no other on
     member.answer = (_request, response) => void response.writeHead(503, { 'quorate-busy': busy }).end('busy');
   const looks = members.map((member) => member.looks);
   for (let n = 0; n < 30; n += 1) expect(await ask('export')).toBe('503 busy');
-  expect([sum(asked()), cell.secondTries, members.map((member) => member.looks)]).toEqual([30, 0, looks]);
+  expect([sum(asked()), cell.retryCount, members.map((member) => member.looks)]).toEqual([30, 0, looks]);
 });
 
 test.each([
@@ -195,7 +195,7 @@ test('questions about the cluster go to the leader', async () => {
   clock.pass(limits.memberLookMs);
   await eventually('the news', async () => cell.members.some(({ status }) => status?.role === 'leader'));
   for (let n = 0; n < 20; n += 1) {
-    const request = { kind: 'read', method: 'GET', path: '/', headers: {}, body: null, isForLeader: true } as const;
+    const request = { kind: 'read', method: 'GET', path: '/', headers: {}, body: null, prefersLeader: true } as const;
     (await cell.request(request)).body.resume();
   }
   expect(asked()).toEqual([0, 20, 0]);

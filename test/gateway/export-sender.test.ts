@@ -5,9 +5,9 @@ import { busyHeader } from '../../src/api/http/error-responses.ts';
 import { failoverHeader } from '../../src/api/auth/authorizer.ts';
 import type { CellRequest } from '../../src/gateway/cell.ts';
 import { QuorateError } from '../../src/common/errors.ts';
-import type { MemberAnswer } from '../../src/gateway/member.ts';
+import type { MemberResponse } from '../../src/gateway/member.ts';
 import { ExportSender } from '../../src/gateway/export-sender.ts';
-import { SentExports } from '../../src/gateway/sent-exports.ts';
+import { ResendDetector } from '../../src/gateway/resend-detector.ts';
 import { limits } from '../../src/common/limits.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { smallExport } from '../support/otlp-workload.ts';
@@ -89,11 +89,16 @@ test('an export that comes again says so, because another cell may have it', asy
   const clock = new ManualClock();
   const asked: boolean[] = [];
   let headers: Readonly<Record<string, string>> = mode;
-  const request = async (one: CellRequest): Promise<MemberAnswer> => {
+  const request = async (one: CellRequest): Promise<MemberResponse> => {
     asked.push(one.headers[failoverHeader] === '1');
     return { status: headers === mode ? 200 : 503, headers, body: Readable.from([]) };
   };
-  const sender = new ExportSender({ clock, token: null, cells: { request }, sent: new SentExports(clock) });
+  const sender = new ExportSender({
+    clock,
+    token: null,
+    cells: { request },
+    resendDetector: new ResendDetector(clock),
+  });
   const random = new SeededRandom(35);
   const [one, other, refused] = [1, 2, 3].map(() => smallExport(random, { spans: 1 }).body) as [Buffer, Buffer, Buffer];
   const write = async (body: Buffer): Promise<boolean | undefined> => {

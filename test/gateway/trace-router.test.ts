@@ -52,7 +52,7 @@ function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledge
     name,
     weight: 1,
     takesSpans: name !== down,
-    mayKeepByService: true,
+    mayHaveServiceRetention: true,
     request: () => expect.unreachable(),
   }));
   const router = new TraceRouter({

@@ -123,7 +123,7 @@ test.each<[string, object | null, boolean]>([
     await cell.close();
     await member.stop();
   });
-  expect(cell.mayKeepByService).toBe(true);
-  await eventually('the status', async () => cell.answers);
-  expect(cell.mayKeepByService).toBe(expected);
+  expect(cell.mayHaveServiceRetention).toBe(true);
+  await eventually('the status', async () => cell.isReachable);
+  expect(cell.mayHaveServiceRetention).toBe(expected);
 });

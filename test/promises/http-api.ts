@@ -4,7 +4,7 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { Shop } from '../../demo/shop.ts';
 import { methodRoles } from '../../src/api/otlp/grpc-server.ts';
 import { errorCodes } from '../../src/common/errors.ts';
-import { OtherSignals } from '../../src/gateway/other-signals.ts';
+import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { freePort } from '../../cluster/local-ports.ts';
 import { Talk } from '../support/agents/talk.ts';
@@ -22,7 +22,8 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
   const lines = new Set<string>();
   for (const [code, { http, grpc }] of Object.entries(errorCodes)) lines.add(`error ${code}: ${http}, gRPC ${grpc}`);
   for (const method of Object.keys(methodRoles)) lines.add(`gRPC ${method}`);
-  for (const method of new OtherSignals({ metrics: '', logs: '' }).calls.keys()) lines.add(`gateway gRPC ${method}`);
+  for (const method of new SignalProxy({ metrics: '', logs: '' }).grpcHandlers.keys())
+    lines.add(`gateway gRPC ${method}`);
   const metricsAt = followMetrics();
   let whose = '';
   followServers(lines, () => whose);

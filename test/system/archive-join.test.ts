@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { JoinedCells } from '../gateway/join/joined-cells.ts';
+import { JoinedCells } from '../gateway/federation/federated-cells.ts';
 import { archivedNode, fakeDuckDb, silentDuckDb } from '../support/archived-node.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';

@@ -64,7 +64,7 @@ export class ArchiveTraceIndex {
   /** Serializes changes to the index. */
   #changeQueue: Promise<unknown> = Promise.resolve();
   #build: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
-  #failure: { readonly error: unknown; readonly untilMs: number } | null = null;
+  #failure: { readonly error: unknown; readonly retryAtMs: number } | null = null;
   /**
    * Keyed by file name. Copied on every removal, so that a lookup can keep the version that matches its index state.
    */
@@ -151,7 +151,7 @@ export class ArchiveTraceIndex {
     await this.#opening;
     while (this.#listMissing(files).length > 0) {
       const nowMs = this.#nowMs();
-      if (this.#failure !== null && nowMs < this.#failure.untilMs) throw this.#failure.error;
+      if (this.#failure !== null && nowMs < this.#failure.retryAtMs) throw this.#failure.error;
       const { sinceMs, done } = (this.#build ??= { sinceMs: nowMs, done: this.#addAll(files) });
       if (nowMs - sinceMs > buildWaitMs) {
         const progress = `${this.#state.names.length} of ${files.length}`;
@@ -182,7 +182,7 @@ export class ArchiveTraceIndex {
       }
       this.#failure = null;
     } catch (error) {
-      this.#failure = { error, untilMs: this.#nowMs() + retryDelayMs };
+      this.#failure = { error, retryAtMs: this.#nowMs() + retryDelayMs };
       throw error;
     } finally {
       this.#build = null;

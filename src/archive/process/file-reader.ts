@@ -52,7 +52,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
    * Returns the prefix of the filter, which lists the traces of each row group for the trace index. If the stored
    * filter is faulty, the prefix is rebuilt from the Parquet file.
    */
-  async filter(file: ArchivedFile): Promise<Uint8Array> {
+  async readFilterPrefix(file: ArchivedFile): Promise<Uint8Array> {
     const readFilter = await this.#options.files.readAll(toFilterObject(file)).catch((error: unknown) => {
       if (!(error instanceof ArchiveFileError)) throw error;
       return buildTraceFilter(this.#openBytes(file, false));

@@ -42,7 +42,7 @@ export async function writeRangeFiles(
     for await (const { payload } of range.adjacentEntries?.() ?? []) retention.addAdjacent(payload, codec);
   }
   const files: ArchivedFile[] = [];
-  for (const days of range.keep.length > 0 ? retention.days : [Infinity]) {
+  for (const days of range.keep.length > 0 ? retention.distinctDays : [Infinity]) {
     const includesTrace = range.keep.length > 0 ? (trace: Fingerprint) => retention.getDays(trace) === days : null;
     const file = await writeRangeFile(store, { codec, includesTrace, keep: formatRetention(days) }, range);
     if (file !== null) files.push(file);

@@ -31,7 +31,7 @@ serveRequests(handleRequest, () => shutdown.abort());
 function handleRequest(request: ReaderRequest, { signal }: RequestContext): Promise<unknown> {
   switch (request.kind) {
     case 'filter':
-      return reader.filter(request.file);
+      return reader.readFilterPrefix(request.file);
     case 'leaves':
       return reader.readLeaves(request.file);
     case 'verify':

@@ -21,12 +21,12 @@ export class TraceRetention {
   readonly #defaultDays: number;
 
   constructor(rules: readonly KeepRule[]) {
-    this.#rules = new Map(rules.map(({ service, days }) => [service, days]));
+    this.#rules = new Map(rules.map(({ service, days: ruleDays }) => [service, ruleDays]));
     this.#defaultDays = this.#rules.get('*') ?? forever;
   }
 
   /** The distinct retention periods, shortest first. */
-  get days(): readonly number[] {
+  get distinctDays(): readonly number[] {
     return [...new Set(this.#days)].toSorted((a, b) => a - b);
   }
 
@@ -51,10 +51,10 @@ export class TraceRetention {
       if (trace < 0) continue;
       const cursor = new SpanCursor(raw, start, end);
       while (cursor.next()) {
-        const days = (daysByScope[cursor.scope] ??= this.#getServiceDays(
+        const serviceDays = (daysByScope[cursor.scope] ??= this.#getServiceDays(
           Buffer.from(readServiceName(getScope(scopes, cursor.scope).resourceBytes)).toString(),
         ));
-        this.#days[trace] = Math.max(this.#days[trace] ?? 0, days);
+        this.#days[trace] = Math.max(this.#days[trace] ?? 0, serviceDays);
       }
     }
   }
@@ -65,4 +65,5 @@ export class TraceRetention {
 }
 
 /** Formats a retention period for the `keep=` part of a file name. */
-export const formatRetention = (days: number): string => (days === forever ? 'always' : `${days}d`);
+export const formatRetention = (retentionDays: number): string =>
+  retentionDays === forever ? 'always' : `${retentionDays}d`;

@@ -74,7 +74,9 @@ function createSweepStore(store: ObjectStore, files: readonly ArchivedFile[]): S
       if (file === undefined) return null;
       try {
         return (
-          await new FileReader({ files: createVerifiedFiles(store), duckdb: null, scratchDirectory }).filter(file)
+          await new FileReader({ files: createVerifiedFiles(store), duckdb: null, scratchDirectory }).readFilterPrefix(
+            file,
+          )
         ).subarray(start, end);
       } catch (error) {
         if (error instanceof ArchiveFileError) return null;

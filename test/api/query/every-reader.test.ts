@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
 import type { CountAccuracy, GroupsResponse, MapEdge } from '../../../src/common/api-types.ts';
-import { JoinedCells } from '../../gateway/join/joined-cells.ts';
+import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';

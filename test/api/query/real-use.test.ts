@@ -1,6 +1,6 @@
 /** Lists, limits and timestamps at the sizes and in the forms that real deployments have. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { JoinedCells } from '../../gateway/join/joined-cells.ts';
+import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf } from '../../support/json-spans.ts';
 
 let cells: JoinedCells;

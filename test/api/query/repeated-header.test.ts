@@ -1,6 +1,6 @@
 /** APIs of other tools have no place for `counted`. A header says that an export came again, and may count twice. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { JoinedCells } from '../../gateway/join/joined-cells.ts';
+import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
 
 const nowMs = Date.now();
 const services = ['shop', 'bank'];

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import { JoinedCells } from '../../gateway/join/joined-cells.ts';
+import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf, type Values } from '../../support/json-spans.ts';
 
 let cells: JoinedCells;

@@ -33,7 +33,7 @@ const files = new FileReader({ files: new VerifiedFiles(place), duckdb: null, sc
 const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = {
   locateTrace: async (traceId, all) => {
     const places = all.map(async (file) => {
-      const groups = new FilterReader(await files.filter(file), file.name).findGroupsWithTrace(
+      const groups = new FilterReader(await files.readFilterPrefix(file), file.name).findGroupsWithTrace(
         computeFingerprint(traceId),
       );
       return groups.length === 0 ? [] : [{ file, groups }];

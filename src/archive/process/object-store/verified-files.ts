@@ -74,7 +74,7 @@ export class VerifiedFiles {
   readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadConcurrency }).limiter();
   /** Downloads in progress, by key. Concurrent reads share one download. */
   readonly #hashing = new Map<string, Promise<Buffer>>();
-  readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly untilMs: number }>();
+  readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly expiresAtMs: number }>();
 
   constructor(store: ObjectStore, options: VerifiedFilesOptions = {}) {
     this.store = store;
@@ -157,7 +157,7 @@ export class VerifiedFiles {
 
   async #getDigests(object: RecordedObject): Promise<Buffer> {
     const recent = this.#recentFaults.get(object.key);
-    if (recent !== undefined && performance.now() < recent.untilMs) throw recent.error;
+    if (recent !== undefined && performance.now() < recent.expiresAtMs) throw recent.error;
     return (await this.#digests.get(object)) ?? this.#hashBlocks(object);
   }
 
@@ -196,7 +196,7 @@ export class VerifiedFiles {
     // The next read verifies the whole file, and so reports when it is intact again.
     await this.#digests.delete(object);
     if (error.code === 'damaged' && object.bytes > chunkBytes)
-      this.#recentFaults.set(object.key, { error, untilMs: performance.now() + faultCacheTtlMs });
+      this.#recentFaults.set(object.key, { error, expiresAtMs: performance.now() + faultCacheTtlMs });
     this.#options.listener?.({ kind: 'checked', name: object.key, fault });
     throw error;
   }
@@ -224,7 +224,7 @@ function compareChecksums({ key, bytes, sha256 }: RecordedObject, actual: Checks
 
 function computeBlockDigests(bytes: Uint8Array): Buffer {
   const digests: Buffer[] = [];
-  for (let digestOffset = 0; digestOffset < bytes.length; digestOffset += blockBytes)
-    digests.push(fullSha256(bytes.subarray(digestOffset, digestOffset + blockBytes)));
+  for (let offset = 0; offset < bytes.length; offset += blockBytes)
+    digests.push(fullSha256(bytes.subarray(offset, offset + blockBytes)));
   return Buffer.concat(digests);
 }

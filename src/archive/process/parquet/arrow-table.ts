@@ -26,7 +26,7 @@ import {
 } from 'apache-arrow';
 import type { ScopeColumns } from './scope-columns.ts';
 import type { SpanColumns } from './span-columns.ts';
-import type { AttributeColumn, ListOffsets, StringColumn } from './string-column.ts';
+import type { AttributeColumn, ListOffsets, ArrowStringColumn } from './string-column.ts';
 
 type Column = readonly [name: string, data: Data];
 
@@ -37,14 +37,14 @@ const createField = (name: string, type: DataType): Field => new Field(name, typ
 const keyValue = new Struct([createField('key', utf8), createField('value', utf8)]);
 const attributes = new MapType<Utf8, Utf8>(new Field('key_value', keyValue, false) as never);
 
-const getStringBuffers = ({ data, offsets, length }: StringColumn) => ({
+const getStringBuffers = ({ data, offsets, length }: ArrowStringColumn) => ({
   length,
   nullCount: 0,
   valueOffsets: offsets.subarray(0, length + 1),
   data: data.subarray(0, offsets[length]),
 });
-const toUtf8Data = (column: StringColumn): Data => makeData({ type: utf8, ...getStringBuffers(column) });
-const toBinaryData = (column: StringColumn): Data => makeData({ type: binary, ...getStringBuffers(column) });
+const toUtf8Data = (column: ArrowStringColumn): Data => makeData({ type: utf8, ...getStringBuffers(column) });
+const toBinaryData = (column: ArrowStringColumn): Data => makeData({ type: binary, ...getStringBuffers(column) });
 const toTimestampData = (data: BigInt64Array): Data =>
   makeData({ type: timestamp, length: data.length, nullCount: 0, data });
 const toInt64Data = (data: BigInt64Array): Data =>
@@ -78,8 +78,8 @@ export interface FileColumns {
   readonly spans: SpanColumns;
   readonly scopes: ScopeColumns;
   /** See span-form.ts. Empty for rows where `exact` holds the span's bytes. */
-  readonly form: StringColumn;
-  readonly exact: StringColumn;
+  readonly form: ArrowStringColumn;
+  readonly exact: ArrowStringColumn;
 }
 
 const toArrowColumns = ({ spans, scopes, form, exact }: FileColumns): Column[] => [

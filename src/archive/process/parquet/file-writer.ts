@@ -16,12 +16,12 @@ import {
   type RowGroupOptions,
   buildRowGroups,
 } from './row-groups.ts';
-import { type DecodedScope, decodeScope, ScopeColumns } from './scope-columns.ts';
+import { type ScopeValues, toScopeValues, ScopeColumns } from './scope-columns.ts';
 import { RowGroupJoiner } from './row-group-joiner.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
 import { SpanReader } from './span-reader.ts';
-import { StringColumn } from './string-column.ts';
+import { ArrowStringColumn } from './string-column.ts';
 
 /**
  * Larger row groups compress better, but make trace lookups slower and more memory-hungry. Changing these values
@@ -103,8 +103,8 @@ class TableBuilder {
   readonly leaves: LeafBuilder | null;
   readonly #spans = new SpanColumns();
   readonly #scopes = new ScopeColumns();
-  readonly #form = new StringColumn();
-  readonly #exact = new StringColumn();
+  readonly #form = new ArrowStringColumn();
+  readonly #exact = new ArrowStringColumn();
   readonly #reader = new SpanReader(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
@@ -113,7 +113,7 @@ class TableBuilder {
   }
 
   *buildTables(group: RowGroup): Generator<Uint8Array, void, undefined> {
-    const scopes = group.scopes.map(decodeScope);
+    const scopes = group.scopes.map(toScopeValues);
     for (const { resource, attributes } of scopes)
       for (const [key, value] of [...resource, ...attributes]) this.filter.addAttribute(key, value);
     for (const rows of splitIntoBatches(group)) yield this.#buildTable(rows, scopes);
@@ -122,7 +122,7 @@ class TableBuilder {
     this.spans += group.rows.length;
   }
 
-  #buildTable(rows: readonly Row[], scopes: readonly DecodedScope[]): Uint8Array {
+  #buildTable(rows: readonly Row[], scopes: readonly ScopeValues[]): Uint8Array {
     const spans = this.#spans;
     for (const column of [spans, this.#scopes, this.#form, this.#exact]) column.clear();
     const forms = rows.map(({ raw, start, end }) => this.#reader.read(raw, start, end));
@@ -135,7 +135,7 @@ class TableBuilder {
       column.makeKeysUnique();
     }
     for (const [i, row] of rows.entries()) {
-      this.#scopes.add(scopes[row.scope] as DecodedScope);
+      this.#scopes.add(scopes[row.scope] as ScopeValues);
       this.#addExact(row, i, forms[i] ?? null);
       this.#recordStartTime(spans.start.times[i] as bigint);
     }

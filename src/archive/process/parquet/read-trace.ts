@@ -9,7 +9,7 @@ import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
-import type { StringColumn } from './string-column.ts';
+import type { ArrowStringColumn } from './string-column.ts';
 
 /** Random access to the bytes of a file. */
 export interface FileBytes {
@@ -126,7 +126,7 @@ class TracesDataBuilder {
   #rebuild(row: SpanRow): Uint8Array {
     const columns = this.#columns;
     columns.clear();
-    const copy = (value: Uint8Array, column: StringColumn): void => column.addBytes(value, 0, value.length);
+    const copy = (value: Uint8Array, column: ArrowStringColumn): void => column.addBytes(value, 0, value.length);
     for (const name of stringColumnNames)
       copy((row as unknown as Record<string, Uint8Array>)[name] as Bytes, columns[stringColumns[name]]);
     for (const { key, value } of Object.values(row.SpanAttributes).flat()) {

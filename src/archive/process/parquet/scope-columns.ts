@@ -2,12 +2,12 @@
 import { readScope } from '../../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import type { Scope } from '../../../store/blocks/scope-table.ts';
-import { AttributeColumn, StringColumn } from './string-column.ts';
+import { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 
 type Attribute = readonly [key: Buffer, value: Buffer];
 
 /** A scope and its resource, in the representation that the columns use. */
-export interface DecodedScope {
+export interface ScopeValues {
   readonly service: Buffer;
   readonly resource: readonly Attribute[];
   readonly name: Buffer;
@@ -18,7 +18,7 @@ export interface DecodedScope {
   readonly scopeBytes: Uint8Array;
 }
 
-export function decodeScope(bytes: Scope): DecodedScope {
+export function toScopeValues(bytes: Scope): ScopeValues {
   const { resource, scope } = readScope(bytes);
   const encodeAttributes = (pairs: typeof scope.attributes): readonly Attribute[] =>
     pairs.map(([key, value]) => [Buffer.from(key), Buffer.from(formatAttributeValue(value))]);
@@ -33,14 +33,14 @@ export function decodeScope(bytes: Scope): DecodedScope {
 }
 
 export class ScopeColumns {
-  readonly service = new StringColumn();
+  readonly service = new ArrowStringColumn();
   readonly resource = new AttributeColumn();
-  readonly name = new StringColumn();
-  readonly version = new StringColumn();
-  readonly resourceBytes = new StringColumn();
-  readonly scopeBytes = new StringColumn();
+  readonly name = new ArrowStringColumn();
+  readonly version = new ArrowStringColumn();
+  readonly resourceBytes = new ArrowStringColumn();
+  readonly scopeBytes = new ArrowStringColumn();
 
-  add(scope: DecodedScope): void {
+  add(scope: ScopeValues): void {
     for (const name of ['service', 'name', 'version', 'resourceBytes', 'scopeBytes'] as const)
       this[name].addBytes(scope[name], 0, scope[name].length);
     for (const [key, value] of scope.resource) {

@@ -4,7 +4,7 @@
  * them.
  */
 import { nsPerUs } from '../../../common/units.ts';
-import { AttributeColumn, ListOffsets, StringColumn } from './string-column.ts';
+import { AttributeColumn, ListOffsets, ArrowStringColumn } from './string-column.ts';
 
 export const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Producer', 'Consumer'];
 export const statusNames = ['Unset', 'Ok', 'Error'];
@@ -43,14 +43,14 @@ class TimeColumn {
 }
 
 export class SpanColumns {
-  readonly traceId = new StringColumn();
-  readonly spanId = new StringColumn();
-  readonly parentSpanId = new StringColumn();
-  readonly traceState = new StringColumn();
-  readonly name = new StringColumn();
-  readonly kind = new StringColumn();
-  readonly statusCode = new StringColumn();
-  readonly statusMessage = new StringColumn();
+  readonly traceId = new ArrowStringColumn();
+  readonly spanId = new ArrowStringColumn();
+  readonly parentSpanId = new ArrowStringColumn();
+  readonly traceState = new ArrowStringColumn();
+  readonly name = new ArrowStringColumn();
+  readonly kind = new ArrowStringColumn();
+  readonly statusCode = new ArrowStringColumn();
+  readonly statusMessage = new ArrowStringColumn();
   readonly attributes = new AttributeColumn();
   readonly start = new TimeColumn();
   /** In nanoseconds. 0 if the span ends before it starts. */
@@ -58,13 +58,13 @@ export class SpanColumns {
 
   readonly events = new ListOffsets();
   readonly eventTime = new TimeColumn();
-  readonly eventName = new StringColumn();
+  readonly eventName = new ArrowStringColumn();
   readonly eventAttributes = new AttributeColumn();
 
   readonly links = new ListOffsets();
-  readonly linkTraceId = new StringColumn();
-  readonly linkSpanId = new StringColumn();
-  readonly linkTraceState = new StringColumn();
+  readonly linkTraceId = new ArrowStringColumn();
+  readonly linkSpanId = new ArrowStringColumn();
+  readonly linkTraceState = new ArrowStringColumn();
   readonly linkAttributes = new AttributeColumn();
 
   get length(): number {

@@ -13,7 +13,7 @@
 import { putFieldHeader, putVarint, bytesFieldSize, varintSize } from '../../../otlp/wire.ts';
 import type { SpanColumns } from './span-columns.ts';
 import { kindNames, statusNames } from './span-columns.ts';
-import type { StringColumn } from './string-column.ts';
+import type { ArrowStringColumn } from './string-column.ts';
 
 /** The character codes of the letters for attribute types. */
 export const typeLetters = { string: 0x73, integer: 0x69, double: 0x64, bool: 0x62 } as const;
@@ -138,7 +138,7 @@ export class SpanRebuilder {
     if (isValueFirst) this.#writeString(1, keys, row);
   }
 
-  #writeString(field: number, { data, offsets }: StringColumn, row: number): void {
+  #writeString(field: number, { data, offsets }: ArrowStringColumn, row: number): void {
     const start = offsets[row] as number;
     const length = (offsets[row + 1] as number) - start;
     const offset = putFieldHeader(this.#out, this.#offset, field, length);
@@ -147,7 +147,7 @@ export class SpanRebuilder {
     this.#offset = offset + length;
   }
 
-  #writeId(field: number, { data, offsets }: StringColumn, row: number): void {
+  #writeId(field: number, { data, offsets }: ArrowStringColumn, row: number): void {
     const end = offsets[row + 1] as number;
     let from = offsets[row] as number;
     this.#offset = putFieldHeader(this.#out, this.#offset, field, (end - from) / 2);
@@ -181,7 +181,7 @@ export class SpanRebuilder {
 
 const messageLetter = 0x6d;
 
-const getValueLength = ({ offsets }: StringColumn, row: number): number =>
+const getValueLength = ({ offsets }: ArrowStringColumn, row: number): number =>
   (offsets[row + 1] as number) - (offsets[row] as number);
 
 const parseHexDigit = (character: number): number => (character < 0x3a ? character - 0x30 : character - 0x57);
@@ -190,7 +190,7 @@ const parseHexDigit = (character: number): number => (character < 0x3a ? charact
  * Returns the index of the enum name in this row. An unknown name gives 0; the rebuilt bytes then differ, so the file
  * stores the raw span.
  */
-function parseEnum(names: readonly string[], { data, offsets }: StringColumn, row: number): number {
+function parseEnum(names: readonly string[], { data, offsets }: ArrowStringColumn, row: number): number {
   const start = offsets[row] as number;
   const length = (offsets[row + 1] as number) - start;
   // The first letter identifies every name except Client and Consumer, which differ in length.
@@ -199,7 +199,7 @@ function parseEnum(names: readonly string[], { data, offsets }: StringColumn, ro
 }
 
 /** Parses a decimal integer between 0 and 2^53. */
-function parseInteger({ data, offsets }: StringColumn, row: number): number {
+function parseInteger({ data, offsets }: ArrowStringColumn, row: number): number {
   let value = 0;
   for (let i = offsets[row] as number; i < (offsets[row + 1] as number); i += 1)
     value = value * 10 + (data[i] as number) - 0x30;

@@ -30,7 +30,7 @@ import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import { makeTag, WireReader, wireTypes } from '../../../otlp/wire.ts';
 import { kindNames, type SpanColumns, statusNames } from './span-columns.ts';
 import { typeLetters, valueFirstOffset } from './span-form.ts';
-import type { AttributeColumn, StringColumn } from './string-column.ts';
+import type { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 
 const flagsTag = makeTag(16, wireTypes.fixed32);
 const droppedTags = new Set([10, 12, 14].map((field) => makeTag(field, wireTypes.varint)));
@@ -46,19 +46,19 @@ class ByteRange {
   end = 0;
 
   /** Records the position of a length-delimited value, and advances past it. */
-  note(reader: WireReader): void {
+  capture(reader: WireReader): void {
     const length = reader.readLength();
     this.start = reader.offset;
     reader.advance(length);
     this.end = reader.offset;
   }
 
-  copyTo(column: StringColumn, bytes: Uint8Array): void {
+  copyTo(column: ArrowStringColumn, bytes: Uint8Array): void {
     column.addBytes(bytes, this.start, this.end);
     this.end = this.start;
   }
 
-  copyHexTo(column: StringColumn, bytes: Uint8Array): void {
+  copyHexTo(column: ArrowStringColumn, bytes: Uint8Array): void {
     column.addHex(bytes, this.start, this.end);
     this.end = this.start;
   }
@@ -108,11 +108,11 @@ export class SpanReader {
       }
       wasAttribute = false;
       this.#appendFormField(tag >>> 3);
-      if (tag === traceIdTag) this.#traceId.note(reader);
-      else if (tag === spanIdTag) this.#spanId.note(reader);
-      else if (tag === parentSpanIdTag) this.#parentSpanId.note(reader);
-      else if (tag === traceStateTag) this.#traceState.note(reader);
-      else if (tag === nameTag) this.#name.note(reader);
+      if (tag === traceIdTag) this.#traceId.capture(reader);
+      else if (tag === spanIdTag) this.#spanId.capture(reader);
+      else if (tag === parentSpanIdTag) this.#parentSpanId.capture(reader);
+      else if (tag === traceStateTag) this.#traceState.capture(reader);
+      else if (tag === nameTag) this.#name.capture(reader);
       else if (tag === kindTag) kind = reader.readUint32();
       else if (tag === startTimeTag) startNs = this.#readTime();
       else if (tag === endTimeTag) endNs = this.#readTime();
@@ -162,7 +162,7 @@ export class SpanReader {
     this.#readMessage((tag) => {
       if (tag === messageTag) {
         this.#appendFormLetter(0x6d);
-        this.#message.note(reader);
+        this.#message.capture(reader);
       } else if (tag === statusCodeTag) {
         this.#appendFormLetter(0x63);
         code = reader.readUint32();
@@ -179,7 +179,7 @@ export class SpanReader {
     let time = 0n;
     this.#readMessage((tag) => {
       if (tag === timeTag) time = this.#readTime();
-      else if (tag === eventNameTag) name.note(reader);
+      else if (tag === eventNameTag) name.capture(reader);
       else if (tag === eventAttributesTag) this.#readAttribute(columns.eventAttributes);
       else reader.skip(tag);
     });
@@ -192,9 +192,9 @@ export class SpanReader {
     const [reader, columns] = [this.#reader, this.#columns];
     const [traceId, spanId, state] = [new ByteRange(), new ByteRange(), new ByteRange()];
     this.#readMessage((tag) => {
-      if (tag === linkTraceTag) traceId.note(reader);
-      else if (tag === linkSpanTag) spanId.note(reader);
-      else if (tag === linkStateTag) state.note(reader);
+      if (tag === linkTraceTag) traceId.capture(reader);
+      else if (tag === linkSpanTag) spanId.capture(reader);
+      else if (tag === linkStateTag) state.capture(reader);
       else if (tag === linkAttributesTag) this.#readAttribute(columns.linkAttributes);
       else reader.skip(tag);
     });
@@ -216,8 +216,8 @@ export class SpanReader {
       const tag = reader.readTag();
       if (tag === keyTag) {
         isKeyFirst ||= fieldCount === 0;
-        key.note(reader);
-      } else if (tag === valueTag) value.note(reader);
+        key.capture(reader);
+      } else if (tag === valueTag) value.capture(reader);
       else reader.skip(tag);
       fieldCount += 1;
     }
@@ -238,7 +238,7 @@ export class SpanReader {
    * Adds the AnyValue message in the reader's current range if it consists of one scalar field. Returns its type
    * letter, or else 0.
    */
-  #readScalarValue(values: StringColumn): number {
+  #readScalarValue(values: ArrowStringColumn): number {
     const reader = this.#reader;
     if (reader.offset === reader.end) return 0;
     const tag = reader.readTag();

@@ -11,7 +11,7 @@ import { getParquetLibrary } from './parquet.ts';
 import type { SpanBatch, RawSpan } from './row-groups.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
-import { StringColumn } from './string-column.ts';
+import { ArrowStringColumn } from './string-column.ts';
 
 /** Number of rows decoded at a time, in addition to those of the row group being built. */
 const batchRows = 1024;
@@ -48,7 +48,7 @@ export async function* readStoredSpans(
   const columns = [...Object.keys(stringColumns), ...otherColumnNames];
   const batches = (await parquet.stream({ batchSize: batchRows, concurrency: 1, columns })) as unknown;
   for await (const batch of batches as AsyncIterable<ParquetWasm.RecordBatch>)
-    for (const rows of tableFromIPC(batch.intoIPCStream()).batches) yield new StoredBatch(rows).spans(excluded);
+    for (const rows of tableFromIPC(batch.intoIPCStream()).batches) yield new StoredBatch(rows).readSpans(excluded);
   parquet.free();
 }
 
@@ -83,17 +83,17 @@ class StoredBatch {
     return column;
   }
 
-  #getStringColumn(name: string): StringColumn {
-    const column = new StringColumn();
+  #getStringColumn(name: string): ArrowStringColumn {
+    const column = new ArrowStringColumn();
     column.wrap(...getStringBuffers(this.#getColumn(name)));
     return column;
   }
 
-  *spans(excluded: Pick<TombstoneSet, 'has'>): Generator<RawSpan, void, undefined> {
+  *readSpans(excluded: Pick<TombstoneSet, 'has'>): Generator<RawSpan, void, undefined> {
     const columns = this.#columns;
     const [form, exact, resource, scope] = ['Form', 'Exact', 'ResourcePart', 'ScopePart'].map((name) =>
       this.#getStringColumn(name),
-    ) as [StringColumn, StringColumn, StringColumn, StringColumn];
+    ) as [ArrowStringColumn, ArrowStringColumn, ArrowStringColumn, ArrowStringColumn];
     const rebuilder = new SpanRebuilder();
     const table = new ScopeTable();
     const traceId = Buffer.alloc(16);

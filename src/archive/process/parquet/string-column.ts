@@ -33,7 +33,7 @@ export class ListOffsets {
   }
 }
 
-export class StringColumn {
+export class ArrowStringColumn {
   data: Buffer = Buffer.allocUnsafeSlow(4096);
   offsets = new Int32Array(256);
   length = 0;
@@ -125,8 +125,8 @@ export class StringColumn {
 /** A column with a list of key-value pairs in each row. */
 export class AttributeColumn {
   readonly lists = new ListOffsets();
-  readonly keys = new StringColumn();
-  readonly values = new StringColumn();
+  readonly keys = new ArrowStringColumn();
+  readonly values = new ArrowStringColumn();
 
   endRow(): void {
     this.lists.endList(this.keys.length);

@@ -141,7 +141,7 @@ describe.each(damages)('a filter that $name', ({ problem, apply }) => {
   beforeEach(() => apply(filterKey(file.name)));
 
   test('hides no trace from lookups or holds, and is reported', async () => {
-    const filter = new FilterReader(await readerOf(open()).filter(file), 'the filter');
+    const filter = new FilterReader(await readerOf(open()).readFilterPrefix(file), 'the filter');
     const groups = [first, second, third].map((trace) => filter.findGroupsWithTrace(computeFingerprint(idOf(trace))));
     expect(groups).toEqual([[0], [0], []]);
     expect(reported()).toMatchObject([{ name: filterKey(file.name), problem }]);
@@ -166,7 +166,7 @@ test('a filter that is derived from a file has the same row groups as the stored
   const written = (await writeParquetFile(path, spansOf(blocks), { maxGroupSpans: 3 })) as WrittenFile;
   const grouped = await storeFile(place, { ...file, name: 'grouped' }, { path, written });
   const tracesIn = async (): Promise<(readonly [unknown, number])[]> => [
-    ...new FilterReader(await readerOf(open()).filter(grouped), 'the filter').traces(),
+    ...new FilterReader(await readerOf(open()).readFilterPrefix(grouped), 'the filter').traces(),
   ];
   const original = await tracesIn();
   expect(original.at(-1)?.[1]).toBeGreaterThan(1);

@@ -1,0 +1,112 @@
+/**
+ * Batches small exports into one request, because a request costs a node far more than the spans of a small export.
+ * Concatenated protobuf messages form a single message with the spans of all of them. The gateway does not build
+ * blocks: a node would have to validate such blocks, which takes as long as building them.
+ *
+ * As with group commit on a node, exports accumulate while the previous batch is in flight, and then wait briefly for
+ * the clients that were just acknowledged. A lone client never waits.
+ *
+ * An export is batched only if a node would accept all of it, so a response that concerns one client reaches only that
+ * client. If a member does not accept a batch in full, for example because its limits are lower, each export is resent
+ * separately and gets its own response. Reads deduplicate any spans that this stores twice.
+ */
+import type { Acknowledgement } from '../api/otlp/intake.ts';
+import { errorCodes, QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import { walkExportSync } from '../otlp/walk.ts';
+import { WireError } from '../otlp/wire.ts';
+import type { Clock } from '../platform/clock.ts';
+import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
+
+export interface ExportBatcherOptions {
+  readonly clock: Clock;
+  /** Sends one request to a member, and resolves with its acknowledgement. */
+  readonly send: (request: Uint8Array) => Promise<Acknowledgement>;
+}
+
+interface QueuedExport {
+  readonly request: Uint8Array;
+  readonly resolve: (acknowledgement: Promise<Acknowledgement>) => void;
+}
+
+/** One instance serves clients with the same credentials, because a node checks permissions and limits per request. */
+export class ExportBatcher {
+  readonly #options: ExportBatcherOptions;
+  readonly #senders: BatchDelayEstimator;
+  #queue: QueuedExport[] = [];
+  #queuedBytes = 0;
+  /** The latest time at which the queue is flushed. */
+  #flushDeadlineMs = 0;
+  /** Number of batches that await a response. */
+  #inFlight = 0;
+  /** Until this time, exports are sent without batching. */
+  #disabledUntilMs = -Infinity;
+  #cancelTimer = (): void => undefined;
+
+  constructor(options: ExportBatcherOptions) {
+    this.#options = options;
+    this.#senders = new BatchDelayEstimator(options.clock);
+  }
+
+  /** Settles as `send` would for this export alone. */
+  async write(request: Uint8Array): Promise<Acknowledgement> {
+    const { clock, send } = this.#options;
+    if (request.length >= limits.smallBytes || clock.monotonicMs() < this.#disabledUntilMs || !canBatch(request))
+      return send(request);
+    return new Promise((resolve) => {
+      if (this.#queue.length === 0) this.#flushDeadlineMs = clock.monotonicMs() + limits.joinMsMax;
+      this.#queue.push({ request, resolve });
+      this.#queuedBytes += request.length;
+      this.#senders.recordArrival();
+      this.#scheduleFlush();
+    });
+  }
+
+  #scheduleFlush(): void {
+    if (this.#queue.length === 0) return;
+    const { clock } = this.#options;
+    const remainingMs = this.#flushDeadlineMs - clock.monotonicMs();
+    const waitMs = this.#inFlight > 0 ? remainingMs : Math.min(remainingMs, this.#senders.waitMs);
+    this.#cancelTimer();
+    if (waitMs <= 0 || this.#queuedBytes >= limits.joinedBytesTarget) void this.#flush();
+    else this.#cancelTimer = clock.after(waitMs, () => void this.#flush());
+  }
+
+  async #flush(): Promise<void> {
+    const batch = this.#queue;
+    this.#queue = [];
+    this.#queuedBytes = 0;
+    this.#inFlight += 1;
+    const { clock, send } = this.#options;
+    const requests = batch.map(({ request }) => request);
+    const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests));
+    const appliesToAll = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
+    if (!appliesToAll) this.#disabledUntilMs = clock.monotonicMs() + limits.apartMs;
+    for (const { request, resolve } of batch) resolve(appliesToAll ? response : send(request));
+    this.#inFlight -= 1;
+    this.#senders.recordAcknowledged(batch.length);
+    this.#scheduleFlush();
+  }
+}
+
+const isFullSuccess = ({ rejectedSpans, message }: Acknowledgement): boolean => rejectedSpans === 0 && message === '';
+
+/** A retryable error can be returned to every client in the batch. */
+const isRetryable = (error: unknown): boolean => error instanceof QuorateError && errorCodes[error.code].retryable;
+
+/** Whether a node would accept every span of the export without a warning. */
+function canBatch(request: Uint8Array): boolean {
+  try {
+    const { spanCount, rejected, scopes } = walkExportSync(request, limits);
+    const sharedBytes = scopes.reduce(
+      (sum, { resourceBytes, scopeBytes }) => sum + resourceBytes.length + scopeBytes.length,
+      0,
+    );
+    // A node tolerates a highly repetitive export on its own, but not several in one request.
+    const isRepetitive = sharedBytes > limits.sharedRatioMax * request.length;
+    return spanCount > 0 && rejected.count === 0 && !isRepetitive;
+  } catch (error) {
+    if (error instanceof WireError) return false;
+    throw error;
+  }
+}

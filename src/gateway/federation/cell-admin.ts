@@ -1,0 +1,165 @@
+/**
+ * Sends administrative requests (holds, deletions, proofs) to every cell, with the client's credentials. An operation
+ * that misses a cell fails, and its error names that cell.
+ */
+import type { Readable } from 'node:stream';
+import { json, text } from 'node:stream/consumers';
+import { type ErrorCode, errorCodes, toError, QuorateError } from '../../common/errors.ts';
+import type { Cell } from '../cell.ts';
+import { parseCellError } from './fan-out.ts';
+
+export interface CellDirectory {
+  readonly all: readonly Pick<Cell, 'name' | 'state' | 'request'>[];
+  /** Names of the cells in the state `gone`. */
+  readonly gone: readonly string[];
+}
+
+export interface AdminRequest {
+  /** Defaults to GET. */
+  readonly method?: 'POST' | 'DELETE';
+  readonly path: string;
+  /** Bytes are sent as they are, anything else as JSON. */
+  readonly body?: object;
+  readonly accept?: string;
+  readonly signal?: AbortSignal;
+}
+
+export interface CellResult<Value> {
+  readonly cell: AdminCell;
+  readonly value: Value;
+}
+
+export interface CellFailure {
+  readonly cell: string;
+  readonly error: QuorateError;
+}
+
+export interface CellOutcomes<Value> {
+  readonly results: readonly CellResult<Value>[];
+  readonly failures: readonly CellFailure[];
+}
+
+type Credentials = Readonly<Record<string, string>>;
+
+export class AdminCell {
+  readonly name: string;
+  readonly acceptsExports: boolean;
+  readonly #cell: CellDirectory['all'][number];
+  readonly #credentials: Credentials;
+
+  constructor(cell: CellDirectory['all'][number], credentials: Credentials) {
+    this.name = cell.name;
+    this.acceptsExports = cell.state === 'write';
+    this.#cell = cell;
+    this.#credentials = credentials;
+  }
+
+  /** Resolves with the body of a 200 response, or rejects with the error of the cell. */
+  async open({ method, path, body, accept = 'application/json', signal }: AdminRequest): Promise<Readable> {
+    const isBinary = body instanceof Uint8Array;
+    const contentType = isBinary ? 'application/octet-stream' : 'application/json';
+    const response = await this.#cell.request({
+      kind: method === undefined ? 'read' : 'change',
+      method: method ?? 'GET',
+      path,
+      headers: { ...this.#credentials, accept, ...(body !== undefined && { 'content-type': contentType }) },
+      body: body === undefined ? null : isBinary ? body : Buffer.from(JSON.stringify(body)),
+      // A 0.6.0 node ignores `consistency` on these routes, and a follower may lag.
+      prefersLeader: method === undefined,
+      ...(signal !== undefined && { signal }),
+    });
+    if (response.status === 200) return response.body;
+    const error = parseCellError(this.name, response.status, await text(response.body));
+    throw error.code === 'no-such-path' ? createOldVersionError('does not support this request') : error;
+  }
+
+  async json<Body>(request: AdminRequest): Promise<Body> {
+    return (await json(await this.open(request))) as Body;
+  }
+}
+
+/** The cells at the time of one client request. Reloading the cells file does not affect it. */
+export class CellAdmin {
+  readonly cells: readonly AdminCell[];
+  /** One failure for each cell in the state `gone`. */
+  readonly gone: readonly CellFailure[];
+
+  constructor({ all, gone }: CellDirectory, credentials: Credentials) {
+    this.cells = all.map((cell) => new AdminCell(cell, credentials));
+    this.gone = gone.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
+  }
+
+  /** Runs `operation` on the cells concurrently, and waits for all of them. */
+  async settle<Value>(
+    operation: (cell: AdminCell) => Promise<Value>,
+    cells: readonly AdminCell[] = this.cells,
+  ): Promise<CellOutcomes<Value>> {
+    const outcomes = await Promise.all(
+      cells.map((cell) =>
+        operation(cell).then(
+          (value): CellResult<Value> => ({ cell, value }),
+          (error: unknown) => toCellFailure(cell, error),
+        ),
+      ),
+    );
+    return {
+      results: outcomes.filter((outcome) => 'value' in outcome),
+      failures: outcomes.filter((outcome) => 'error' in outcome),
+    };
+  }
+
+  /** Like `settle`, but rejects if any cell fails. */
+  async require<Value>(
+    summary: string,
+    operation: (cell: AdminCell) => Promise<Value>,
+  ): Promise<readonly CellResult<Value>[]> {
+    const { results, failures } = await this.settle(operation);
+    if (failures.length > 0) throw createCellsError(summary, failures);
+    return results;
+  }
+}
+
+const goneMessage =
+  'its state is "gone", so it was skipped: set it to "read", or remove it from the cells file if its disks and archive no longer exist';
+
+export const createOldVersionError = (limitation: string): QuorateError =>
+  new QuorateError('conflict', `it runs an older version of Quorate, which ${limitation}: upgrade it`);
+
+/** An error without a code comes from the connection or from a truncated response. */
+export function toCellFailure({ name }: Pick<AdminCell, 'name'>, thrown: unknown): CellFailure {
+  const error = thrown instanceof QuorateError ? thrown : new QuorateError('unavailable', toError(thrown).message);
+  return { cell: name, error };
+}
+
+/** `failures` must not be empty. `details` are added to the response, for example the results of the other cells. */
+export function createCellsError(
+  summary: string,
+  failures: readonly CellFailure[],
+  details: Readonly<Record<string, unknown>> = {},
+): QuorateError {
+  const cells = failures.map(({ cell, error: { code, message } }) => ({ cell, code, message }));
+  const reasons = [...Map.groupBy(cells, ({ message }) => message)].map(
+    ([message, group]) => `${formatCells(group.map(({ cell }) => cell))}: ${message}`,
+  );
+  return new QuorateError(selectCode(cells.map(({ code }) => code)), `${summary} (${reasons.join('; ')})`, {
+    details: { ...details, cells },
+  });
+}
+
+/**
+ * Client errors take precedence, because the client must fix those first. Otherwise a retry is worthwhile if any cell
+ * may recover.
+ */
+function selectCode(codes: readonly ErrorCode[]): ErrorCode {
+  const clientError = codes.find(
+    (code) => code === 'unauthenticated' || code === 'forbidden' || code === 'bad-request',
+  );
+  if (clientError !== undefined) return clientError;
+  if (codes.some((code) => errorCodes[code].retryable)) return 'unavailable';
+  // 404 would claim that no cell has the resource.
+  return codes.find((code) => code !== 'not-found') ?? 'conflict';
+}
+
+/** For example `cell a` or `cells a, b`. */
+export const formatCells = (names: readonly string[]): string =>
+  `${names.length === 1 ? 'cell' : 'cells'} ${names.join(', ')}`;

@@ -1,0 +1,320 @@
+/**
+ * Fans out one client request to all cells (scatter-gather). Every cell must respond, or the client gets an error,
+ * because a response that omits a cell would hide spans. Only a client that specifies `consistency=stale` gets partial
+ * results, together with the names of the missing cells.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { createHash } from 'node:crypto';
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Readable } from 'node:stream';
+import { buffer, text } from 'node:stream/consumers';
+import { listSkippedFiles } from '../../common/archive-faults.ts';
+import { type ErrorCode, errorCodes, toError, isErrorCode, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Semaphore } from '../../platform/semaphore.ts';
+import { asIndex, asNodeId, type Mode, type NodeId } from '../../raft/types.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
+
+/** The part of `Cell` that federated reads need. */
+export interface ReadTarget {
+  readonly name: string;
+  readonly request: (request: {
+    readonly kind: 'read';
+    readonly method: string;
+    readonly path: string;
+    readonly headers: Readonly<Record<string, string>>;
+    readonly body: null;
+    readonly signal?: AbortSignal;
+  }) => Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: Readable }>;
+}
+
+/** The client on whose behalf requests are sent. */
+export interface ClientContext {
+  /** The client's credentials, which each cell checks. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** Whether the response may omit unavailable cells. */
+  readonly allowsPartial: boolean;
+  /** The names of the cells that were omitted. */
+  readonly missingCells: Set<string>;
+  /** Once the response headers have listed the missing cells, no further cell may be omitted. */
+  hasSentHeaders: boolean;
+  /** Aborts all requests, for example when the client disconnects. */
+  readonly signal: AbortSignal;
+}
+
+/** Error bodies that are not JSON are truncated to this length. */
+const maxErrorLength = 500;
+
+const clientStorage = new AsyncLocalStorage<ClientContext>();
+
+/** Calls `work` so that all its requests to the cells, including asynchronous ones, are sent on behalf of `client`. */
+export const runWithClient = (client: ClientContext, work: () => void): void => clientStorage.run(client, work);
+
+/** Returns a hash that distinguishes clients with different permissions, without exposing their credentials. */
+export const getClientCacheKey = (client: ClientContext | undefined = clientStorage.getStore()): string =>
+  createHash('sha256')
+    .update(JSON.stringify(client?.headers ?? {}))
+    .digest('base64url');
+
+export interface CellResponse {
+  readonly cell: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+/** Null values are omitted from the query string. */
+export type QueryParameters = Readonly<Record<string, string | number | bigint | readonly string[] | null>>;
+
+interface OpenOptions {
+  readonly accept?: string;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface FanOutOptions {
+  /** Returns the cells that are not in the state `gone`. */
+  readonly cells: () => readonly ReadTarget[];
+  readonly clock: Clock;
+  /** Limits concurrent reads of large traces, which bounds the gateway's memory. */
+  readonly largeLookups: Semaphore;
+  /** Defaults to the client set by `runWithClient`. */
+  readonly client?: ClientContext;
+}
+
+export class CellFanOut {
+  readonly #options: FanOutOptions;
+  readonly #cells: readonly ReadTarget[];
+  readonly #consistency: Consistency | null;
+  readonly #client: ClientContext | undefined;
+  readonly #modes = new Set<Mode>();
+  readonly #consistencies = new Set<Consistency>();
+  readonly #unsettled = new Set<NodeId>();
+  /** The `largeLookups` permit, or null if there has been no large response yet. */
+  #permit: Promise<() => void> | null = null;
+  /** Number of requests whose response has not been read yet. */
+  #pending = 0;
+  #isReleased = false;
+
+  /** If `consistency` is null, each cell uses the default for its mode. */
+  constructor(options: FanOutOptions, consistency: Consistency | null) {
+    this.#options = options;
+    this.#cells = options.cells();
+    this.#client = options.client ?? clientStorage.getStore();
+    // Some routes use a stale read to refetch what a search just found on the same node. Through a gateway, a different
+    // node may respond, and it must not lag.
+    this.#consistency = consistency === 'stale' && !this.#allowsPartial ? null : consistency;
+  }
+
+  /** Runs `query` with a new fan-out, and releases it afterward. */
+  static async run<Result>(
+    options: FanOutOptions,
+    consistency: Consistency | null,
+    query: (cells: CellFanOut) => Promise<Result>,
+  ): Promise<Result> {
+    const cells = new CellFanOut(options, consistency);
+    try {
+      return await query(cells);
+    } finally {
+      cells.release();
+    }
+  }
+
+  get #allowsPartial(): boolean {
+    return this.#client?.allowsPartial === true && !this.#client.hasSentHeaders;
+  }
+
+  get names(): string[] {
+    return this.#cells.map(({ name }) => name);
+  }
+
+  /** The weakest guarantees among the responses so far. */
+  get freshness(): Freshness {
+    return {
+      // Log indexes are not comparable across cells.
+      applied: asIndex(0),
+      mode: this.#modes.has('ap') ? 'ap' : 'cp',
+      consistency: this.#consistencies.has('stale') ? 'stale' : 'linearizable',
+      undrainedMembers: [...this.#unsettled],
+    };
+  }
+
+  /** Fetches from all cells, except those for which `getParameters` returns null. Rejects as `fetchOne` does. */
+  async fetchAll(
+    path: string,
+    getParameters: (cell: string) => QueryParameters | null,
+    accept = 'application/json',
+  ): Promise<CellResponse[]> {
+    const responses = await Promise.all(
+      this.names.map(async (cell) => {
+        const parameters = getParameters(cell);
+        return parameters === null ? null : this.fetchOne(cell, path, parameters, accept);
+      }),
+    );
+    return responses.filter((response) => response !== null);
+  }
+
+  /** Fetches from all cells, and parses each response as JSON. */
+  async fetchJson<Body>(path: string, parameters: QueryParameters): Promise<Body[]> {
+    const responses = await this.fetchAll(path, () => parameters);
+    return responses.map(({ body }) => JSON.parse(body.toString()) as Body);
+  }
+
+  /** Like `fetchJson`, but retries without `optionalParameters` on nodes of older versions that reject them. */
+  async fetchJsonWithOptional<Body>(
+    path: string,
+    parameters: QueryParameters,
+    optionalParameters: QueryParameters,
+  ): Promise<Body[]> {
+    const responses = await Promise.all(
+      this.names.map(async (cell) => {
+        try {
+          return await this.fetchOne(cell, path, { ...parameters, ...optionalParameters });
+        } catch (error) {
+          if (!(error instanceof QuorateError) || error.code !== 'bad-request') throw error;
+          return this.fetchOne(cell, path, parameters);
+        }
+      }),
+    );
+    return responses.filter((response) => response !== null).map(({ body }) => JSON.parse(body.toString()) as Body);
+  }
+
+  /**
+   * Sends a request to one cell, and returns the response as a stream. Rejects with the cell's error, or with an
+   * arbitrary error if there is no response.
+   */
+  async open(
+    name: string,
+    path: string,
+    parameters: QueryParameters,
+    { accept = 'application/json', signal = this.#client?.signal }: OpenOptions = {},
+  ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
+    const cell = this.#cells.find((target) => target.name === name);
+    if (cell === undefined) throw new QuorateError('unavailable', `there is no cell ${name} any more`);
+    const { status, headers, body } = await cell.request({
+      kind: 'read',
+      method: 'GET',
+      path: `${path}?${toSearchParams({ ...parameters, consistency: this.#consistency }).toString()}`,
+      headers: { ...this.#client?.headers, accept },
+      body: null,
+      ...(signal === undefined ? {} : { signal }),
+    });
+    if (status !== 200) throw parseCellError(name, status, await text(body));
+    this.#recordFreshness(headers);
+    return { headers, body };
+  }
+
+  /**
+   * Fetches from one cell. Returns null on `not-found`, or if the cell is unavailable and partial results are allowed.
+   * Otherwise rejects with the cell's error, or with `unavailable` if it does not respond.
+   */
+  async fetchOne(
+    name: string,
+    path: string,
+    parameters: QueryParameters,
+    accept = 'application/json',
+  ): Promise<CellResponse | null> {
+    const client = this.#client;
+    if (client?.missingCells.has(name) === true) return null;
+    if (this.#pending === 0) this.#isReleased = false;
+    this.#pending += 1;
+    try {
+      const { headers, body } = await this.open(name, path, parameters, { accept });
+      if (Number(headers['content-length'] ?? 0) > limits.largeLookupBytes) await this.#acquirePermit(body);
+      return { cell: name, headers, body: await buffer(body) };
+    } catch (thrown) {
+      client?.signal.throwIfAborted();
+      const error = toError(thrown);
+      if (error instanceof QuorateError && error.code === 'not-found') return null;
+      if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
+      // The cell is up, and its error names the faulty files.
+      if (listSkippedFiles(error).length > 0) throw error;
+      if (client === undefined || !this.#allowsPartial || client.missingCells.size === this.#cells.length - 1)
+        throw createCellUnavailableError(name, error);
+      client.missingCells.add(name);
+      return null;
+    } finally {
+      this.#pending -= 1;
+      this.#releasePermitIfIdle();
+    }
+  }
+
+  /** While this waits, backpressure keeps the rest of `body` on the node. */
+  async #acquirePermit(body: Readable): Promise<void> {
+    const { clock, largeLookups } = this.#options;
+    this.#permit ??= largeLookups.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    try {
+      await this.#permit;
+    } catch (error) {
+      body.destroy();
+      throw error;
+    }
+  }
+
+  /** Call this once the responses are no longer referenced. */
+  release(): void {
+    this.#isReleased = true;
+    this.#releasePermitIfIdle();
+  }
+
+  /** After an error, responses from other cells can still arrive and acquire the permit, so wait for all of them. */
+  #releasePermitIfIdle(): void {
+    if (!this.#isReleased || this.#pending > 0) return;
+    void this.#permit?.then(
+      (release) => release(),
+      () => undefined,
+    );
+    this.#permit = null;
+  }
+
+  #recordFreshness(headers: IncomingHttpHeaders): void {
+    const mode = headers['quorate-mode'];
+    const consistency = headers['quorate-consistency'];
+    const unsettled = headers['quorate-unsettled'];
+    if (mode === 'ap' || mode === 'cp') this.#modes.add(mode);
+    if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
+    if (typeof unsettled === 'string') for (const id of unsettled.split(', ')) this.#unsettled.add(asNodeId(id));
+  }
+}
+
+function toSearchParams(parameters: QueryParameters): URLSearchParams {
+  const pairs = Object.entries(parameters).flatMap(([name, value]) =>
+    [value ?? []].flat().map((item): [string, string] => [name, String(item)]),
+  );
+  return new URLSearchParams(pairs);
+}
+
+/** Parses a cell's error response, which is JSON or, in some compatibility APIs, plain text. */
+export function parseCellError(cell: string, status: number, body: string): QuorateError {
+  const { code, message = body.slice(0, maxErrorLength), ...details } = parseErrorFields(body);
+  const errorCode = typeof code === 'string' && isErrorCode(code) ? code : toErrorCode(status);
+  return new QuorateError(
+    errorCode,
+    typeof message === 'string' && message !== '' ? message : `${cell} gave no reason`,
+    {
+      details,
+    },
+  );
+}
+
+const toErrorCode = (status: number): ErrorCode =>
+  Object.keys(errorCodes)
+    .filter(isErrorCode)
+    .find((code) => errorCodes[code].http === status && errorCodes[code].http < 500) ?? 'unavailable';
+
+function parseErrorFields(body: string): Readonly<Record<string, unknown>> {
+  try {
+    const { error } = JSON.parse(body) as { readonly error?: Readonly<Record<string, unknown>> };
+    return error ?? {};
+  } catch {
+    return {};
+  }
+}
+
+export const createCellUnavailableError = (cell: string, { message }: Error): QuorateError =>
+  new QuorateError(
+    'unavailable',
+    `cell ${cell} does not answer, and may have a part of what you ask for: retry, or ask with consistency=stale for what the other cells have (${message})`,
+  );
+
+/** Formats a time for a query parameter. Nodes recognize nanoseconds by a length of at least 17 digits. */
+export const formatNsParameter = (ns: bigint): string => String(ns).padStart(17, '0');

@@ -1,0 +1,49 @@
+/**
+ * Change detection across cells. Each cell detects its own changes, and a change that several cells report is listed
+ * once.
+ */
+import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
+import { parseQuery } from '../../query/language/parse-query.ts';
+import { compareOngoingFirst } from '../../service/changes/change-service.ts';
+import { countChange } from '../../service/changes/count-change.ts';
+import { isSameChange } from '../../service/changes/same-change.ts';
+import type { QueryService } from '../../service/trace-store.ts';
+import { CellFanOut } from './fan-out.ts';
+import { FederatedReads, type FederationOptions } from './federated-reads.ts';
+
+export const createFederatedChanges = (options: FederationOptions): QueryService['changes'] => ({
+  read: async (services) => {
+    const responses = await CellFanOut.run(options, null, (cells) =>
+      cells.fetchJson<ChangesResponse>('/api/v1/changes', {}),
+    );
+    const reads = new FederatedReads(options, services);
+    const changes: DetectedChange[] = [];
+    for (const change of deduplicateChanges(responses.flatMap((response) => response.changes))) {
+      const [affected, all] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
+      const time = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
+      // Recount across all cells, because the others can have matching spans too.
+      changes.push({ ...change, ...(await countChange({ affected, all, time }, reads)) });
+    }
+    const scannedRanges = responses.flatMap((response) => response.looked ?? []);
+    return {
+      changes,
+      looked:
+        scannedRanges.length === 0
+          ? null
+          : {
+              fromMs: Math.max(...scannedRanges.map(({ fromMs }) => fromMs)),
+              toMs: Math.min(...scannedRanges.map(({ toMs }) => toMs)),
+            },
+      isReading: responses.some(({ isReading }) => isReading),
+      share: Math.min(1, ...responses.map(({ share }) => share)),
+    };
+  },
+});
+
+/** Of several reports of the same change, keeps the one with the most spans. */
+function deduplicateChanges(changes: readonly DetectedChange[]): DetectedChange[] {
+  const unique: DetectedChange[] = [];
+  for (const change of changes.toSorted((a, b) => b.spans - a.spans))
+    if (!unique.some((existing) => isSameChange(existing, change))) unique.push(change);
+  return unique.toSorted(compareOngoingFirst);
+}

@@ -1,0 +1,231 @@
+/**
+ * Deletes traces across cells. The spans of a trace can be in any cell, so every cell deletes all traces that any cell
+ * has found.
+ *
+ * Nothing is deleted until every cell has confirmed that it has no hold on any of the traces. There is no transaction
+ * across cells, so a cell can still fail afterward. The next deletion then completes the work from the IDs that the
+ * other cells recorded (deletion-plan.ts).
+ *
+ * A cell sees only its own spans, so the condition must apply to single spans. Otherwise a trace could match within one
+ * cell but not as a whole.
+ */
+import type { Readable } from 'node:stream';
+import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
+import { createGap, readGaps } from '../../api/deletion/gaps.ts';
+import type { Principal } from '../../api/auth/authorizer.ts';
+import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
+import type {
+  ArchivePurgeStatus,
+  DeletionPreviewChunk,
+  DeletionPreview,
+  Deletion,
+  DeletionGap,
+  DeletionResult,
+} from '../../common/api-types.ts';
+import { limits } from '../../common/limits.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Executor } from '../../platform/executor.ts';
+import { Sleeper } from '../../platform/timers.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { getUpstreamCredentials } from '../credentials.ts';
+import {
+  type AdminCell,
+  CellAdmin,
+  type CellDirectory,
+  createCellsError,
+  formatCells,
+  toCellFailure,
+} from './cell-admin.ts';
+import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
+
+export interface FederatedDeletionOptions {
+  readonly cells: CellDirectory;
+  readonly clock: Clock;
+  readonly executor: Pick<Executor, 'run'>;
+  /** The gateway's token, or null if it has none. */
+  readonly token: string | null;
+}
+
+const path = '/api/v1/deletions';
+/** Nodes recognize nanoseconds by a length of at least 17 digits. */
+const formatNs = (ns: bigint): string => String(ns).padStart(17, '0');
+
+export function createFederatedDeletions({ cells, clock, executor, token }: FederatedDeletionOptions): DeletionBackend {
+  const connect = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
+
+  return {
+    async *find({ query, time }, client, signal) {
+      if (!hasOnlySpanConditions(query.traces))
+        throw badRequest(
+          'this gateway has several clusters, and each would judge this condition by its own spans: use one that a single span can meet, such as user.id=4711',
+        );
+      const admin = connect(client);
+      const plan = await DeletionPlan.load(admin, executor);
+      const where = formatQuery({ traces: query.traces, lastMs: null });
+      const body = { where, from: formatNs(time.fromNs), to: formatNs(time.toNs) };
+      const foundIds = new Set<string>();
+      const unreplicated = new Set<string>();
+      const isById = /^trace:[\da-f]{32}$/.test(where);
+      const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findHeldRemainders())];
+      const createPart = (added: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
+        ...added,
+        searchedToNs: null,
+        uncopied: [...unreplicated],
+        gaps: [...gaps],
+      });
+      let previous = { spans: 0, matching: 0 };
+      for await (const { cell, line } of searchCells(admin, body, signal)) {
+        for (const id of line.uncopied) unreplicated.add(`${cell}/${id}`);
+        if ('traceIds' in line) {
+          const traceIds = line.traceIds.filter((id) => !foundIds.has(id));
+          for (const id of traceIds) foundIds.add(id);
+          yield createPart({
+            traceIds,
+            spans: line.spans - previous.spans,
+            matching: line.matching - previous.matching,
+          });
+          previous = line;
+        } else {
+          gaps.push(...readCellGaps(cell, line));
+          previous = { spans: 0, matching: 0 };
+        }
+      }
+      yield { ...createPart({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinished(foundIds) };
+    },
+
+    async deleteTraces(requested, client) {
+      const admin = connect(client);
+      const plan = await DeletionPlan.load(admin, executor);
+      const request = plan.resolveRequest(requested);
+      const results: DeletionResult[] = [];
+      // One cell at a time: if one reports a hold that was placed after the check, the remaining cells keep their spans.
+      for (const cell of admin.cells) {
+        try {
+          for (const catchUp of plan.listCatchUpRequests(cell.name, request)) await deleteInCell(cell, catchUp, clock);
+          const result = await deleteInCell(cell, request, clock);
+          results.push({ ...qualifyWithCell(cell.name, result), gaps: readCellGaps(cell.name, result) });
+        } catch (error) {
+          throw createPartialError(admin.cells.slice(0, results.length), cell, error);
+        }
+      }
+      const [first] = results;
+      if (first === undefined) throw new QuorateError('unavailable', 'this gateway has no cells now: retry later');
+      return {
+        ...first,
+        nodes: results.flatMap(({ nodes }) => nodes),
+        archive: mergePurgeProgress(results),
+        gaps: [...listGoneGaps(admin), ...results.flatMap(readGaps)],
+      };
+    },
+
+    async list(client) {
+      const lists = await connect(client).require('the list of deletions is incomplete', (cell) =>
+        cell.json<{ readonly deletions: readonly Deletion[] }>({ path }),
+      );
+      return lists
+        .flatMap(({ cell, value }) => value.deletions.map((deletion) => qualifyWithCell(cell.name, deletion)))
+        .toSorted((a, b) => b.atMs - a.atMs);
+    },
+  };
+}
+
+/** Yields the response lines of one cell after another. A cell's last line has its totals, and no `traceIds`. */
+async function* searchCells(
+  admin: CellAdmin,
+  body: object,
+  signal: AbortSignal,
+): AsyncGenerator<{ readonly cell: string; readonly line: DeletionPreviewChunk | DeletionPreview }, void, void> {
+  const summary = 'nothing was deleted, because the search failed';
+  // Start all searches first: once the response to the client is streaming, it can no longer report why a cell failed.
+  const { results, failures } = await admin.settle((cell) =>
+    cell.open({ method: 'POST', path: `${path}/found`, accept: 'application/x-ndjson', body, signal }),
+  );
+  try {
+    if (failures.length > 0) throw createCellsError(summary, failures);
+    for (const { cell, value } of results) {
+      try {
+        let isComplete = false;
+        for await (const line of readJsonLines<DeletionPreviewChunk | DeletionPreview>(value)) {
+          isComplete = !('traceIds' in line);
+          yield { cell: cell.name, line };
+        }
+        if (!isComplete) throw new Error('the response was truncated');
+      } catch (error) {
+        throw createCellsError(summary, [toCellFailure(cell, error)]);
+      }
+    }
+  } finally {
+    for (const { value } of results) value.destroy();
+  }
+}
+
+/** Retries until the write deadline, so that a leader election does not leave the deletion unfinished. */
+async function deleteInCell(
+  cell: AdminCell,
+  { traceIds, spans, ticket }: CellDeletionRequest,
+  clock: Clock,
+): Promise<DeletionResult> {
+  const query = new URLSearchParams({ spans: String(spans), ...(ticket !== null && { ticket }) }).toString();
+  const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
+  for (;;) {
+    try {
+      return await cell.json<DeletionResult>({ method: 'POST', path: `${path}?${query}`, body: traceIds });
+    } catch (error) {
+      const isPermanent = error instanceof QuorateError && !errorCodes[error.code].retryable;
+      if (isPermanent || clock.monotonicMs() >= deadlineMs) throw error;
+      await new Sleeper(clock).sleep(limits.memberLookMsMin);
+    }
+  }
+}
+
+function createPartialError(done: readonly AdminCell[], failed: AdminCell, error: unknown): QuorateError {
+  const deletedIn = done.map(({ name }) => name);
+  const summary =
+    done.length === 0
+      ? 'no cell has confirmed the deletion'
+      : `the traces were deleted only in ${formatCells(deletedIn)}: resolve the cause, then repeat the same request to complete the deletion`;
+  return createCellsError(summary, [toCellFailure(failed, error)], { deletedIn });
+}
+
+const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
+  readGaps(response).map((gap) => ({ ...gap, cell }));
+
+const listGoneGaps = ({ gone }: CellAdmin): DeletionGap[] =>
+  gone.map(({ cell }) => ({
+    ...createGap(
+      'cell',
+      [cell],
+      'The state of this cell is "gone", so it was skipped. Set it to "read" and repeat the deletion, or remove it from the cells file if its disks and archive no longer exist.',
+    ),
+    cell,
+  }));
+
+/** Adds the name of the cell, because deletion numbers and node IDs are unique only within a cell. */
+const qualifyWithCell = (cell: string, deletion: Deletion): Deletion => ({
+  ...deletion,
+  cell,
+  nodes: deletion.nodes.map((node) => ({ ...node, id: `${cell}/${node.id}` })),
+});
+
+function mergePurgeProgress(deletions: readonly Deletion[]): ArchivePurgeStatus | null {
+  const archives = deletions.flatMap(({ cell, archive }) => (archive === null ? [] : [{ ...archive, cell }]));
+  if (archives.length === 0) return null;
+  const times = archives.map(({ sinceMs }) => sinceMs);
+  const failures = archives.flatMap(({ cell, failure }) => (failure === null ? [] : [`cell ${cell}: ${failure}`]));
+  return {
+    files: archives.reduce((sum, { files }) => sum + files, 0),
+    left: archives.reduce((sum, { left }) => sum + left, 0),
+    sinceMs: times.every((time) => time !== null) ? Math.max(...times) : null,
+    failure: failures.length === 0 ? null : failures.join('; '),
+  };
+}
+
+async function* readJsonLines<Line>(body: Readable): AsyncGenerator<Line, void, void> {
+  let partialLine = '';
+  for await (const chunk of body.setEncoding('utf8') as AsyncIterable<string>) {
+    const lines = (partialLine + chunk).split('\n');
+    partialLine = lines.pop() ?? '';
+    for (const line of lines) yield JSON.parse(line) as Line;
+  }
+}

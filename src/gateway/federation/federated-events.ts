@@ -1,0 +1,337 @@
+/**
+ * Merges the event streams of all cells in arrival order, preserving each cell's log order. While a cell is
+ * unavailable, events from the others continue, and its own follow once it is back. This works because each event ID
+ * encodes the listener's position in every cell.
+ */
+import { isUpgrade } from '../../api/http/web-sockets.ts';
+import { eventBatchContentType, buildNextPath } from '../../api/query/event-routes.ts';
+import {
+  eventStreamContentType,
+  connectionCloseHeader,
+  getEventCursor,
+  reconnectDelayMs,
+  sendEventStream,
+  sendOverWebSocket,
+  formatServerSentEvents,
+  type StreamUpdate,
+  wantsEventStream,
+} from '../../api/query/event-stream.ts';
+import { toTraceOverview } from '../../api/query/search-routes.ts';
+import { createRouter } from '../../api/v1/route.ts';
+import { routes } from '../../api/v1/routes.ts';
+import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
+import { readServerSentEvents } from '../../common/server-sent-events.ts';
+import { Sleeper } from '../../platform/timers.ts';
+import { TraceMatcher } from '../../query/filter/trace-matcher.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { extractFromMessages } from '../../query/scan/trace-spans.ts';
+import { ensureRanked } from '../../query/search/ranking.ts';
+import { Visibility } from '../../query/visibility.ts';
+import { createDisconnectSignal } from '../client-signal.ts';
+import { CellFanOut, type QueryParameters, createCellUnavailableError } from './fan-out.ts';
+import type { FederationOptions } from './federated-reads.ts';
+import { readAllPages } from './trace-pages.ts';
+import type { IncomingHttpHeaders } from 'node:http';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+
+const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
+
+interface CellEvent {
+  readonly cell: string;
+  readonly id: string;
+  /** Null if the event only advances the cursor. */
+  readonly data: string | null;
+}
+
+/** What a listener requests from each cell. */
+interface Subscription {
+  readonly path: string;
+  readonly parameters: QueryParameters;
+  /** Aborts all streams. */
+  readonly signal: AbortSignal;
+  /** Converts a cell's message into the gateway's. Returns null to drop it. */
+  readonly translate: (json: string) => Promise<string | null>;
+}
+
+export async function federatedEventRoutes(
+  server: FastifyInstance,
+  options: Omit<FederationOptions, 'searchSemaphore'>,
+): Promise<void> {
+  const stopping = new AbortController();
+  server.addHook('preClose', async () => stopping.abort());
+  const serve = createRouter(server, options.clock);
+
+  serve(routes.followEvents, async ({ query: { errors, service, timeout: timeoutMs }, request }, reply) => {
+    const cells = new CellFanOut(options, null);
+    const subscription = {
+      path: '/api/v1/events',
+      parameters: { service, errors: errors ? 'true' : null },
+      signal: AbortSignal.any([createDisconnectSignal(reply), stopping.signal]),
+      translate: async (json: string) => json,
+    };
+    if (wantsEventStream(request) || isUpgrade(request.raw)) return follow(request, reply, cells, subscription);
+    const { events, cursors } = await pollEvents(cells, await resolveCursors(request, cells), subscription, timeoutMs);
+    if (stopping.signal.aborted) void reply.headers(connectionCloseHeader);
+    void reply
+      .type(eventBatchContentType)
+      .header('link', `<${buildNextPath(formatCursors(cursors), request.query)}>; rel="next"`);
+    return reply.send(`[${events.join(',\n')}]`);
+  });
+
+  serve(routes.tailTraces, async ({ query, request }, reply) => {
+    const { traces } = query.q;
+    const cells = new CellFanOut(options, null);
+    // The spans that make a trace match can arrive in different cells.
+    const spans = hasOnlySpanConditions(traces)
+      ? getPrimarySpanCondition(traces)
+      : getPrimarySpanCondition({ kind: 'and', of: [] });
+    return follow(request, reply, cells, {
+      path: '/api/v1/tail',
+      parameters: { q: formatQuery({ traces: { kind: 'some', spans }, lastMs: null }) },
+      signal: AbortSignal.any([createDisconnectSignal(reply), stopping.signal]),
+      translate: createTailTransform(traces, cells, options),
+    });
+  });
+
+  async function follow(
+    request: FastifyRequest,
+    reply: FastifyReply,
+    cells: CellFanOut,
+    subscription: Subscription,
+  ): Promise<FastifyReply | void> {
+    const cursors = new Map(await resolveCursors(request, cells));
+    // A cell rejects an invalid or expired cursor immediately. An unavailable cell is retried later.
+    const streams = await Promise.all(cells.names.map((cell) => tryOpenStream(cell, cells, cursors, subscription)));
+    const unavailable = streams.find((stream) => stream instanceof QuorateError);
+    if (unavailable !== undefined && streams.every((stream) => stream instanceof QuorateError)) throw unavailable;
+    const sources = streams.map((stream, i) =>
+      followCell(cells.names[i] as string, stream instanceof QuorateError ? null : stream, cursors),
+    );
+    const updates = toUpdates(mergeStreams(sources), cursors, subscription.translate);
+    if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => updates);
+    return sendEventStream(reply, formatServerSentEvents(formatCursors(cursors), updates));
+
+    async function* followCell(
+      cell: string,
+      stream: Readable | null,
+      startCursors: EventCursors,
+    ): AsyncGenerator<CellEvent, void, void> {
+      let cursor = startCursors.get(cell) ?? '0';
+      for (let body = stream; ; body = await openStream(cell, cells, cursor, subscription).catch(throwIfPermanent)) {
+        try {
+          if (body !== null)
+            for await (const { id, data } of readServerSentEvents(
+              Readable.toWeb(body) as ReadableStream<Uint8Array<ArrayBuffer>>,
+            )) {
+              cursor = id;
+              yield { cell, id, data };
+            }
+        } catch (error) {
+          // The connection broke, so reconnect.
+          if (!subscription.signal.aborted) throwIfPermanent(error);
+        }
+        if (subscription.signal.aborted) return;
+        await new Sleeper(options.clock).sleep(reconnectDelayMs);
+      }
+    }
+  }
+}
+
+async function resolveCursors(request: FastifyRequest, cells: CellFanOut): Promise<EventCursors> {
+  const cursors = parseCursors(getEventCursor(request), cells.names);
+  if (cursors !== null) return cursors;
+  const responses = await cells.fetchAll('/api/v1/events', () => ({}));
+  return new Map(responses.map(({ cell, headers }) => [cell, parseNextCursor(headers)]));
+}
+
+/** Returns the cursor that follows the events of a response. */
+const parseNextCursor = (headers: IncomingHttpHeaders): string =>
+  /[?&]after=([\w-]+)/.exec(String(headers['link']))?.[1] ?? '0';
+
+const openStream = async (
+  cell: string,
+  cells: CellFanOut,
+  after: string,
+  subscription: Subscription,
+): Promise<Readable> => {
+  const { path, parameters, signal } = subscription;
+  return (await cells.open(cell, path, { ...parameters, after }, { accept: eventStreamContentType, signal })).body;
+};
+
+/**
+ * Returns the cell's stream, or an error if the cell is temporarily unavailable. Rejects if the cell rejects the
+ * request.
+ */
+async function tryOpenStream(
+  cell: string,
+  cells: CellFanOut,
+  cursors: EventCursors,
+  subscription: Subscription,
+): Promise<Readable | QuorateError> {
+  try {
+    return await openStream(cell, cells, cursors.get(cell) ?? '0', subscription);
+  } catch (error) {
+    subscription.signal.throwIfAborted();
+    try {
+      throwIfPermanent(error);
+    } catch (rejection) {
+      throw translateExpiredError(rejection, cell, cursors);
+    }
+    return createCellUnavailableError(cell, toError(error));
+  }
+}
+
+/** Rethrows an error that a retry would not fix. */
+function throwIfPermanent(error: unknown): null {
+  if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
+  return null;
+}
+
+interface EventBatch {
+  readonly events: readonly string[];
+  readonly cursors: EventCursors;
+}
+
+/** Returns the next events of all cells. If there are none, long-polls for the first one. */
+async function pollEvents(
+  cells: CellFanOut,
+  cursors: EventCursors,
+  subscription: Subscription,
+  timeoutMs: number,
+): Promise<EventBatch> {
+  const pollController = new AbortController();
+  const signal = AbortSignal.any([subscription.signal, pollController.signal]);
+  const nextCursors = new Map(cursors);
+  const pollCell = async (cell: string, timeout: string): Promise<string[]> => {
+    const parameters = { ...subscription.parameters, after: cursors.get(cell) ?? '0', timeout };
+    const { headers, body } = await cells
+      .open(cell, subscription.path, parameters, { signal })
+      .catch((error: unknown) => {
+        throw translateExpiredError(error, cell, cursors);
+      });
+    const events = (JSON.parse(await text(body)) as object[]).map((event) => JSON.stringify(event));
+    nextCursors.set(cell, parseNextCursor(headers));
+    return events;
+  };
+  const events = (await Promise.all(cells.names.map((cell) => pollCell(cell, '0ms')))).flat();
+  if (events.length > 0 || timeoutMs === 0) return { events, cursors: nextCursors };
+  const longPollCell = async function* (cell: string): AsyncGenerator<string[], void, void> {
+    yield await pollCell(cell, `${timeoutMs}ms`);
+  };
+  try {
+    for await (const batch of mergeStreams(cells.names.map(longPollCell)))
+      if (batch.length > 0) return { events: batch, cursors: new Map(nextCursors) };
+    return { events, cursors: nextCursors };
+  } finally {
+    pollController.abort();
+  }
+}
+
+/** Transforms the cells' events, and advances the listener's cursors. */
+async function* toUpdates(
+  events: AsyncIterable<CellEvent>,
+  cursors: Map<string, string>,
+  transform: Subscription['translate'],
+): AsyncGenerator<StreamUpdate, void, void> {
+  for await (const { cell, id, data } of events) {
+    const json = data === null ? null : await transform(data);
+    cursors.set(cell, id);
+    const combinedId = formatCursors(cursors);
+    yield { messages: json === null ? [] : [{ id: combinedId, json }], id: combinedId };
+  }
+}
+
+interface TailMessage {
+  readonly traces: readonly { readonly traceId: string }[];
+  readonly skipped: number;
+  readonly truncated?: true;
+}
+
+/** Checks each trace that a cell reports against its spans from all cells. The cells apply the client's permissions. */
+function createTailTransform(
+  condition: TraceCondition,
+  cells: CellFanOut,
+  { executor }: Pick<FederationOptions, 'executor'>,
+): Subscription['translate'] {
+  const checker = new TraceMatcher(ensureRanked(condition), allTime);
+  return async (json) => {
+    const { traces, skipped, truncated } = JSON.parse(json) as TailMessage;
+    const matches: object[] = [];
+    for (const { traceId } of traces) {
+      const id = Buffer.from(traceId, 'hex');
+      try {
+        const { slices } = await readAllPages(cells, id, new Map());
+        await executor.run(checker.evaluate(await executor.run(extractFromMessages(slices, id, Visibility.all))));
+      } finally {
+        cells.release();
+      }
+      if (checker.rank !== null) matches.push(toTraceOverview(checker.summarize(traceId)));
+    }
+    if (matches.length === 0 && skipped === 0 && truncated === undefined) return null;
+    return JSON.stringify({ traces: matches, skipped, ...(truncated === undefined ? {} : { truncated }) });
+  };
+}
+
+/** Merges several streams in arrival order. Each source is read at most one value ahead. */
+async function* mergeStreams<Value>(
+  sources: readonly AsyncGenerator<Value, void, void>[],
+): AsyncGenerator<Value, void, void> {
+  const next = async (source: AsyncGenerator<Value, void, void>) => ({ source, step: await source.next() });
+  const pending = new Map(sources.map((source) => [source, next(source)]));
+  try {
+    while (pending.size > 0) {
+      const { source, step } = await Promise.race(pending.values());
+      if (step.done === true) pending.delete(source);
+      else {
+        pending.set(source, next(source));
+        yield step.value;
+      }
+    }
+  } finally {
+    // These promises are no longer awaited, so suppress unhandled rejections.
+    for (const promise of pending.values()) promise.catch(() => undefined);
+    for (const source of sources) source.return().catch(() => undefined);
+  }
+}
+
+/**
+ * A listener's last event ID in each cell, serialized as one ID: `a:687f40c2-12,b:03bd91aa-7`. A cell that is absent
+ * from the ID is new, so the listener has none of its events yet.
+ */
+type EventCursors = ReadonlyMap<string, string>;
+
+/** Returns null if the listener wants only new events. Throws `bad-request`. */
+function parseCursors(after: string | string[] | undefined, cells: readonly string[]): EventCursors | null {
+  if (after === undefined || after === '') return null;
+  const cursors = new Map(cells.map((cell) => [cell, '0']));
+  if (after === '0') return cursors;
+  for (const part of typeof after === 'string' ? after.split(',') : ['']) {
+    const [, cell, id] = /^([\w.-]{1,63}):([\w-]{1,40})$/.exec(part) ?? [];
+    if (cell === undefined || id === undefined)
+      throw badRequest(
+        'after is not the id of an event: give the id of the last one that you have from this gateway, or 0 for all events that are left',
+      );
+    if (cursors.has(cell)) cursors.set(cell, id);
+  }
+  return cursors;
+}
+
+const formatCursors = (cursors: EventCursors): string => [...cursors].map(([cell, id]) => `${cell}:${id}`).join(',');
+
+/**
+ * Rewrites a cell's `expired` error, whose oldest remaining event ID is valid only in that cell, to name a combined ID.
+ */
+function translateExpiredError(error: unknown, cell: string, cursors: EventCursors): unknown {
+  if (!(error instanceof QuorateError) || error.code !== 'expired') return error;
+  const { oldest } = error.details;
+  const combinedCursor = formatCursors(new Map([...cursors, [cell, String(oldest)]]));
+  return new QuorateError(
+    'expired',
+    `some of the events after this id have expired in cell ${cell}: to go on with the oldest event that is left, ask with ?after=${combinedCursor}`,
+    { details: { oldest: combinedCursor } },
+  );
+}

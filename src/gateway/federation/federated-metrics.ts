@@ -1,0 +1,77 @@
+/**
+ * TraceQL metrics across cells. Each cell counts its own spans, and the gateway sums the counts. If the query depends
+ * on other spans of the trace, no cell can evaluate it alone, so the gateway reads complete traces, newest first.
+ */
+import type { FastifyInstance } from 'fastify';
+import { type CellCounts, cellCountsContentType, decodeCellCounts } from '../../api/tempo/cell-counts.ts';
+import { type MetricRouteOptions, tempoMetricRoutes } from '../../api/tempo/metric-routes.ts';
+import type { CountSpans, MetricRequest } from '../../api/tempo/span-counts.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { mergeProgress } from '../../query/aggregate/merge.ts';
+import { measureSpans, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
+import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
+import { CellFanOut, type FanOutOptions, type CellResponse, type QueryParameters } from './fan-out.ts';
+
+export async function federatedMetricRoutes(
+  server: FastifyInstance,
+  options: FanOutOptions & Omit<MetricRouteOptions, 'createCounter' | 'isGateway'>,
+): Promise<void> {
+  const createCounter: MetricRouteOptions['createCounter'] = (
+    { query, principal, routeOptions },
+    metricRequest,
+  ): CountSpans => {
+    const metrics = listBaseMetrics(metricRequest);
+    return async ({ spans, metric }, gridOf) => {
+      if (getMetricSpanCondition(spans, metric) === null) {
+        const { searches } = options.store.getScopedReads(principal.services);
+        const result = await searches.withSearchView(limits.searchStreamMs, null, (searchOptions) =>
+          measureSpans(spans, metric, gridOf(false), searchOptions),
+        );
+        return { ...result, isByMinute: false, wholeFromNs: result.searchedToNs };
+      }
+      const baseParameters = {
+        ...(query as QueryParameters),
+        ...toRangeParameters(metricRequest),
+        counts: metrics.findIndex((candidate) => candidate.metric === metric),
+      };
+      return CellFanOut.run(options, null, async (cells) => {
+        const fetchCounts = async (isByMinute: boolean): Promise<CellCounts[]> => {
+          const parameters = { ...baseParameters, minutes: isByMinute ? 1 : 0 };
+          const responses = await cells.fetchAll(routeOptions.url ?? '', () => parameters, cellCountsContentType);
+          return responses.map(parseCounts);
+        };
+        const hasSubMinuteGrid = !isSameGrid(gridOf(false), gridOf(true));
+        let responses = await fetchCounts(!hasSubMinuteGrid);
+        const isByMinute = responses.some((response) => response.isByMinute);
+        // A cell with many spans returns only per-minute rollups, so all cells must then use that resolution.
+        if (hasSubMinuteGrid && isByMinute && !responses.every((response) => response.isByMinute))
+          responses = await fetchCounts(true);
+        const series = new MetricSeries(metric, gridOf(isByMinute));
+        for (const { counts } of responses) series.addCounts(counts);
+        const searchedToNs = mergeProgress(responses.map((response) => response.searchedToNs));
+        const wholeFromNs = mergeProgress(responses.map((response) => response.wholeFromNs));
+        const isSample = responses.some((response) => response.isSample);
+        const repeated = responses.reduce((sum, response) => sum + (response.repeated ?? 0), 0);
+        return { ...cells.freshness, series, searchedToNs, wholeFromNs, isByMinute, isSample, repeated };
+      });
+    };
+  };
+  await server.register(tempoMetricRoutes, { ...options, prefix: '', createCounter, isGateway: true });
+}
+
+/** Fixes the range and step, so that all cells use the same grid regardless of their clocks and default steps. */
+function toRangeParameters({ time: { startNs, endNs }, getGrid }: MetricRequest): QueryParameters {
+  return { start: formatTime(startNs), end: formatTime(endNs), since: null, step: Number(getGrid(false).stepNs) / 1e9 };
+}
+
+/** Whole seconds are sent as seconds, because nodes before version 0.3.1 accept nothing else. */
+const formatTime = (ns: bigint): bigint => (ns % 1_000_000_000n === 0n ? ns / 1_000_000_000n : ns);
+
+function parseCounts({ cell, headers, body }: CellResponse): CellCounts {
+  if (headers['content-type'] === cellCountsContentType) return decodeCellCounts(body);
+  throw new QuorateError(
+    'unavailable',
+    `a node of cell ${cell} has an earlier version, without metrics for gateways: upgrade it`,
+  );
+}

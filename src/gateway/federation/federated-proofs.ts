@@ -1,0 +1,77 @@
+/**
+ * Checkpoints and proofs across cells. Each cell has its own hash chain, so a checkpoint has one line per cell, and a proof is the
+ * concatenation of the proofs of all cells that store the trace.
+ */
+import type { FileFault } from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
+import { locateFaults } from './trace-pages.ts';
+
+interface FederatedCheckpoint {
+  /** One line per cell, without a final newline. */
+  readonly checkpoint: string;
+  /** Cells that have no archive file with proofs, and therefore no line. */
+  readonly cellsWithoutProofs: readonly string[];
+}
+
+interface Proof {
+  readonly proof: string | null;
+  /** Number of stored spans of the trace that the proof does not include. */
+  readonly unproven: number;
+  /** When the unproven spans become provable, or null if they never will. */
+  readonly provableFromMs: number | null;
+  /** Archive files that could not be read, and may have more spans. */
+  readonly skippedFiles?: readonly FileFault[];
+}
+
+interface FederatedProof extends Proof {
+  /** The cells that store the trace. */
+  readonly cells: readonly (Pick<Proof, 'unproven' | 'provableFromMs'> & { readonly cell: string })[];
+}
+
+const isNotFound = ({ error }: CellFailure): boolean => error.code === 'not-found';
+
+export async function createCheckpoint(admin: CellAdmin): Promise<FederatedCheckpoint> {
+  const { results, failures } = await admin.settle((cell) =>
+    cell.json<Pick<FederatedCheckpoint, 'checkpoint'>>({ path: '/api/v1/cluster/checkpoint' }),
+  );
+  const checkpoint = results.map(({ value }) => value.checkpoint).join('\n');
+  const missed = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  // The lines of the other cells are valid, and an auditor should not lose them.
+  if (missed.length > 0) throw createCellsError('the checkpoint is incomplete', missed, { checkpoint });
+  if (results.length === 0)
+    throw new QuorateError(
+      'not-found',
+      'no cell has an archive file with proofs yet: start all nodes with --archive and --archive-proofs, and wait for the next file',
+    );
+  return { checkpoint, cellsWithoutProofs: failures.map(({ cell }) => cell) };
+}
+
+export async function proveTrace(admin: CellAdmin, traceId: string, signal: AbortSignal): Promise<FederatedProof> {
+  const { results, failures } = await admin.settle((cell) =>
+    cell.json<Proof>({ path: `/api/v1/cluster/proofs/${traceId}`, signal }),
+  );
+  const missed = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  if (missed.length > 0) throw createCellsError(`a proof of trace ${traceId} could omit spans`, missed);
+  if (results.length === 0)
+    throw new QuorateError(
+      'not-found',
+      `no cell stores a span of trace ${traceId}: check the trace ID; the trace may also have expired`,
+    );
+  const proofs = results.flatMap(({ value }) => value.proof ?? []);
+  const cells = results.map(({ cell, value: { unproven, provableFromMs } }) => ({
+    cell: cell.name,
+    unproven,
+    provableFromMs,
+  }));
+  const skippedFiles = results.flatMap(({ cell, value }) => locateFaults(cell.name, value.skippedFiles ?? []));
+  const pending = cells.filter(({ unproven }) => unproven > 0);
+  const times = (pending.length > 0 ? pending : cells).map(({ provableFromMs }) => provableFromMs);
+  return {
+    proof: proofs.length === 0 ? null : proofs.join(''),
+    unproven: pending.reduce((sum, { unproven }) => sum + unproven, 0),
+    provableFromMs: times.every((time) => time !== null) ? Math.max(...times) : null,
+    ...(skippedFiles.length > 0 && { skippedFiles }),
+    cells,
+  };
+}

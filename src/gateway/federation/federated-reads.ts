@@ -1,0 +1,96 @@
+/**
+ * Implements all reads across several cells. An export can go to any cell, so the spans of one trace can be spread over
+ * all of them. The gateway assembles a trace and deduplicates its spans, just as a node does with the blocks of its
+ * log.
+ */
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Services } from '../../otlp/services.ts';
+import { mergeTrace } from '../../otlp/trace-merge.ts';
+import { Semaphore } from '../../platform/semaphore.ts';
+import { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
+import { Visibility } from '../../query/visibility.ts';
+import { asIndex } from '../../raft/types.ts';
+import type { Consistency } from '../../service/consistency.ts';
+import { createLargeLookupSemaphore, type PageCursor } from '../../service/lookup.ts';
+import type { ReadOptions, TraceReadResult, TraceReads } from '../../service/trace-store.ts';
+import { type ReadTarget, CellFanOut } from './fan-out.ts';
+import { FederatedSearches, type FederatedSearchOptions } from './federated-searches.ts';
+import { createFederatedStatistics } from './federated-statistics.ts';
+import { type PageCursors, readTracePage } from './trace-pages.ts';
+
+export interface FederationOptions extends FederatedSearchOptions {
+  readonly names: CalleeResolver;
+  /** The targets to query for a trace lookup; see `Cell.lookupTargets`. */
+  readonly lookupTargets: () => readonly ReadTarget[];
+}
+
+/** Adds the semaphores and the cache that all reads of a gateway share. */
+export function createFederationOptions(
+  options: Omit<FederationOptions, 'searchSemaphore' | 'largeLookups' | 'names'>,
+): FederationOptions {
+  const { clock } = options;
+  const timeoutMessage = 'too many searches are running on this gateway: retry later, or ask another one';
+  return {
+    ...options,
+    searchSemaphore: new Semaphore({ clock, permits: limits.searchesAtOnce, timeoutMessage }),
+    largeLookups: createLargeLookupSemaphore(clock),
+    names: new CalleeResolver(clock),
+  };
+}
+
+export class FederatedReads implements TraceReads {
+  readonly searches: FederatedSearches;
+  readonly statistics: TraceReads['statistics'];
+  readonly #options: FederationOptions;
+  readonly #visibility: Visibility;
+
+  constructor(options: FederationOptions, services: Services) {
+    this.#options = options;
+    const visibility = Visibility.forServices(services);
+    this.#visibility = visibility;
+    this.searches = new FederatedSearches(options, visibility);
+    this.statistics = createFederatedStatistics({ ...options, visibility }, this.searches);
+  }
+
+  /** Each page combines the next page of every cell that has one. */
+  async read(
+    traceId: Uint8Array,
+    consistency: Consistency | null,
+    { after = null }: ReadOptions = {},
+  ): Promise<TraceReadResult> {
+    const cells = new CellFanOut({ ...this.#options, cells: this.#options.lookupTargets }, consistency);
+    const release = (): void => cells.release();
+    try {
+      const { slices, next, ...gaps } = await readTracePage(cells, traceId, decodePageCursors(after));
+      const trace = await this.#options.executor.run(mergeTrace(slices, traceId, this.#visibility.allowsScope));
+      const isUnknown = trace.length === 0 && after === null && next.size === 0;
+      return {
+        ...cells.freshness,
+        trace: isUnknown ? null : trace,
+        next: next.size === 0 ? null : encodePageEnd(next, (after?.index ?? 0) + 1),
+        base: asIndex(0),
+        ...gaps,
+        release,
+      };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+}
+
+/** Stores the cells' cursors in `origin`, where a node would identify its log, and the page number in `index`. */
+const encodePageEnd = (next: PageCursors, page: number): PageCursor => ({
+  origin: Buffer.from(JSON.stringify([...next])).toString('base64url'),
+  index: asIndex(page),
+});
+
+function decodePageCursors(after: PageCursor | null): PageCursors | null {
+  if (after === null) return null;
+  try {
+    return new Map(JSON.parse(Buffer.from(after.origin ?? '', 'base64url').toString()) as [string, string][]);
+  } catch {
+    throw badRequest('after is not the start of a page: take it from the Link header of the page before');
+  }
+}

@@ -1,0 +1,92 @@
+/** Serves a node's read routes across several cells, by running the same route code against a federated store. */
+import type { PriceList } from '../../api/prices/prices.ts';
+import type { PricesResponse } from '../../common/api-types.ts';
+import { CellFanOut, type FanOutOptions } from './fan-out.ts';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { createErrorHandler } from '../../api/http/error-responses.ts';
+import type { ApiOptions } from '../../api/api-options.ts';
+import { compressResponse } from '../../api/http/compression.ts';
+import { registerReadRoutes } from '../../api/node-routes.ts';
+import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
+import { asNodeId } from '../../raft/types.ts';
+import type { QueryService } from '../../service/trace-store.ts';
+import { createCancelSignal, createDisconnectSignal } from '../client-signal.ts';
+import { runWithClient, type ClientContext } from './fan-out.ts';
+import { createFederatedChanges } from './federated-changes.ts';
+import { federatedEventRoutes } from './federated-events.ts';
+import { federatedMetricRoutes } from './federated-metrics.ts';
+import { FederatedReads, type FederationOptions } from './federated-reads.ts';
+import { tempoTagRoutes } from './tempo-tags.ts';
+
+export interface FederatedRoutesOptions extends Pick<ApiOptions, 'json' | 'logger' | 'meters'>, FederationOptions {
+  /** Returns the credentials to send to the cells on behalf of this client. */
+  readonly getCredentials: (request: FastifyRequest) => Readonly<Record<string, string>>;
+}
+
+export async function federatedRoutes(server: FastifyInstance, options: FederatedRoutesOptions): Promise<void> {
+  const store: QueryService = {
+    id: asNodeId('gateway'),
+    ready: true,
+    getScopedReads: (services) => new FederatedReads(options, services),
+    changes: createFederatedChanges(options),
+  };
+  server.addHook('onSend', compressResponse);
+  const clients = new WeakMap<FastifyRequest, ClientContext>();
+  server.addHook('onRequest', (request, reply, done) => {
+    const client = createClientContext(request, reply, options.getCredentials(request));
+    clients.set(request, client);
+    runWithClient(client, done);
+  });
+  // The async context is lost while the request body is read, so restore it.
+  server.addHook('preValidation', (request, _reply, done) =>
+    runWithClient(clients.get(request) as ClientContext, done),
+  );
+  server.addHook('onSend', async (request, reply) => {
+    // Log indexes are not comparable across cells, so the response has no applied index.
+    void reply.removeHeader('quorate-applied-index');
+    const client = clients.get(request);
+    if (client === undefined) return;
+    client.hasSentHeaders = true;
+    const partial = [reply.getHeader('quorate-partial') ?? [], ...client.missingCells].flat();
+    if (partial.length > 0) void reply.header('quorate-partial', partial.join(', '));
+  });
+  const routes = { ...options, store, prices: createFederatedPrices(options) };
+  await registerReadRoutes(server, routes);
+  await server.register(federatedEventRoutes, routes);
+  await server.register(tempoTraceRoutes, { ...routes, prefix: '/tempo' });
+  await server.register(
+    async (tempo) => {
+      tempo.setErrorHandler(createErrorHandler(options.logger, (message) => message));
+      await tempo.register(tempoTagRoutes, routes);
+      await tempo.register(federatedMetricRoutes, routes);
+    },
+    { prefix: '/tempo' },
+  );
+}
+
+function createClientContext(
+  { query }: FastifyRequest,
+  reply: FastifyReply,
+  headers: Readonly<Record<string, string>>,
+): ClientContext {
+  const { consistency, archive } = query as { readonly consistency?: unknown; readonly archive?: unknown };
+  return {
+    headers,
+    allowsPartial: consistency === 'stale',
+    missingCells: new Set(),
+    hasSentHeaders: false,
+    signal: archive === 'true' ? createCancelSignal(reply) : createDisconnectSignal(reply),
+  };
+}
+
+/** Combines the `--prices` of all cells. */
+const createFederatedPrices = (options: FanOutOptions): PriceList => ({
+  // Each cell computes the cost of its own calls.
+  computeCost: () => null,
+  getPrices: (models) =>
+    CellFanOut.run(options, null, async (cells) => {
+      const responses = await cells.fetchJson<PricesResponse>('/api/v1/prices', { model: models });
+      const byModel = new Map(responses.flatMap(({ prices }) => prices).map((price) => [price.model, price]));
+      return { prices: [...byModel.values()] };
+    }),
+});

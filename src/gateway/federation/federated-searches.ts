@@ -1,0 +1,354 @@
+/**
+ * Searches across cells. The spans that make a trace match can be in different cells, so no cell can decide alone.
+ * Instead, each cell returns candidates: traces with a span that every match must have. The gateway then assembles each
+ * candidate from all cells, and evaluates it with the search that nodes use (src/query/search/search.ts).
+ *
+ * All pages of a search see a snapshot of the logs as of its first page. The page token carries the last index of each
+ * log.
+ */
+import type { FileFault } from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { ArchiveScanEstimate } from '../../common/api-types.ts';
+import { limits } from '../../common/limits.ts';
+import type { Codec } from '../../platform/codec.ts';
+import type { Executor } from '../../platform/executor.ts';
+import type { Semaphore } from '../../platform/semaphore.ts';
+import type { AgentUsage, UsageRequest } from '../../query/analysis/agent-usage.ts';
+import {
+  type TraceComparison,
+  type TraceComparisonRequest,
+  compareTraces,
+} from '../../query/analysis/compare-traces.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
+import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
+import type { TimeSteps } from '../../query/scan/time-steps.ts';
+import type { SpanSlice } from '../../query/scan/trace-spans.ts';
+import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
+import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { Visibility } from '../../query/visibility.ts';
+import { asIndex, type LogIndex } from '../../raft/types.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
+import { isMonotoneCondition } from '../../service/partial-match.ts';
+import {
+  type Continuation,
+  decodePageToken,
+  sampleHistogram,
+  type TraceStream,
+  markArchived,
+  createInvalidTokenError,
+  prependResult,
+  type SampledHistogram,
+  type SearchRequest,
+  encodePageToken,
+} from '../../service/searches.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
+import {
+  CellFanOut,
+  type FanOutOptions,
+  type CellResponse,
+  type QueryParameters,
+  formatNsParameter,
+} from './fan-out.ts';
+import { mergeUsage } from './federated-usage.ts';
+import { locateFaults, readAllPages } from './trace-pages.ts';
+
+/** Number of candidates in the first page requested from a cell. Later pages are larger. */
+const firstPageSize = 20;
+
+type NodeSearches = TraceReads['searches'];
+
+/** The last visible log index, keyed by cell. */
+type Snapshot = Map<string, LogIndex>;
+
+/** The fields of a `GET /api/v1/traces` page that the gateway uses. */
+interface CellPage {
+  readonly traces: readonly { readonly traceId: string; readonly rankNs: string; readonly archived?: boolean }[];
+  readonly searchedTo: string | null;
+  readonly next: string | null;
+  readonly expired?: boolean;
+  readonly skippedFiles?: readonly FileFault[];
+}
+
+/** What a search collects from the cells besides traces. */
+interface SearchState {
+  readonly snapshot: Snapshot;
+  /** Whether part of the time range has expired in any cell. */
+  hasExpired: boolean;
+  /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
+  readonly archived: Set<string> | null;
+  /** Archive files that a cell could not read. */
+  readonly skippedFiles: Map<string, FileFault>;
+}
+
+export interface FederatedSearchOptions extends FanOutOptions {
+  readonly codec: Codec;
+  readonly executor: Executor;
+  /** Limits the number of concurrent searches. */
+  readonly searchSemaphore: Semaphore;
+}
+
+export class FederatedSearches implements NodeSearches {
+  readonly #options: FederatedSearchOptions;
+  readonly #visibility: Visibility;
+
+  constructor(options: FederatedSearchOptions, visibility: Visibility) {
+    this.#options = options;
+    this.#visibility = visibility;
+  }
+
+  async page(request: SearchRequest, consistency: Consistency | null): ReturnType<NodeSearches['page']> {
+    const cells = new CellFanOut(this.#options, consistency);
+    const results = this.#search(request, cells);
+    const traces: RankedSummary[] = [];
+    for (;;) {
+      const step = await results.next();
+      if (step.done === true) return { traces, end: step.value, ...cells.freshness };
+      traces.push(step.value);
+    }
+  }
+
+  async stream(request: SearchRequest, consistency: Consistency | null): ReturnType<NodeSearches['stream']> {
+    const cells = new CellFanOut(this.#options, consistency);
+    const results = this.#search(request, cells);
+    return { results: prependResult(await results.next(), results), ...cells.freshness };
+  }
+
+  async estimateArchiveSearch({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveScanEstimate> {
+    const parameters = { from: formatNsParameter(fromNs), to: formatNsParameter(toNs) };
+    const responses = await CellFanOut.run(this.#options, null, (cells) =>
+      Promise.all(
+        cells.names.map((cell) =>
+          cells.fetchOne(cell, '/api/v1/traces/archived', parameters).catch((error: unknown) => {
+            if (!isArchiveUnsupported(error)) throw error;
+            return null;
+          }),
+        ),
+      ),
+    );
+    const coverages = responses.flatMap((response) =>
+      response === null ? [] : [JSON.parse(response.body.toString()) as ArchiveScanEstimate],
+    );
+    return {
+      hasArchive: coverages.some(({ hasArchive }) => hasArchive),
+      files: coverages.reduce((sum, { files }) => sum + files, 0),
+      bytes: coverages.reduce((sum, { bytes }) => sum + bytes, 0),
+    };
+  }
+
+  differences(compared: TraceComparisonRequest, consistency: Consistency | null): Promise<TraceComparison & Freshness> {
+    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(compared, options));
+  }
+
+  histogram(
+    query: TraceCondition,
+    steps: TimeSteps,
+    consistency: Consistency | null,
+  ): Promise<SampledHistogram & Freshness> {
+    return this.withSearchView(limits.sampleMs, consistency, (options) => sampleHistogram(query, steps, options));
+  }
+
+  usage(usageQuery: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
+    return mergeUsage(usageQuery, consistency, { options: this.#options, within: this.withSearchView.bind(this) });
+  }
+
+  /** Visits a sample of complete traces from the time range. */
+  sample(
+    consistency: Consistency | null,
+    time: TimeRangeNs,
+    maxTraces: number,
+    visit: (spans: readonly SpanSlice[]) => Iterable<void>,
+  ): Promise<TraceSample> {
+    return this.withSearchView(limits.sampleMs, consistency, (options) =>
+      sampleTraces({ traces: { kind: 'some', spans: everySpan }, time, maxTraces, visit }, options),
+    );
+  }
+
+  async withSearchView<Result extends object>(
+    workMs: number,
+    consistency: Consistency | null,
+    run: (options: SearchOptions) => Promise<Result>,
+  ): Promise<Result & Freshness> {
+    const { clock, searchSemaphore } = this.#options;
+    const cells = new CellFanOut(this.#options, consistency);
+    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    // Each trace costs a request to every cell, so a node's time budget would often yield an empty sample.
+    const budgetMs = Math.max(workMs, limits.searchStreamMs);
+    try {
+      const results = await run(
+        this.#createSearchOptions(cells, budgetMs, {
+          snapshot: new Map(),
+          hasExpired: false,
+          archived: null,
+          skippedFiles: new Map(),
+        }),
+      );
+      return { ...results, ...cells.freshness };
+    } finally {
+      cells.release();
+      release();
+    }
+  }
+
+  async *#search(request: SearchRequest, cells: CellFanOut): TraceStream {
+    const { clock, searchSemaphore } = this.#options;
+    const after = placeIn(request);
+    const state: SearchState = {
+      snapshot: after?.snapshot ?? new Map<string, LogIndex>(),
+      hasExpired: false,
+      archived: request.archive === undefined ? null : new Set(),
+      skippedFiles: new Map(),
+    };
+    const time = after?.time ?? request.time;
+    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    try {
+      const results = search(
+        { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
+        {
+          ...this.#createSearchOptions(cells, request.workMs, state, isMonotoneCondition(request.query.traces)),
+          ...(request.visit === undefined ? {} : { visit: request.visit }),
+        },
+      );
+      const { next, ...pageResult } = yield* markArchived(results, state.archived ?? new Set());
+      const skippedFiles = [...state.skippedFiles.values()];
+      const end = { ...pageResult, ...(skippedFiles.length > 0 && { skippedFiles }) };
+      if (next === null) return { ...end, next, hasExpired: state.hasExpired };
+      const token = encodePageToken(request.query, { upTo: asIndex(0), time, position: next });
+      return { ...end, next: textOf(token, state.snapshot), hasExpired: false };
+    } finally {
+      cells.release();
+      release();
+    }
+  }
+
+  /** `acceptsPartial` is true if the query may be evaluated on a trace with unreadable spans. */
+  #createSearchOptions(cells: CellFanOut, workMs: number, state: SearchState, acceptsPartial = false): SearchOptions {
+    const { clock, codec, executor } = this.#options;
+    const toDeadlineMs = (ms: number): number => clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
+    const view = createReadView({
+      clock,
+      codec,
+      executor,
+      visibility: this.#visibility,
+      logs: [],
+      deadlineMs: toDeadlineMs(workMs),
+      remote: {
+        finders: cells.names.map((cell) => (spans, time) => findCandidatesInCell(cell, { spans, time }, cells, state)),
+        read: async (traceId) => {
+          const { slices, skippedFiles } = await readAllPages(cells, traceId, state.snapshot, state.archived !== null);
+          for (const fault of skippedFiles) state.skippedFiles.set(fault.name, fault);
+          return skippedFiles.length === 0 || acceptsPartial ? slices : [];
+        },
+      },
+    });
+    return { ...view, emptyPageDeadlineMs: toDeadlineMs(limits.searchStreamMs) };
+  }
+}
+
+async function* findCandidatesInCell(
+  cell: string,
+  { spans, time }: { readonly spans: SpanCondition; readonly time: TimeRangeNs },
+  cells: CellFanOut,
+  state: SearchState,
+): AsyncGenerator<TraceIdPage, void, void> {
+  const { fromNs, toNs } = time;
+  const parameters = {
+    q: formatQuery({ traces: { kind: 'some', spans: toExpressible(spans) }, lastMs: null }),
+    // Nodes reject an empty time range.
+    from: formatNsParameter(fromNs),
+    to: formatNsParameter(fromNs < toNs ? toNs : fromNs + 1n),
+  };
+  let after: string | null = null;
+  for (let limit = firstPageSize; ; limit = Math.min(2 * limit, limits.searchResultsMax)) {
+    const response = await fetchPage(cell, { ...parameters, limit, after }, cells, state);
+    if (response === null) return;
+    const {
+      traces,
+      searchedTo,
+      next,
+      expired,
+      skippedFiles = [],
+    }: CellPage = JSON.parse(response.body.toString()) as CellPage;
+    // The search covered at least these entries. Spans that arrive later appear on no page.
+    const applied = asIndex(Number(response.headers['quorate-applied-index']));
+    if (!state.snapshot.has(cell)) state.snapshot.set(cell, applied);
+    state.hasExpired ||= expired === true;
+    for (const fault of locateFaults(cell, skippedFiles)) state.skippedFiles.set(fault.name, fault);
+    for (const { traceId, archived } of traces) if (archived === true) state.archived?.add(traceId);
+    yield {
+      traces: traces.map(({ traceId, rankNs }) => ({
+        id: Buffer.from(traceId, 'hex').toString('latin1'),
+        newestNs: BigInt(rankNs),
+      })),
+      searchedToNs: next === null ? null : BigInt(searchedTo ?? 0),
+    };
+    if (next === null) return;
+    after = next;
+  }
+}
+
+/** If a cell has no archive, or runs an older version, only its log is searched. */
+async function fetchPage(
+  cell: string,
+  parameters: QueryParameters,
+  cells: CellFanOut,
+  { archived }: SearchState,
+): Promise<CellResponse | null> {
+  const fetchWith = (extraParameters: QueryParameters): Promise<CellResponse | null> =>
+    cells.fetchOne(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
+  if (archived === null) return fetchWith({});
+  return fetchWith({ archive: 'true' }).catch((error: unknown) => {
+    if (!isArchiveUnsupported(error)) throw error;
+    return fetchWith({});
+  });
+}
+
+const isArchiveUnsupported = (error: unknown): boolean => error instanceof QuorateError && error.code === 'bad-request';
+
+/**
+ * Weakens a condition to one that the query language can express. Every span that meets the original also meets the
+ * result.
+ */
+function toExpressible(condition: SpanCondition): SpanCondition {
+  switch (condition.kind) {
+    case 'and':
+    case 'or':
+      return { kind: condition.kind, of: condition.of.map(toExpressible) };
+    case 'checked':
+      return toExpressible(condition.of);
+    case 'not':
+      return isExpressible(condition.of) ? condition : everySpan;
+    default:
+      return condition;
+  }
+}
+
+function isExpressible(condition: SpanCondition): boolean {
+  if (condition.kind === 'checked') return false;
+  if (condition.kind === 'not') return isExpressible(condition.of);
+  return condition.kind === 'and' || condition.kind === 'or' ? condition.of.every(isExpressible) : true;
+}
+
+const textOf = (token: string, snapshot: Snapshot): string =>
+  Buffer.from(JSON.stringify([token, ...snapshot])).toString('base64url');
+
+/** Returns where the page starts, or null for the first page. Throws `bad-request`. */
+function placeIn({ query, after }: SearchRequest): (Continuation & { readonly snapshot: Snapshot }) | null {
+  if (after === null) return null;
+  const [token, ...entries] = parseTokenArray(after);
+  const snapshot = new Map(entries as [string, LogIndex][]);
+  const continuation = typeof token === 'string' ? decodePageToken({ query, after: token }) : null;
+  const isValid = [...snapshot].every(([cell, index]) => typeof cell === 'string' && Number.isSafeInteger(index));
+  if (continuation === null || !isValid) throw createInvalidTokenError();
+  return { ...continuation, snapshot };
+}
+
+function parseTokenArray(encoded: string): unknown[] {
+  try {
+    const list: unknown = JSON.parse(Buffer.from(encoded, 'base64url').toString());
+    return Array.isArray(list) && list.slice(1).every(Array.isArray) ? list : [];
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,229 @@
+/** Listings and statistics across cells. Each cell counts its own spans, and the gateway merges the counts. */
+import { bug } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
+import {
+  type AttributeNameList,
+  type AttributeValueList,
+  mergeAttributeNames,
+  mergeAttributeValues,
+} from '../../query/aggregate/attribute-values.ts';
+import { byOperation, type CallRatesResult, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
+import { mergeGroups, type SpanGroupsResult } from '../../query/aggregate/grouped-spans.ts';
+import { type ConditionList, mergeConditions } from '../../query/aggregate/suggestions.ts';
+import { type HistogramResult, mergeSpanHistograms } from '../../query/aggregate/span-histogram.ts';
+import { mergeBaselines, type BaselinesResult } from '../../query/aggregate/baselines.ts';
+import type { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
+import {
+  type SampledCallGraph,
+  mergeCallGraphs,
+  estimateColocationProbability,
+} from '../../query/analysis/call-graph-sampler.ts';
+import { CallGraphBuilder } from '../../query/analysis/call-graph.ts';
+import { sumCounts } from '../../query/counts.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { formatGroupKey } from '../../query/language/group-key.ts';
+import { spanKinds } from '../../query/language/keywords.ts';
+import {
+  createSingleStep,
+  createStepsWithin,
+  type TimeSteps,
+  createDefaultSteps,
+} from '../../query/scan/time-steps.ts';
+import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
+import type { Visibility } from '../../query/visibility.ts';
+import type { Consistency, AggregationResult } from '../../service/consistency.ts';
+import { readServiceMap } from '../../service/service-map.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
+import { CellFanOut, type FanOutOptions, getClientCacheKey, type QueryParameters } from './fan-out.ts';
+import type { FederatedSearches } from './federated-searches.ts';
+
+/** Up to this many spans, complete traces are read, so that the service map includes calls that cross cells. */
+const maxExactMapSpans = 5_000;
+const maxExactMapTraces = 500;
+
+type NodeStatistics = TraceReads['statistics'];
+
+export function createFederatedStatistics(
+  options: FanOutOptions & { readonly names: CalleeResolver; readonly visibility: Visibility },
+  searches: FederatedSearches,
+): NodeStatistics {
+  const read = <Result extends object>(
+    consistency: Consistency | null,
+    fetchResult: (cells: CellFanOut) => Promise<Result>,
+  ): Promise<AggregationResult<Result>> =>
+    CellFanOut.run(options, consistency, async (cells) => ({ result: await fetchResult(cells), ...cells.freshness }));
+  const statistics: NodeStatistics = {
+    callRates: (consistency, steps, grouping) => read(consistency, (cells) => fetchRates(cells, steps, grouping)),
+    operations: (consistency, { fromMs, toMs }, service) =>
+      read(consistency, async (cells) => {
+        const rates = await fetchRates(cells, createSingleStep(fromMs, toMs), byOperation(service));
+        const { series, fromMs: _from, stepMs: _step, counted: _counted, ...rest } = rates;
+        return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
+      }),
+    baselines: (consistency, time, query) =>
+      read(consistency, async (cells) => {
+        const { fromMs, toMs } = time;
+        const q = formatQuery({ traces: query, lastMs: null });
+        const responses = await cells.fetchJson<BaselinesResult>('/api/v1/usual', { ...toRangeParameters(time), q });
+        return {
+          fromMs: responses[0]?.fromMs ?? fromMs,
+          toMs: responses[0]?.toMs ?? toMs,
+          ...mergeBaselines(responses),
+        };
+      }),
+    attributes: (consistency, time, service) =>
+      read(consistency, async (cells) =>
+        mergeAttributeNames(
+          await cells.fetchJson<AttributeNameList>('/api/v1/attributes', { ...toRangeParameters(time), service }),
+        ),
+      ),
+    attributeValues: (consistency, time, { key, ...filter }) =>
+      read(consistency, async (cells) => {
+        const path = `/api/v1/attributes/${encodeURIComponent(key)}/values`;
+        return mergeAttributeValues(
+          await cells.fetchJson<AttributeValueList>(path, { ...toRangeParameters(time), ...filter }),
+          filter.limit,
+        );
+      }),
+    conditions: (consistency, time, text, limit) =>
+      read(consistency, async (cells) =>
+        mergeConditions(
+          await cells.fetchJson<ConditionList>('/api/v1/conditions', { ...toRangeParameters(time), text, limit }),
+          limit,
+        ),
+      ),
+    groups: (consistency, { key, steps, limit }, query) =>
+      read(consistency, async (cells) => {
+        const q = formatQuery({ traces: query, lastMs: null });
+        const parameters = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
+        return mergeGroups(await fetchForSteps<SpanGroupsResult>(cells, '/api/v1/groups', steps, parameters), limit);
+      }),
+    findUnaddressedCalls: (consistency, time) =>
+      read(consistency, (cells) => mergeServiceCalls(cells, consistency, time)),
+    serviceMap: (consistency, time, focus) => {
+      const clientKey = getClientCacheKey(options.client);
+      const names: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
+        getCached: (name, ...rest) => options.names.getCached(`${clientKey} ${name}`, ...rest),
+        resolve: (name, ...rest) => options.names.resolve(`${clientKey} ${name}`, ...rest),
+      };
+      return readServiceMap({ statistics, searches, names, visibility: options.visibility }, consistency, time, focus);
+    },
+    histogram: (consistency, steps, query) =>
+      read(consistency, async (cells) => {
+        const q = formatQuery({ traces: query, lastMs: null });
+        const results = await fetchForSteps<HistogramResult>(cells, '/api/v1/traces/histogram', steps, { q });
+        if (results.length === 0) throw bug('A gateway has no cells');
+        const { fromMs, stepMs } = steps;
+        return { fromMs, stepMs, ...mergeSpanHistograms(results) };
+      }),
+  };
+
+  return statistics;
+
+  /**
+   * Computes exact calls from complete traces if there are few spans. Otherwise returns an estimate; see `mergeCalls`.
+   */
+  async function mergeServiceCalls(
+    cells: CellFanOut,
+    consistency: Consistency | null,
+    time: TimeRangeNs,
+  ): Promise<SampledCallGraph> {
+    const range = { from: formatNs(time.fromNs), to: formatNs(time.toNs) };
+    const responses = await cells.fetchJsonWithOptional<SampledCallGraph>('/api/v1/map', range, { addresses: 'false' });
+    const { firstMs } = mergeCallGraphs(responses, 1);
+    if (responses.length > 1 && countSpans(responses) <= maxExactMapSpans) {
+      const map = new CallGraphBuilder(options.visibility, time);
+      const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spans) =>
+        map.addTrace(spans),
+      );
+      // Spans can arrive long after they started, in which case the sample covers different traces than the cells
+      // counted.
+      if (isComplete && 2 * map.spans >= countSpans(responses))
+        return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs };
+    }
+    const steps = createDefaultSteps(time);
+    const rates = await fetchForSteps<CallRatesResult>(cells, '/api/v1/services', steps);
+    const spans = rates.map(({ series }) =>
+      Array.from({ length: steps.count }, (_, step) => sumCounts(series.map(({ calls }) => calls[step] ?? 0))),
+    );
+    return mergeCallGraphs(responses, estimateColocationProbability(spans));
+  }
+}
+
+const countSpans = (responses: readonly SampledCallGraph[]): number =>
+  sumCounts(responses.map(({ sample }) => sample.of));
+
+async function fetchRates(
+  cells: CellFanOut,
+  steps: TimeSteps,
+  { by, service, kinds }: Grouping,
+): Promise<CallRatesResult> {
+  const { fromMs, stepMs } = steps;
+  if (service === null) {
+    const rates = await fetchForSteps<CallRatesResult>(
+      cells,
+      '/api/v1/services',
+      steps,
+      {},
+      by === 'address' ? { by } : {},
+    );
+    return { fromMs, stepMs, ...mergeRates(rates) };
+  }
+  const path = `/api/v1/services/${encodeURIComponent(service)}/red`;
+  const grouping = kinds === undefined ? by : 'operation';
+  const results =
+    grouping === 'call'
+      ? await fetchForSteps<CallRatesResult>(cells, path, steps, {}, { by: grouping })
+      : await fetchForSteps<CallRatesResult>(cells, path, steps, { by: grouping });
+  return { fromMs, stepMs, ...mergeRates(kinds === undefined ? results : results.map(filterByKind)) };
+
+  /** Only per-operation series carry a span kind, which is why they are requested even when grouping by service. */
+  function filterByKind({ series, ...rest }: CallRatesResult): CallRatesResult {
+    const matching = series.filter(({ kind = '' }) =>
+      kinds?.has(spanKinds.findIndex((candidate) => candidate === kind)),
+    );
+    return {
+      ...rest,
+      series: matching.map(({ name, calls, errors, durations, fineDurations }) => ({
+        name: by === 'operation' ? name : (service ?? ''),
+        calls,
+        errors,
+        durations,
+        fineDurations,
+      })),
+    };
+  }
+}
+
+const formatNs = (ns: bigint): string => ns.toString().padStart(17, '0');
+const formatMsAsNs = (ms: number): string => formatNs(BigInt(Math.floor(ms)) * nsPerMs);
+
+const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): QueryParameters => ({
+  from: formatMsAsNs(fromMs),
+  to: formatMsAsNs(toMs),
+});
+
+/**
+ * Queries all cells with identical steps and an identical time range, to the nanosecond. See `fetchJsonWithOptional`
+ * for `optionalParameters`.
+ */
+function fetchForSteps<Body>(
+  cells: CellFanOut,
+  path: string,
+  { time, fromMs, stepMs }: TimeSteps,
+  parameters: QueryParameters = {},
+  optionalParameters: QueryParameters = {},
+): Promise<Body[]> {
+  const from = formatNs(time.fromNs);
+  const stepParameters = { ...parameters, from, to: formatNs(time.toNs), step: stepMs };
+  if (createStepsWithin(time, stepMs).fromMs === fromMs)
+    return cells.fetchJsonWithOptional(path, stepParameters, optionalParameters);
+  const stepsFrom = formatMsAsNs(fromMs);
+  // Nodes before version 0.4.0 do not support `stepsFrom`, and count the whole first step.
+  return cells.fetchJsonWithOptional(
+    path,
+    { ...stepParameters, from: stepsFrom },
+    { ...optionalParameters, from, stepsFrom },
+  );
+}

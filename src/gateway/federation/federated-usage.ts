@@ -1,0 +1,74 @@
+/**
+ * AI agent usage across cells. Each cell counts its own model calls, at its own prices. An agent's total may include
+ * calls that are stored in another cell, so the cells defer totals, and the gateway counts their remainder from the
+ * complete trace. The gateway has no prices for that remainder.
+ */
+import type { UsageResponse } from '../../common/api-types.ts';
+import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
+import { mergeProgress } from '../../query/aggregate/merge.ts';
+import { type AgentUsage, type UsageRequest, ModelCallCounter } from '../../query/analysis/agent-usage.ts';
+import { UsageAccumulator } from '../../query/analysis/usage-accumulator.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import type { ReadView } from '../../query/read-view.ts';
+import { OpenBlockCache } from '../../query/scan/block-cache.ts';
+import { readTraceSpans } from '../../query/scan/trace-spans.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
+import { CellFanOut, type FanOutOptions, formatNsParameter } from './fan-out.ts';
+
+const traceConcurrency = 16;
+
+export async function mergeUsage(
+  usageQuery: UsageRequest,
+  consistency: Consistency | null,
+  { options, within }: { readonly options: FanOutOptions; readonly within: TraceReads['searches']['withSearchView'] },
+): Promise<AgentUsage & Freshness> {
+  const { calls, steps, by } = usageQuery;
+  const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };
+  const parameters = {
+    q: formatQuery({ traces, lastMs: null }),
+    by,
+    from: formatNsParameter(steps.time.fromNs),
+    to: formatNsParameter(steps.time.toNs),
+    step: steps.stepMs,
+    stepsFrom: formatNsParameter(BigInt(steps.fromMs) * nsPerMs),
+  };
+  const { responses, freshness } = await CellFanOut.run(options, consistency, async (cells) => {
+    // Releases before 0.7.0 reject this parameter, and count no totals.
+    const optionalParameters = cells.names.length > 1 ? { deferTotals: 'true' } : {};
+    return {
+      responses: await cells.fetchJsonWithOptional<UsageResponse>('/api/v1/usage', parameters, optionalParameters),
+      freshness: cells.freshness,
+    };
+  });
+  const sums = new UsageAccumulator(steps.count);
+  for (const { usage, overTime, more = false } of responses) sums.merge({ usage, overTime, hasMore: more });
+  const deferred = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
+  if (deferred.length > 0)
+    await within(limits.searchStreamMs, consistency, (search) => countTotals(deferred, { usageQuery, sums }, search));
+  const searchedToNs = mergeProgress(
+    responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
+  );
+  return { ...sums.result(), searchedToNs, ...freshness };
+}
+
+async function countTotals(
+  traceIds: readonly string[],
+  { usageQuery, sums }: { readonly usageQuery: UsageRequest; readonly sums: UsageAccumulator },
+  view: ReadView,
+): Promise<object> {
+  const { executor, clock, deadlineMs } = view;
+  const blocks = new OpenBlockCache(view.codec);
+  const counter = new ModelCallCounter(usageQuery, sums, ({ isTotal }) => isTotal);
+  const count = async (traceId: string): Promise<void> => {
+    const spans = await executor.run(await readTraceSpans(view, Buffer.from(traceId, 'hex'), blocks));
+    await executor.run(counter.add(traceId, spans));
+  };
+  let start = 0;
+  for (; start < traceIds.length && clock.monotonicMs() < deadlineMs; start += traceConcurrency)
+    await Promise.all(traceIds.slice(start, start + traceConcurrency).map(count));
+  if (start < traceIds.length) sums.markIncomplete();
+  return {};
+}

@@ -1,0 +1,56 @@
+/** Tempo's tag name and tag value routes, which Grafana uses for autocompletion, merged across all cells. */
+import type { FastifyInstance, FastifyReply } from 'fastify';
+import { markPartial } from '../../api/query/partial-list.ts';
+import { addTagValuesRoute } from '../../api/tempo/tag-routes.ts';
+import { CellFanOut, type FanOutOptions, type QueryParameters } from './fan-out.ts';
+
+type Query = Record<string, string | string[]>;
+interface TagRoute {
+  readonly Querystring: Query;
+}
+interface TagScopesResponse {
+  readonly scopes: readonly { readonly name: string; readonly tags: readonly string[] }[];
+}
+interface TagValuesResponse {
+  readonly tagValues: readonly { readonly type: string; readonly value: string }[];
+}
+
+export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOptions): Promise<void> {
+  const read = { config: { role: 'read' } } as const;
+  const fetchFromCells = async <Body>(path: string, query: QueryParameters, reply: FastifyReply): Promise<Body[]> => {
+    const responses = await CellFanOut.run(options, null, (cells) => cells.fetchAll(`/tempo${path}`, () => query));
+    markPartial(reply, ...responses.flatMap(({ headers }) => String(headers['quorate-partial'] ?? '').split(', ')));
+    return responses.map(({ body }) => JSON.parse(body.toString()) as Body);
+  };
+
+  server.get<TagRoute>('/api/v2/search/tags', read, async ({ query }, reply) => {
+    const bodies = await fetchFromCells<TagScopesResponse>('/api/v2/search/tags', query, reply);
+    const byName = Map.groupBy(
+      bodies.flatMap(({ scopes }) => scopes),
+      ({ name }) => name,
+    );
+    const scopes = [...byName].map(([name, group]) => ({ name, tags: sortUnique(group.flatMap(({ tags }) => tags)) }));
+    return { scopes: scopes.toSorted((a, b) => (a.name < b.name ? -1 : 1)), metrics: {} };
+  });
+  server.get<TagRoute>('/api/search/tags', read, async ({ query }, reply) => {
+    const bodies = await fetchFromCells<{ readonly tagNames: readonly string[] }>('/api/search/tags', query, reply);
+    return { tagNames: sortUnique(bodies.flatMap(({ tagNames }) => tagNames)), metrics: {} };
+  });
+  addTagValuesRoute<Query>(server, '/api/v2/search/tag', async (tag, { query }, reply) => {
+    const bodies = await fetchFromCells<TagValuesResponse>(
+      `/api/v2/search/tag/${encodeURIComponent(tag)}/values`,
+      query,
+      reply,
+    );
+    const values = bodies.flatMap(({ tagValues }) => tagValues);
+    const byValueAndType = new Map(values.map((tagValue) => [`${tagValue.value}\0${tagValue.type}`, tagValue]));
+    return { tagValues: sortUnique([...byValueAndType.keys()]).map((key) => byValueAndType.get(key)), metrics: {} };
+  });
+  addTagValuesRoute<Query>(server, '/api/search/tag', async (tag, { query }, reply) => {
+    const path = `/api/search/tag/${encodeURIComponent(tag)}/values`;
+    const bodies = await fetchFromCells<{ readonly tagValues: readonly string[] }>(path, query, reply);
+    return { tagValues: sortUnique(bodies.flatMap(({ tagValues }) => tagValues)), metrics: {} };
+  });
+}
+
+const sortUnique = (strings: readonly string[]): string[] => [...new Set(strings)].toSorted();

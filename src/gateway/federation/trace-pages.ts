@@ -1,0 +1,109 @@
+/** Reads a trace from all cells, one page per cell at a time. */
+import {
+  ArchiveFileError,
+  type FileFault,
+  parseSkippedHeader,
+  listSkippedFiles,
+  deduplicateFaults,
+} from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { CellFanOut, CellResponse } from './fan-out.ts';
+
+/** The start of each cell's next page, or null for its first page. A cell that is absent has no more pages. */
+export type PageCursors = ReadonlyMap<string, string | null>;
+
+interface TracePage {
+  readonly slices: readonly Uint8Array[];
+  readonly next: PageCursors;
+  readonly expired: boolean;
+  /** Whether a cell's archive may have more of the trace, but could not be read. */
+  readonly lacksArchive: boolean;
+  /** Present if `lacksArchive` is caused by the faults of these files alone. */
+  readonly skippedFiles?: readonly FileFault[];
+}
+
+/**
+ * Reads the next page from each cell. `cursors` is null for the first page. `asOf` has the last visible log index of
+ * each cell.
+ */
+export async function readTracePage(
+  cells: CellFanOut,
+  traceId: Uint8Array,
+  cursors: PageCursors | null,
+  asOf: ReadonlyMap<string, LogIndex> = new Map(),
+): Promise<TracePage> {
+  const path = `/api/v1/traces/${Buffer.from(traceId).toString('hex')}`;
+  const faults: FileFault[] = [];
+  const read = async (cell: string): Promise<CellResponse | null> => {
+    const parameters = { after: cursors?.get(cell) ?? null, asOf: asOf.get(cell) ?? null };
+    try {
+      const response = await cells.fetchOne(cell, path, parameters, 'application/x-protobuf');
+      faults.push(...locateFaults(cell, parseSkippedHeader(response?.headers['quorate-skipped-files']?.toString())));
+      return response;
+    } catch (error) {
+      // Tolerate faulty files only on the first page, because some clients check only that page for partial results.
+      if (cursors !== null || listSkippedFiles(error).length === 0) throw error;
+      faults.push(...locateFaults(cell, listSkippedFiles(error)));
+      return null;
+    }
+  };
+  const targets = cells.names.filter((cell) => cursors?.has(cell) !== false);
+  const responses = (await Promise.all(targets.map(read))).filter((response) => response !== null);
+  const skippedFiles = deduplicateFaults(faults);
+  if (responses.length === 0 && skippedFiles.length > 0)
+    throw new ArchiveFileError(skippedFiles, 'this trace may be in a part of the archive that cannot be read: ');
+  const next = responses.flatMap(({ cell, headers }): [string, string][] => {
+    const [, after] = /[?&]after=([^&>]+)/.exec(headers['link']?.toString() ?? '') ?? [];
+    return after === undefined ? [] : [[cell, after]];
+  });
+  const listPartial = (part: string): readonly CellResponse[] =>
+    responses.filter(({ headers }) => headers['quorate-partial']?.includes(part) === true);
+  const hasOutage = listPartial('archive').some(({ headers }) => headers['quorate-skipped-files'] === undefined);
+  return {
+    slices: responses.map(({ body }) => body),
+    next: new Map(next),
+    expired: listPartial('expired').length > 0,
+    lacksArchive: hasOutage || skippedFiles.length > 0,
+    ...(!hasOutage && skippedFiles.length > 0 && { skippedFiles }),
+  };
+}
+
+/** Adds the cell to the reason of each fault. `target` is the name of a cell, or `CELL/NODE` in AP mode. */
+export function locateFaults(target: string, faults: readonly FileFault[]): readonly FileFault[] {
+  const [cell = ''] = target.split('/');
+  // The single cluster of --members has no name.
+  if (cell === '') return faults;
+  return faults.map((fault) => ({
+    ...fault,
+    reason: `in cell ${cell}${fault.reason === '' ? '' : `: ${fault.reason}`}`,
+  }));
+}
+
+/**
+ * Reads all pages of a trace. With `requiresArchive`, rejects with `unavailable` if an archive is down, and returns
+ * faulty files in `skippedFiles` instead of rejecting because of them.
+ */
+export async function readAllPages(
+  cells: CellFanOut,
+  traceId: Uint8Array,
+  asOf: ReadonlyMap<string, LogIndex>,
+  requiresArchive = false,
+): Promise<{ readonly slices: readonly Uint8Array[]; readonly skippedFiles: readonly FileFault[] }> {
+  const slices: Uint8Array[] = [];
+  const skippedFiles: FileFault[] = [];
+  try {
+    for (let cursors: PageCursors | null = null; cursors === null || cursors.size > 0;) {
+      const page: TracePage = await readTracePage(cells, traceId, cursors, asOf);
+      if (requiresArchive && page.lacksArchive && page.skippedFiles === undefined)
+        throw new QuorateError('unavailable', 'the archive of a cell does not answer: retry later');
+      slices.push(...page.slices);
+      if (requiresArchive) skippedFiles.push(...(page.skippedFiles ?? []));
+      cursors = page.next;
+    }
+  } catch (error) {
+    if (!requiresArchive || listSkippedFiles(error).length === 0) throw error;
+    skippedFiles.push(...listSkippedFiles(error));
+  }
+  return { slices, skippedFiles };
+}

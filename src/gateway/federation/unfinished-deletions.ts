@@ -1,0 +1,70 @@
+/**
+ * Finds deletions that some cells have recorded and others have not. The cells keep the IDs of deleted traces forever, so a stateless gateway
+ * can complete a deletion even when the spans that matched its condition are gone.
+ */
+import { traceIdBytes } from '../../otlp/constants.ts';
+import { TombstoneTable } from '../../store/tombstone-set.ts';
+import type { DeletionList } from '../../store/log/deletion-list.ts';
+import { groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
+
+export interface UnfinishedDeletion {
+  /** All traces of the deletion, in hex. */
+  readonly traceIds: readonly string[];
+  readonly spans: number;
+  readonly ticket: string | null;
+  /**
+   * The traces that each cell has not deleted, keyed by cell name. A trace is listed only under the newest deletion
+   * that contains it.
+   */
+  readonly missing: ReadonlyMap<string, readonly string[]>;
+}
+
+/** Returns the unfinished deletions, newest first. `lists` is keyed by cell name. Yields periodically. */
+export function* findUnfinishedDeletions(
+  lists: ReadonlyMap<string, Pick<DeletionList, 'parts'>>,
+): Generator<void, UnfinishedDeletion[], void> {
+  const tables: { readonly cell: string; readonly table: TombstoneTable }[] = [];
+  for (const [cell, { parts }] of lists) {
+    const table = new TombstoneTable();
+    tables.push({ cell, table });
+    for (const part of parts) {
+      table.apply(part);
+      yield;
+    }
+  }
+  const deletions = [...lists.values()]
+    .flatMap(({ parts }) => groupCompleteDeletions(parts))
+    .toSorted((a, b) => (b[0]?.atMs ?? 0) - (a[0]?.atMs ?? 0));
+  const listed = new Set<string>();
+  const unfinished: UnfinishedDeletion[] = [];
+  for (const parts of deletions) {
+    const missing = new Map<string, string[]>();
+    for (const { traceIds } of parts) {
+      for (let offset = 0; offset < traceIds.length; offset += traceIdBytes) {
+        const lagging = tables.filter(({ table }) => !table.has(traceIds, offset));
+        if (lagging.length === 0) continue;
+        const traceId = formatTraceId(traceIds, offset);
+        if (listed.has(traceId)) continue;
+        listed.add(traceId);
+        for (const { cell } of lagging) {
+          const cellTraceIds = missing.get(cell) ?? [];
+          cellTraceIds.push(traceId);
+          missing.set(cell, cellTraceIds);
+        }
+      }
+      yield;
+    }
+    const [first] = parts;
+    if (first === undefined || missing.size === 0) continue;
+    const traceIds = parts.flatMap((part) => formatTraceIds(part.traceIds));
+    unfinished.push({ traceIds, spans: first.spans, ticket: first.ticket, missing });
+  }
+  return unfinished;
+}
+
+const formatTraceId = (bytes: Uint8Array, offset: number): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('hex');
+
+/** Converts concatenated binary IDs to hex. */
+export const formatTraceIds = (bytes: Uint8Array): string[] =>
+  Array.from({ length: bytes.length / traceIdBytes }, (_, index) => formatTraceId(bytes, index * traceIdBytes));

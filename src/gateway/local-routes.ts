@@ -1,0 +1,54 @@
+/** The routes that a gateway serves itself: health probes, metrics and the OpenAPI document. */
+import type { FastifyInstance } from 'fastify';
+import { serveMetrics } from '../api/metrics/metrics-routes.ts';
+import type { ServerOptions } from '../api/api-options.ts';
+import { serveHealthProbes } from '../api/admin/health-routes.ts';
+import { openApiRoute } from '../api/v1/openapi-route.ts';
+import type { Cell } from './cell.ts';
+import type { Cells } from './cells.ts';
+
+export async function localRoutes(
+  server: FastifyInstance,
+  { cells, ...options }: ServerOptions & { readonly cells: Cells },
+): Promise<void> {
+  // The gateway is ready even without a quorum: it still forwards stale lookups, and the members' 503 tells clients
+  // when to retry.
+  serveHealthProbes(server, () => {
+    const ready = cells.all.some((cell) => cell.isReachable);
+    const waiting = ready
+      ? null
+      : 'no member answers this gateway: check that the members run, and the addresses that the gateway has';
+    return { ready, waiting };
+  });
+
+  serveMetrics(server, options, 'gateway', () => registerCellMetrics(cells, options));
+  await server.register(openApiRoute, options);
+}
+
+function registerCellMetrics(cells: Cells, { meters }: Pick<ServerOptions, 'meters'>): void {
+  /** A member that has left the cluster keeps its last value. */
+  const collectByMember = (read: (member: Cell['members'][number]) => number) => {
+    const last: Record<string, number> = {};
+    return () => {
+      for (const member of cells.all.flatMap(({ members }) => members)) last[member.url] = read(member);
+      return last;
+    };
+  };
+  meters.gauges(
+    'member',
+    'quorate_gateway_member_answers',
+    '1 while the member answers this gateway, 0 while requests go only to the others.',
+    collectByMember(({ isDown }) => (isDown ? 0 : 1)),
+  );
+  meters.gauges(
+    'member',
+    'quorate_gateway_requests_in_flight',
+    'Requests that this gateway has sent to the member, and whose answer has not ended.',
+    collectByMember(({ inFlight }) => inFlight),
+  );
+  meters.counter(
+    'quorate_gateway_second_tries_total',
+    'Requests that this gateway sent to a second member, because the first one failed.',
+    () => cells.all.reduce((sum, cell) => sum + cell.retryCount, 0),
+  );
+}

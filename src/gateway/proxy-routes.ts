@@ -1,0 +1,114 @@
+/**
+ * Proxies a node's routes through the gateway: the HTTP API, the compatibility APIs, events and `/mcp`. The list of
+ * routes is produced by the node's own registration code, so paths and required roles are always the same on both.
+ */
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Duplex, Readable } from 'node:stream';
+import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest, type RouteOptions } from 'fastify';
+import type { ServerOptions, StatusOptions } from '../api/api-options.ts';
+import { isUpgrade, proxyWebSocket } from '../api/http/web-sockets.ts';
+import { Meters } from '../api/metrics/meters.ts';
+import { registerDataRoutes } from '../api/node-routes.ts';
+import type { Cell, CellRequest } from './cell.ts';
+import type { MemberResponse } from './member.ts';
+import { createDisconnectSignal } from './client-signal.ts';
+import { getUpstreamCredentials } from './credentials.ts';
+import type { Route } from '../api/v1/route.ts';
+
+/** Returns the response if the gateway handles the request itself, or null to proxy it. */
+export type RouteOverrides = (request: FastifyRequest, reply: FastifyReply) => Promise<object> | null;
+
+export interface ProxyOptions extends ServerOptions {
+  /** The gateway's token, or null if it has none. */
+  readonly token: string | null;
+  /** Sends the request to the appropriate cell. */
+  readonly forward: (request: CellRequest) => Promise<MemberResponse>;
+  /** Selects the routes to proxy. Routes outside /api/v1 have no declaration. */
+  readonly shouldProxy: (route: Route | undefined) => boolean;
+  readonly overrides?: RouteOverrides;
+  readonly getSocketCell: () => Cell;
+}
+
+/** Hop-by-hop headers, and headers that the gateway has already acted on. */
+const strippedHeaders: ReadonlySet<string> = new Set(
+  'connection keep-alive proxy-connection te trailer transfer-encoding upgrade http2-settings expect host content-length origin referer cookie'.split(
+    ' ',
+  ),
+);
+
+/** Whether a route concerns one cluster, rather than the spans of all. */
+export const isClusterRoute = (route: Route | undefined): boolean =>
+  route?.gateway === 'forward' || route?.gateway === 'fan-out';
+
+export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions): Promise<void> {
+  const { forward, getSocketCell } = options;
+  const streams = new Set<Duplex | Readable>();
+  // Event streams never end, so close them on shutdown. Clients resume at another gateway from their last event ID.
+  server.addHook('preClose', async () => {
+    for (const stream of streams) stream.destroy();
+  });
+  const track = (stream: Duplex | Readable): void => {
+    streams.add(stream);
+    stream.once('close', () => streams.delete(stream));
+  };
+  // Deletion requests carry binary trace IDs.
+  server.addContentTypeParser('application/octet-stream', { parseAs: 'buffer' }, (_request, ids, done) =>
+    done(null, ids),
+  );
+  const handler = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | void> => {
+    const { raw, method, body, url, routeOptions } = request;
+    const overridden = options.overrides?.(request, reply) ?? null;
+    if (overridden !== null) return reply.send(await overridden);
+    const headers = { ...stripHeaders(request.headers), ...getUpstreamCredentials(request.principal, options.token) };
+    if (isUpgrade(raw)) {
+      const upgradeRequest = { method, path: url, headers, body: null };
+      const { status, socket, body: errorBody, ...response } = await getSocketCell().openSocket(upgradeRequest);
+      if (socket === null)
+        return reply.code(status).headers(stripHeaders(response.headers)).send(Buffer.concat(errorBody));
+      track(socket);
+      return proxyWebSocket(reply, socket, response.headers);
+    }
+    const response = await forward({
+      kind: method === 'GET' || method === 'HEAD' ? 'read' : 'change',
+      method,
+      path: url,
+      headers,
+      body: body === undefined ? null : body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body)),
+      signal: createDisconnectSignal(reply),
+      prefersLeader: isClusterRoute(routeOptions.config.declaration),
+    });
+    track(response.body);
+    const { vary, ...otherHeaders } = response.headers;
+    // Append, because the gateway may have set this header too.
+    if (vary !== undefined) reply.raw.appendHeader('vary', vary);
+    return reply.code(response.status).headers(stripHeaders(otherHeaders)).send(response.body);
+  };
+  const routes = (await listNodeRoutes(options)).filter(({ config }) => options.shouldProxy(config?.declaration));
+  for (const { method, url, config, exposeHeadRoute, bodyLimit } of routes)
+    server.route({
+      method,
+      url,
+      handler,
+      ...(config === undefined ? {} : { config }),
+      ...(exposeHeadRoute === undefined ? {} : { exposeHeadRoute }),
+      ...(bodyLimit === undefined ? {} : { bodyLimit }),
+    });
+}
+
+async function listNodeRoutes(options: ServerOptions): Promise<readonly RouteOptions[]> {
+  const routes: RouteOptions[] = [];
+  const collector = Fastify();
+  collector.addHook('onRoute', (route) => void routes.push(route));
+  // The cast is safe: only the handlers need what a gateway lacks, such as a store, and they are never called.
+  await registerDataRoutes(collector, { ...options, meters: new Meters() } as StatusOptions);
+  await collector.close();
+  return routes.filter(({ method }) => method !== 'HEAD');
+}
+
+const stripHeaders = (headers: IncomingHttpHeaders): Record<string, string | string[]> =>
+  Object.fromEntries(
+    Object.entries(headers).filter(
+      (entry): entry is [string, string | string[]] =>
+        entry[1] !== undefined && !strippedHeaders.has(entry[0]) && !entry[0].startsWith('sec-fetch-'),
+    ),
+  );

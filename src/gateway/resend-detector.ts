@@ -1,0 +1,34 @@
+/**
+ * Detects exports that a client resends. Another cell may have stored the first copy, so the next cell must be informed
+ * that these spans may be counted twice. Digests are kept in two generations, which rotate after ten minutes or
+ * `recentExportsMax` exports. Only exports sent through this gateway are detected.
+ */
+import { limits } from '../common/limits.ts';
+import type { Clock } from '../platform/clock.ts';
+import { crc32 } from '../platform/digest.ts';
+
+export class ResendDetector {
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  #current = new Set<number>();
+  #previous = new Set<number>();
+  #rotatedAtMs = 0;
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock;
+  }
+
+  /** Records the export, and reports whether it was seen before. `untrack` undoes the recording. */
+  record(request: Uint8Array): { readonly isResend: boolean; readonly untrack: () => void } {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#rotatedAtMs > limits.repeatedExportMs || this.#current.size >= limits.recentExportsMax) {
+      this.#previous = this.#current;
+      this.#current = new Set();
+      this.#rotatedAtMs = nowMs;
+    }
+    // Clients resend identical bytes, so a 53-bit digest of CRC-32 and length identifies an export.
+    const digest = crc32(request) + (request.length % 2 ** 21) * 2 ** 32;
+    const isResend = this.#current.has(digest) || this.#previous.has(digest);
+    const generation = this.#current.add(digest);
+    return { isResend, untrack: () => void (isResend || generation.delete(digest)) };
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * Proxies OTLP metrics and logs to `--metrics-to` and `--logs-to`. Quorate does not store them, but applications send
+ * all signals to one endpoint by default. Bodies are streamed through without buffering.
+ */
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import type { FastifyInstance } from 'fastify';
+import { Agent } from 'undici';
+import { toExportRejection } from '../api/http/error-responses.ts';
+import { discardBody } from '../api/otlp/otlp-http.ts';
+import type { IncomingBody } from '../api/otlp/request-body.ts';
+import { QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../otlp/responses.ts';
+import type { MemberResponse } from './member.ts';
+import { isTransientStatus, toEndpointError } from './upstream-errors.ts';
+
+/** The base URL of the OTLP endpoint for each signal, or null if the gateway does not accept that signal. */
+export interface SignalTargets {
+  readonly metrics: string | null;
+  readonly logs: string | null;
+  /** Extra headers to add to each request, for example a tenant ID. */
+  readonly headers?: { readonly metrics: HeaderMap; readonly logs: HeaderMap };
+}
+type HeaderMap = Readonly<Record<string, string>>;
+
+/**
+ * The headers that are forwarded, in either direction. Client tokens are excluded, because they are meant only for
+ * Quorate.
+ */
+const forwardedHeaderNames = ['content-type', 'content-encoding', 'content-length', 'user-agent', 'retry-after'];
+
+export class SignalProxy {
+  readonly #agent = new Agent({
+    headersTimeout: limits.requestTimeoutMs,
+    connect: { timeout: limits.connectTimeoutMs },
+  });
+  readonly #urls: ReadonlyMap<string, string>;
+  readonly #extraHeaders: ReadonlyMap<string, HeaderMap>;
+  /** Number of requests whose response has not finished. */
+  #inFlight = 0;
+
+  constructor({ metrics, logs, headers }: SignalTargets) {
+    this.#extraHeaders = new Map(Object.entries(headers ?? {}));
+    this.#urls = new Map(
+      Object.entries({ metrics, logs }).flatMap(([name, url]) => (url === null ? [] : [[name, url]])),
+    );
+  }
+
+  /** Registers `POST /v1/metrics` and `POST /v1/logs`. */
+  readonly routes = async (server: FastifyInstance): Promise<void> => {
+    server.removeAllContentTypeParsers();
+    server.addContentTypeParser('*', (_request, payload, done) => done(null, payload));
+    server.setErrorHandler((error, { raw }, reply) => {
+      // Leave other errors to the parent error handler.
+      if (!(error instanceof QuorateError)) throw error;
+      const { http, status, headers } = toExportRejection(error);
+      const encoding = detectEncoding(raw.headers['content-type']);
+      return reply.code(http).headers(headers).type(getContentType(encoding)).send(encodeRpcStatus(encoding, status));
+    });
+    for (const signal of this.#urls.keys())
+      server.post(`/v1/${signal}`, { config: { role: 'write' } }, async ({ raw }, reply) => {
+        try {
+          const response = await this.#send(signal, pickForwardedHeaders(raw.headers), raw);
+          const { status, headers, body } = response;
+          if (!isSuccess(response))
+            return await reply.code(toClientStatus(status)).headers(pickForwardedHeaders(headers)).send(body);
+          const type = raw.headers['content-type'] ?? getContentType('protobuf');
+          // Some exporters treat only 200 as success, while some endpoints return 204 or plain text.
+          if (hasContentType(response, type))
+            return await reply.code(200).headers(pickForwardedHeaders(headers)).send(body);
+          body.resume();
+          const encoding = detectEncoding(type);
+          return await reply.type(getContentType(encoding)).send(encodeExportResponse(encoding, fullSuccess));
+        } catch (error) {
+          discardBody(raw, limits.requestBytesMax);
+          throw error;
+        }
+      });
+  };
+
+  /** The equivalent gRPC handlers, keyed by method path. */
+  get grpcHandlers(): ReadonlyMap<string, (body: IncomingBody) => Promise<Uint8Array>> {
+    return new Map(
+      [...this.#urls.keys()].map((signal) => [
+        `/opentelemetry.proto.collector.${signal}.v1.${signal === 'logs' ? 'Logs' : 'Metrics'}Service/Export`,
+        async ({ source, coding, declaredBytes }) => {
+          const headers = {
+            'content-type': getContentType('protobuf'),
+            ...(coding === null ? {} : { 'content-encoding': coding }),
+            'content-length': String(declaredBytes),
+          };
+          const response = await this.#send(signal, headers, Readable.from(source, { objectMode: false }));
+          const body = await buffer(response.body);
+          if (!isSuccess(response)) throw toEndpointError(response, body);
+          return hasContentType(response, getContentType('protobuf'))
+            ? body
+            : encodeExportResponse('protobuf', fullSuccess);
+        },
+      ]),
+    );
+  }
+
+  async #send(signal: string, headers: Readonly<Record<string, string>>, body: Readable): Promise<MemberResponse> {
+    const base = this.#urls.get(signal) ?? '';
+    const { origin, pathname } = new URL(base);
+    if (this.#inFlight >= limits.otherSignalsMax)
+      throw new QuorateError('overloaded', `${base} is too slow for the ${signal} that come in: send them again later`);
+    this.#inFlight += 1;
+    try {
+      const path = `${pathname.replace(/\/$/, '')}/v1/${signal}`;
+      const response = await this.#agent.request({
+        origin,
+        path,
+        method: 'POST',
+        headers: { ...headers, ...this.#extraHeaders.get(signal) },
+        body,
+      });
+      response.body.once('close', () => (this.#inFlight -= 1));
+      return { status: response.statusCode, headers: response.headers, body: response.body };
+    } catch {
+      this.#inFlight -= 1;
+      throw new QuorateError(
+        'unavailable',
+        `${base} does not answer, where this gateway sends ${signal}: send them again later, and check --${signal}-to`,
+      );
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#agent.close();
+  }
+}
+
+const detectEncoding = (type = ''): OtlpEncoding => (type.startsWith(getContentType('json')) ? 'json' : 'protobuf');
+const fullSuccess = { rejectedSpans: 0, message: '' };
+const isSuccess = ({ status }: MemberResponse): boolean => status >= 200 && status < 300;
+/** Whether the response is a 200 with the content type that the exporter expects. */
+const hasContentType = ({ status, headers }: MemberResponse, type: string): boolean =>
+  status === 200 && (headers['content-type'] ?? type).split(';')[0] === type.split(';')[0];
+/** Maps 408 and 429 to 503, because many exporters drop data after the former but retry after the latter. */
+const toClientStatus = (status: number): number => (isTransientStatus(status) && status < 500 ? 503 : status);
+
+const pickForwardedHeaders = (headers: MemberResponse['headers']): Record<string, string> =>
+  Object.fromEntries(
+    forwardedHeaderNames.flatMap((name) => (typeof headers[name] === 'string' ? [[name, headers[name]] as const] : [])),
+  );

@@ -1,0 +1,33 @@
+/**
+ * Closes a proxied stream once its client loses read permission. The nodes check this too, but they may run without
+ * authorization, or see only the gateway's identity.
+ */
+import type { FastifyInstance } from 'fastify';
+import type { ServerOptions } from '../api/api-options.ts';
+import { reauthorize } from '../api/auth/reauthorization.ts';
+
+const recheckIntervalMs = 1_000;
+
+/** Applies to the routes that are registered afterward. */
+export function closeUnauthorizedStreams(
+  server: FastifyInstance,
+  { clock, authorizer }: Pick<ServerOptions, 'clock' | 'authorizer'>,
+): void {
+  server.addHook('onRequest', async (request, { raw }) => {
+    // Only the streaming routes disable tracing.
+    if (request.routeOptions.config.isTraced !== false) return;
+    let isClosed = false;
+    let cancel = (): void => undefined;
+    const scheduleRecheck = (): void => {
+      if (isClosed) return;
+      cancel = clock.after(recheckIntervalMs, () => {
+        reauthorize(authorizer, request).then(scheduleRecheck, () => request.raw.socket.destroy());
+      });
+    };
+    scheduleRecheck();
+    raw.once('close', () => {
+      isClosed = true;
+      cancel();
+    });
+  });
+}

@@ -1,0 +1,62 @@
+/** Converts the error response of an upstream OTLP endpoint into the error that the gateway's client receives. */
+import { busyHeader } from '../api/http/error-responses.ts';
+import { type ErrorCode, QuorateError } from '../common/errors.ts';
+import { readRpcStatus } from '../otlp/responses.ts';
+import { WireError } from '../otlp/wire.ts';
+import type { MemberResponse } from './member.ts';
+
+const codesByStatus: Readonly<Record<number, ErrorCode>> = {
+  400: 'bad-request',
+  401: 'unauthenticated',
+  403: 'forbidden',
+  413: 'too-large',
+  429: 'overloaded',
+  500: 'internal',
+};
+/** Plain-text error bodies are truncated to this length. */
+const maxMessageBytes = 500;
+/** Statuses which indicate that the same request may succeed later. */
+const transientStatuses: ReadonlySet<number> = new Set([408, 429, 502, 503, 504]);
+
+export const isTransientStatus = (status: number): boolean => transientStatuses.has(status);
+
+/**
+ * Converts a node's error response. A status that nodes never return came from an intermediary, so it is treated as
+ * retryable.
+ */
+export function toNodeError({ status, headers }: Omit<MemberResponse, 'body'>, body: Uint8Array): QuorateError {
+  const busy = headers[busyHeader];
+  return new QuorateError(
+    busy === undefined ? (codesByStatus[status] ?? 'unavailable') : 'overloaded',
+    parseErrorMessage(body) || `the export was answered with ${status}`,
+    { retryAfterSeconds: parseRetryAfter(headers), client: busy === 'client' ? 'the client' : null },
+  );
+}
+
+/**
+ * Converts the error response of a metrics or logs endpoint. Unknown statuses are treated as permanent, so that clients
+ * do not retry forever.
+ */
+export function toEndpointError({ status, headers }: Omit<MemberResponse, 'body'>, body: Uint8Array): QuorateError {
+  const permanentCode = codesByStatus[status] ?? (status >= 500 ? 'internal' : 'bad-request');
+  return new QuorateError(
+    isTransientStatus(status) ? 'unavailable' : permanentCode,
+    parseErrorMessage(body, headers['content-type']) || `the endpoint behind this gateway answered with ${status}`,
+    { retryAfterSeconds: parseRetryAfter(headers) },
+  );
+}
+
+/** Returns `Retry-After` in seconds, or null if it is absent or a date. */
+const parseRetryAfter = ({ 'retry-after': value }: MemberResponse['headers']): number | null =>
+  /^\d+$/.test(value ?? '') ? Number(value) : null;
+
+/** Nodes return a google.rpc.Status. Other endpoints may return plain text. */
+function parseErrorMessage(body: Uint8Array, type = ''): string {
+  if (type.startsWith('text/plain')) return Buffer.from(body).toString('utf8', 0, maxMessageBytes).trim();
+  try {
+    return readRpcStatus(body).message;
+  } catch (error) {
+    if (error instanceof WireError) return '';
+    throw error;
+  }
+}
