@@ -26,7 +26,7 @@ import {
   summaryKey,
   timesKey,
   windowKey,
-  windowOfFlushKey,
+  parseFlushKey,
 } from '../../src/store/index/index-records.ts';
 import type { SearchableWindow } from '../../src/store/index/searchable-window.ts';
 import { SummaryReader } from '../../src/store/index/summary-reader.ts';
@@ -160,7 +160,7 @@ async function measureHoursSearched(spans: SpanCondition, log: PinnedLog, platfo
 
 async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
   const [[key, flush] = []] = await index.range({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
-  const last = key === undefined ? null : windowOfFlushKey(key);
+  const last = key === undefined ? null : parseFlushKey(key);
   if (key === undefined || flush === undefined || last === null) throw new Error('the index of the store is not whole');
   const windows: SourceWindow[] = [];
   for (let number = decodeFlushRecord(key, flush).firstWindow; number <= last; number += 1) {
@@ -215,7 +215,7 @@ async function copyWindows(
     windows.push({
       first: asIndex(original.stored.first + indexOffset),
       last: asIndex(original.stored.last + indexOffset),
-      weight: original.stored.weight,
+      stats: original.stored.stats,
       times: { near: shift(original.times.near), far: shift(original.times.far) },
       summary: async (limiter) => {
         const summary = await reader.summary({ number }, limiter);
@@ -232,10 +232,10 @@ async function copyWindows(
       },
       filterShard: (shardNumber, limiter) => reader.filterShard({ number }, shardNumber, limiter),
       // Searches do not use rollups.
-      rows: async () => null,
-      repeated: [],
+      rollups: async () => null,
+      resentSpans: [],
       hour: null,
-      hasAllRows: false,
+      hasAllRollups: false,
     });
     const records = [
       [summaryKey(number), original.summary],

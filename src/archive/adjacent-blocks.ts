@@ -7,7 +7,7 @@
  * log, and retention preserves these blocks (rule J1).
  */
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
-import type { WindowSeen } from '../store/index/window-list.ts';
+import type { WindowInfo } from '../store/index/window-list.ts';
 import { spansFollow } from '../replication/maintenance/spans-follow.ts';
 import type { ArchiveRange } from './range-splitter.ts';
 
@@ -17,7 +17,7 @@ export interface AdjacentBlockOptions {
   readonly archiveStart: LogIndex;
   /** The log starts after this entry. */
   readonly base: LogIndex;
-  readonly windows: readonly WindowSeen[];
+  readonly windows: readonly WindowInfo[];
   /** Returns a batch of entries that starts at `first`. */
   readonly read: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
   /** Streams the block entries in [from, last]. */

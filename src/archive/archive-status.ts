@@ -4,7 +4,7 @@ import { limits } from '../common/limits.ts';
 import { hourMs } from '../common/units.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings } from '../store/log/archive-record.ts';
-import type { WindowSeen } from '../store/index/window-list.ts';
+import type { WindowInfo } from '../store/index/window-list.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 
 /** The part of the status that is available only on the leader. */
@@ -65,7 +65,7 @@ export const createStalledProgress = (lagMs: number): ArchiverProgress => ({
  * Estimates how long the cluster takes to write `bytes` more bytes at its recent rate. Returns null if the rate is
  * unknown.
  */
-export function estimateTimeToFillMs(windows: readonly WindowSeen[], nowMs: number, bytes: number): number | null {
+export function estimateTimeToFillMs(windows: readonly WindowInfo[], nowMs: number, bytes: number): number | null {
   const recent = windows.filter(({ timeMs }) => timeMs > nowMs - rateWindowMs);
   const [oldest] = recent;
   const writtenBytes = recent.slice(1).reduce((sum, window) => sum + window.bytes, 0);

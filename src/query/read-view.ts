@@ -18,12 +18,12 @@ import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { Rollups } from '../store/blocks/rollups.ts';
 import { Summarizer } from '../store/blocks/summarizer.ts';
-import { countedBlock } from '../store/index/counted-blocks.ts';
+import { loadBlockAggregates } from '../store/index/rollup-source.ts';
 import type { SpanTimes } from '../store/index/index-records.ts';
-import type { RepeatedSpans } from '../store/index/recent-exports.ts';
-import { RollupAccumulator } from '../store/index/row-sums.ts';
+import type { ResentSpans } from '../store/index/recent-exports.ts';
+import { RollupAccumulator } from '../store/index/rollup-accumulator.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
-import type { WindowRollups } from '../store/index/window-rows.ts';
+import type { WindowRollups } from '../store/index/window-rollups.ts';
 import { WindowSummary } from '../store/index/window-summary.ts';
 import type { SpanCondition } from './language/query.ts';
 import { getStartUpperBound, type TimeRangeNs } from './time-range.ts';
@@ -93,7 +93,7 @@ export interface ViewWindow extends BlockSource {
   /** The range of start times of the window's spans. */
   readonly times: SpanTimes;
   /** Spans that may be duplicates because their export was resent. The rollups include them. */
-  readonly resentSpans: readonly RepeatedSpans[];
+  readonly resentSpans: readonly ResentSpans[];
   summary(): Promise<WindowSummary | null>;
   /** Reads one shard of the value filters of all blocks in the window. */
   filterShard(shard: number): Promise<Uint8Array | null>;
@@ -193,7 +193,7 @@ class PruningWindow implements ScanWindow {
   readonly last: LogIndex;
   readonly bytes: number;
   readonly times: SpanTimes;
-  readonly resentSpans: readonly RepeatedSpans[];
+  readonly resentSpans: readonly ResentSpans[];
   readonly boundNs: bigint;
   readonly #pinned: PinnedLog;
   readonly #window: SearchableWindow;
@@ -204,9 +204,9 @@ class PruningWindow implements ScanWindow {
     this.read = log.read;
     this.first = asIndex(Math.max(window.first, log.above + 1));
     this.last = asIndex(Math.min(window.last, log.upTo));
-    this.bytes = window.weight.bytes;
+    this.bytes = window.stats.bytes;
     this.times = window.times;
-    this.resentSpans = window.repeated;
+    this.resentSpans = window.resentSpans;
     this.boundNs = boundNs;
     this.#pinned = log;
     this.#window = window;
@@ -238,11 +238,11 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
   // Hourly rollups that include deleted traces are unusable for all windows of the hour.
   if (unpurged.length > 0)
     for (const window of log.windows)
-      if (window.hour !== null && includesAny(window, unpurged)) hours.set(window.hour.sum, null);
+      if (window.hour !== null && includesAny(window, unpurged)) hours.set(window.hour.ref, null);
   const findHour = ({ hour }: SearchableWindow): HourlyRollups | null => {
     if (hour === null) return null;
-    if (!hours.has(hour.sum)) hours.set(hour.sum, { readRollups: () => beforeDeadline(() => hour.rows(limiter)) });
-    return hours.get(hour.sum) ?? null;
+    if (!hours.has(hour.ref)) hours.set(hour.ref, { readRollups: () => beforeDeadline(() => hour.rollups(limiter)) });
+    return hours.get(hour.ref) ?? null;
   };
   // Windows are selected by span time, not by entry time: a late span can be in any later window.
   return log.windows
@@ -254,12 +254,12 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
         read: log.read,
         first: asIndex(Math.max(stored.first, log.above + 1)),
         last: stored.last,
-        bytes: stored.weight.bytes,
-        timeMs: stored.weight.timeMs,
+        bytes: stored.stats.bytes,
+        timeMs: stored.stats.timeMs,
         times: stored.times,
-        resentSpans: stored.repeated,
+        resentSpans: stored.resentSpans,
         hour: findHour(stored),
-        readRollups: () => beforeDeadline(() => stored.rows(limiter)),
+        readRollups: () => beforeDeadline(() => stored.rollups(limiter)),
         summary: () => beforeDeadline(() => stored.summary(limiter)),
         filterShard: (shard) => stored.filterShard(shard, limiter),
       };
@@ -311,10 +311,10 @@ export class RebuiltWindowCache {
     for (let index = first; index <= last; index = asIndex(index + 1)) {
       const entry = await read(index);
       if (entry?.kind !== 'block') continue;
-      const block = await countedBlock(entry, summarizer, this.#platform);
+      const block = await loadBlockAggregates(entry, summarizer, this.#platform);
       summary.add(index, block.summary);
-      accumulator.add(block.rows);
+      accumulator.add(block.rollups);
     }
-    return { summary, rollups: accumulator.note()() };
+    return { summary, rollups: accumulator.snapshot()() };
   }
 }

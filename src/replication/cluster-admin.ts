@@ -222,7 +222,7 @@ export class ClusterAdmin {
       const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
       const logHash = index <= base.index ? base.hash : (await entries.read(index, deadlineMs)).hash;
       const digest = await indexer.digest(base.index, index);
-      const { count: references, rows: rowsDigest } = digest;
+      const { count: references, rollupDigest: rowsDigest } = digest;
       return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };
     } finally {
       this.#digesting = false;

@@ -183,11 +183,11 @@ export class LogGroup {
 
   static async start(node: NodeContext, options: LogGroupOptions): Promise<LogGroup> {
     const { platform, logger, limits, retention, log, hardState, entries, space } = node;
-    const facts = new LogMetadataTracker();
-    facts.merge(log.base?.facts);
-    facts.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
+    const metadata = new LogMetadataTracker();
+    metadata.merge(log.base?.facts);
+    metadata.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
     const erased = await findNewestTombstone(log, hardState.state);
-    if (erased !== null) facts.merge({ modeEpoch: 0, early: {}, erased });
+    if (erased !== null) metadata.merge({ modeEpoch: 0, early: {}, erased });
     const index = await TraceIndexer.open({
       platform,
       log,
@@ -195,14 +195,14 @@ export class LogGroup {
       logger,
       incarnation: hardState.state?.incarnation ?? '',
       flushEntries: limits.indexFlushEntries,
-      facts,
+      metadata,
       ...windowBounds(retention, limits.retentionWindowBytesMin),
     });
-    const localWrites = new LocalWrites({ ...node, facts, isUrgent: () => space.level !== 'ample' });
+    const localWrites = new LocalWrites({ ...node, facts: metadata, isUrgent: () => space.level !== 'ample' });
     await localWrites.open();
     const history = new ClusterHistory({ ...node, clock: platform.clock });
     // First: no other consumer sees what is deleted.
-    const erasures = new Erasures({ ...node, facts });
+    const erasures = new Erasures({ ...node, facts: metadata });
     await erasures.load();
     const common = { platform, erased: erasures.traces };
     const unclean = new UncleanBlocks({
@@ -219,7 +219,7 @@ export class LogGroup {
       lookup: async (trace) => localWrites.shelf?.own.lookup(trace, unlimited) ?? [],
     });
     const consumers: readonly LogConsumer[] = [erasures, index, unclean, localWrites, history, ...options.consumers];
-    const expiry = new Expiry({ ...node, clock: platform.clock, index, facts });
+    const expiry = new Expiry({ ...node, clock: platform.clock, index, facts: metadata });
     // The replica calls `membersChanged` once before `group` is set, so `GroupStart` calls it, too.
     let group: LogGroup | null = null;
     const replica = await Replica.start({
@@ -227,7 +227,7 @@ export class LogGroup {
       ...platform,
       ...options,
       consumers,
-      facts,
+      facts: metadata,
       ownEnd: () => localWrites.end,
       membersChanged: () => group?.membersChanged(),
       leaderChanged: history.led,
@@ -238,7 +238,7 @@ export class LogGroup {
     });
     for (const { index: hole, reason } of log.opened.holes) entries.reportCorruption(hole, reason);
     const followers = { index, localWrites, erasures, unclean, uncleanOwn, history, consumers };
-    group = new LogGroup(node, options, { replica, expiry, facts, ...followers });
+    group = new LogGroup(node, options, { replica, expiry, facts: metadata, ...followers });
     return group;
   }
 

@@ -24,7 +24,7 @@ export interface UncleanBlocksOptions {
   /** The blocks that may have a trace. */
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
   /** The whole index, for very many traces; absent: each is looked up. */
-  readonly index?: Pick<TraceIndexer, 'windows' | 'blocksWith'>;
+  readonly index?: Pick<TraceIndexer, 'windows' | 'findBlocks'>;
 }
 
 /** Traces that are looked for in a turn of the event loop. In an index of a week, each takes a fifth of a millisecond. */
@@ -102,7 +102,7 @@ export class UncleanBlocks implements LogConsumer {
     const traces = erased.size - erased.asOf(after).size;
     if (index === undefined || traces <= lookupsPerWindow * Math.max(1, index.windows.length))
       return this.#lookUp(erased.fingerprintsAfter(after));
-    for (const block of await index.blocksWith((trace) => erased.hasFingerprint(trace))) this.#blocks.add(block);
+    for (const block of await index.findBlocks((trace) => erased.hasFingerprint(trace))) this.#blocks.add(block);
   }
 
   async #lookUp(traces: Iterable<Fingerprint>): Promise<void> {

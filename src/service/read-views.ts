@@ -216,11 +216,11 @@ function pinLocalLog(
   const { own: localLog, copied, origin } = shelf;
   const pin = localLog.pin();
   releases.push(() => pin.release());
-  const duplicatedExports = localLog.exports.alsoIn(group.index.exports, copied);
+  const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, copied);
   const windows = localLog.searchableAbove(copied).map((window) => ({
     ...window,
-    repeated: [
-      ...window.repeated,
+    resentSpans: [
+      ...window.resentSpans,
       ...duplicatedExports.filter(({ block }) => block >= window.first && block <= window.last),
     ],
   }));

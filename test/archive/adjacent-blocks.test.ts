@@ -6,7 +6,7 @@ import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../../src/raft/types.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { getPosition, getEntryStats } from '../../src/store/log/entry.ts';
-import type { WindowSeen } from '../../src/store/index/window-list.ts';
+import type { WindowInfo } from '../../src/store/index/window-list.ts';
 import { Retention } from '../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../store/support.ts';
 
@@ -44,7 +44,7 @@ class Node {
     this.windowEntries = windowEntries;
   }
 
-  get windows(): WindowSeen[] {
+  get windows(): WindowInfo[] {
     const applied = this.log.slice(0, this.applied);
     return applied.flatMap((entry, at) => {
       const isEnd = entry.index % this.windowEntries === 0 || at === applied.length - 1;

@@ -19,7 +19,7 @@ test('each span counts once while a window of an hour with rollups awaits its pu
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000, atRest: () => false });
   }
   const windows = indexer.searchableAbove(base);
-  const shared = windows.filter(({ hour }, at) => hour !== null && hour.sum === windows[at - 1]?.hour?.sum);
+  const shared = windows.filter(({ hour }, at) => hour !== null && hour.ref === windows[at - 1]?.hour?.ref);
   expect(shared).not.toEqual([]);
   const fromMs = Math.floor(nowMs / hourMs) * hourMs - 4 * hourMs;
   const steps = createStepsBetween(fromMs, fromMs + 14 * hourMs, hourMs);

@@ -8,22 +8,22 @@ import type { SearchableHour } from '../../src/store/index/searchable-window.ts'
 export function readable(node: CountedNode, read: { hours: number; blocks: number }): RollupWindow[] {
   const windows = node.indexer.searchableAbove(node.base).toReversed();
   const hours = new Map<object, HourlyRollups>();
-  const findHour = ({ sum, rows }: SearchableHour): HourlyRollups => {
-    const hour = hours.get(sum) ?? {
+  const findHour = ({ ref, rollups }: SearchableHour): HourlyRollups => {
+    const hour = hours.get(ref) ?? {
       readRollups: () => {
         read.hours += 1;
-        return rows(unlimited);
+        return rollups(unlimited);
       },
     };
-    hours.set(sum, hour);
+    hours.set(ref, hour);
     return hour;
   };
   return windows.map((window) => ({
     log: '',
     ...window,
-    ...window.weight,
-    resentSpans: window.repeated,
-    readRollups: () => window.rows(unlimited),
+    ...window.stats,
+    resentSpans: window.resentSpans,
+    readRollups: () => window.rollups(unlimited),
     summary: () => window.summary(unlimited),
     filterShard: (shard) => window.filterShard(shard, unlimited),
     read: (index) => {

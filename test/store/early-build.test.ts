@@ -6,8 +6,8 @@ import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, emptyLog } from '../../src/raft/types.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { earlierTimesKey, sealRecord, timesKey, windowKey } from '../../src/store/index/index-records.ts';
-import { RollupAccumulator } from '../../src/store/index/row-sums.ts';
+import { legacyTimesKey, sealRecord, timesKey, windowKey } from '../../src/store/index/index-records.ts';
+import { RollupAccumulator } from '../../src/store/index/rollup-accumulator.ts';
 import { TraceIndex } from '../../src/store/index/trace-index.ts';
 import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { decodeBaseRecord } from '../../src/store/log/base-record.ts';
@@ -97,11 +97,11 @@ test('the windows of an index are found, weighed and summarised, and opened agai
     // It knew no rows.
     window[1] = 0;
     const puts = [
-      [earlierTimesKey(number), weight],
+      [legacyTimesKey(number), weight],
       [windowKey(number), window],
     ] as const;
     // Version 0.3 makes its own summaries if somebody goes back to it.
-    expect(await machine.wait(store.get(earlierTimesKey(number)))).toBeUndefined();
+    expect(await machine.wait(store.get(legacyTimesKey(number)))).toBeUndefined();
     const batch = puts.map(([key, bytes]) => ({ type: 'put', key, value: sealRecord(key, bytes) }) as const);
     await machine.wait(store.batch([...batch, { type: 'del', key: timesKey(number) }], { sync: true }));
   }
@@ -109,13 +109,13 @@ test('the windows of an index are found, weighed and summarised, and opened agai
 
   for (let summarised = 0; summarised <= windows.length; summarised += 1) {
     const index = await open();
-    expect(index.damaged).toBeNull();
+    expect(index.corruption).toBeNull();
     expect(index.windows).toEqual(windows);
     for (const [at, trace] of traces.entries()) expect(await machine.wait(index.lookup(trace))).toEqual([at + 1]);
-    const next = index.updater.unsummarised;
+    const next = index.updater.nextUnsummarizedWindow;
     expect(next).toEqual(windows.at(-1 - summarised) ?? null);
     if (next !== null)
-      await machine.wait(index.updater.addSummary(next, new WindowSummary(), new RollupAccumulator().note()()));
+      await machine.wait(index.updater.addSummary(next, new WindowSummary(), new RollupAccumulator().snapshot()()));
     await machine.wait(index.close());
   }
 });

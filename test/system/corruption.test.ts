@@ -12,7 +12,7 @@ import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { bucketCount, bucketOf } from '../../src/store/index/postings.ts';
+import { bucketCount, getPostingBucket } from '../../src/store/index/postings.ts';
 import { smallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -103,7 +103,7 @@ function createTrackedExport(random: SeededRandom): SmallExport {
 }
 
 function createIdInUnusedBucket(random: SeededRandom): string {
-  const toBucket = (id: string): number => bucketOf(computeFingerprint(Buffer.from(id, 'hex')));
+  const toBucket = (id: string): number => getPostingBucket(computeFingerprint(Buffer.from(id, 'hex')));
   const taken = new Set([...stored.keys()].map(toBucket));
   for (;;) {
     const { traceId } = smallExport(random, { spans: 1 });

@@ -14,7 +14,7 @@ import { withoutTraces } from '../../store/blocks/trace-removal.ts';
 import { TombstoneTable } from '../../store/tombstone-set.ts';
 import type { Finding } from '../../store/finding.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
-import { IndexCheck } from '../../store/index/index-check.ts';
+import { IndexVerifier } from '../../store/index/index-verifier.ts';
 import { LogVerifier } from '../../store/log/log-verifier.ts';
 import {
   isPurgePending,
@@ -95,7 +95,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
       };
     }
     const indexCheck =
-      index === null ? null : await IndexCheck.open({ keyValue: index, codec: options.codec, found: onFinding });
+      index === null ? null : await IndexVerifier.open({ keyValue: index, codec: options.codec, onFinding });
     const ownBlocks = state?.own == null ? 0 : await checkLocalLog(options);
     const node = { keyValue: log, log: logCheck, state };
     const { deleted, lacksDeletions } = await checkDeletions(node, onFinding);
@@ -164,7 +164,7 @@ function getRootCauseMessage(error: Error): string {
 
 async function checkEntries(
   log: LogVerifier,
-  index: IndexCheck | null,
+  index: IndexVerifier | null,
   {
     node,
     deleted,
@@ -189,7 +189,7 @@ async function checkEntries(
     }
     if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
     const isComparable = !isPurging || entry?.rewritten === undefined;
-    await index?.take(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
+    await index?.addEntry(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
     progress?.(entryIndex, log.last);
   }
   if (state === null) {
@@ -238,7 +238,7 @@ function checkDurableTail(
 }
 
 function checkFlush(
-  { flush }: IndexCheck,
+  { flush }: IndexVerifier,
   log: LogVerifier,
   state: HardState | null,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,

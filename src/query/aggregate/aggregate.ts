@@ -16,7 +16,7 @@ import { emptyTimeRange } from '../../store/blocks/block-summary.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { Summarizer } from '../../store/blocks/summarizer.ts';
-import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
+import type { ResentSpans } from '../../store/index/recent-exports.ts';
 import { sumCounts } from '../counts.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { RollupFilter } from '../filter/rollup-filter.ts';
@@ -233,7 +233,7 @@ async function scanAll<Result extends object>(
     nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
   }
   // `seen` has dropped the resent spans, unless it overflowed or their first copy is in another cell.
-  const mayCountTwice = ({ block, before }: RepeatedSpans): boolean => seen.isFull || block === before;
+  const mayCountTwice = ({ block, original }: ResentSpans): boolean => seen.isFull || block === original;
   const resent = await countResentByScan(scan, blocks.slice(0, scanned), { filter: mayCountTwice });
   return { ...snapshot(), counted: toCountBounds(aggregator.spans, resent) };
 }

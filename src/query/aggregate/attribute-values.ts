@@ -183,7 +183,7 @@ class AttributeNameCollector {
 
   /** Adds the names in the blocks that overlap `time`. */
   *addSummary(
-    { names, blocks, isWhole }: Pick<WindowSummary, 'names' | 'blocks' | 'isWhole'>,
+    { names, blocks, isComplete }: Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'>,
     time: TimeRangeNs,
   ): Generator<void, void, void> {
     const flags = new Map<number, number>();
@@ -192,7 +192,7 @@ class AttributeNameCollector {
       if (getStartUpperBound(block, time) === null) continue;
       for (const [index, name] of block.names.entries())
         flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[index] as number));
-      if (isWhole && block.hasMoreNames) this.hasMore = true;
+      if (isComplete && block.hasMoreNames) this.hasMore = true;
     }
     for (const [name, types] of flags) this.add(names[name] as string, types & ~highCardinalityFlag);
   }
@@ -236,7 +236,7 @@ export async function listAttributeNames(
   for (const window of await view.rollupWindows(time)) {
     const summary = await readNames(window);
     if (summary === null) continue;
-    if (!summary.isWhole) incompleteWindows.push(window);
+    if (!summary.isComplete) incompleteWindows.push(window);
     await view.executor.run(names.addSummary(summary, time));
   }
   return {

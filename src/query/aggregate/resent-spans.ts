@@ -6,7 +6,7 @@ import type { CountAccuracy } from '../../common/api-types.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
+import type { ResentSpans } from '../../store/index/recent-exports.ts';
 import { sumCounts } from '../counts.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
 import { computeSpanKey } from '../scan/block-spans.ts';
@@ -23,7 +23,7 @@ export const getMaxDuplicates = ({ counted = 'all' }: { readonly counted?: Count
 
 interface ResentOptions {
   /** Selects the resent exports that may have been counted twice. */
-  readonly filter?: (resent: RepeatedSpans) => boolean;
+  readonly filter?: (resent: ResentSpans) => boolean;
   /**
    * The number of blocks to read, at about a millisecond each. In older blocks, all resent spans are assumed to match.
    */

@@ -4,7 +4,7 @@
  */
 import { type SeriesLabels, getStepLimitNs } from '../../store/blocks/block-summary.ts';
 import { hashServiceName } from '../../store/blocks/summarizer.ts';
-import { type SummarisedBlock, unknownBlock, type WindowSummary } from '../../store/index/window-summary.ts';
+import { type SummarizedBlock, unknownBlock, type WindowSummary } from '../../store/index/window-summary.ts';
 import { getConditionHandler } from './condition-kinds.ts';
 import type { SpanCondition } from '../language/query.ts';
 import {
@@ -19,7 +19,7 @@ import {
 } from './summary-predicates.ts';
 
 export interface Candidate {
-  readonly block: SummarisedBlock;
+  readonly block: SummarizedBlock;
   /** A bitmask. Bit n is set if a frame whose number modulo 8 is n may contain a matching span. */
   readonly frames: number;
 }
@@ -105,7 +105,7 @@ function* scanCandidates(
   }
   for (let blockIndex = 0; blockIndex < blocks.length; blockIndex += 1) {
     if (blockIndex % blocksPerYield === 0) yield null;
-    const block = blocks[blockIndex] as SummarisedBlock;
+    const block = blocks[blockIndex] as SummarizedBlock;
     // Test the block as a whole first, which prunes most blocks in most searches.
     stats.block = block;
     stats.labels = null;

@@ -4,7 +4,7 @@
  */
 import { type SeriesLabels, highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
-import { hashAttribute } from '../../store/blocks/summarizer.ts';
+import { computeFilterHash } from '../../store/blocks/summarizer.ts';
 import { getFilterShard, filterShards, ValueFilter } from '../../store/blocks/value-filter.ts';
 import {
   encodeCanonicalBool,
@@ -14,7 +14,7 @@ import {
   encodeCanonicalString,
   valueTypes,
 } from '../../store/blocks/canonical-value.ts';
-import type { SummarisedBlock } from '../../store/index/window-summary.ts';
+import type { SummarizedBlock } from '../../store/index/window-summary.ts';
 import type { StringTest, ValueTest } from '../language/query.ts';
 import { compileStringTest } from './string-predicates.ts';
 import { isNumericPrefix, parseCanonicalInteger, parseDecimal } from './value-predicates.ts';
@@ -34,7 +34,7 @@ export interface SeriesStats {
   /** Inclusive bounds on the span durations. */
   shortestNs: number;
   longestNs: number;
-  block: SummarisedBlock;
+  block: SummarizedBlock;
   /** The offset of the block's value filter within each shard. */
   filterOffset: number;
 }
@@ -84,7 +84,7 @@ export function compileAttributeTest(key: string, test: ValueTest, shards: Set<n
   return (names, filters) => {
     const nameId = names.indexOf(key);
     const isDecodable = !key.includes(replacementCharacter);
-    let lastBlock: SummarisedBlock | null = null;
+    let lastBlock: SummarizedBlock | null = null;
     let flags: number | null = null;
     return (stats) => {
       const { block } = stats;
@@ -161,7 +161,7 @@ export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): S
       }
       return false;
     };
-    let lastBlock: SummarisedBlock | null = null;
+    let lastBlock: SummarizedBlock | null = null;
     let result: Ternary = maybe;
     return (stats) => {
       if (stats.block !== lastBlock) {
@@ -174,7 +174,7 @@ export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): S
 }
 
 /** Returns the flags of an attribute name in a block: 0 if it is absent, or null if the summary omits some names. */
-function getNameFlags({ names, nameFlags, hasMoreNames }: SummarisedBlock, nameId: number): number | null {
+function getNameFlags({ names, nameFlags, hasMoreNames }: SummarizedBlock, nameId: number): number | null {
   const index = nameId < 0 ? -1 : names.indexOf(nameId);
   if (index >= 0) return nameFlags[index] as number;
   return hasMoreNames ? null : 0;
@@ -216,7 +216,7 @@ function getMatchableTypes(test: ValueTest): number {
 function buildProbes(key: string, { text, isString }: Extract<ValueTest, { kind: 'equals' }>): FilterProbe[] {
   const keyBytes = Buffer.from(key);
   const toProbe = (type: number, value: Uint8Array): FilterProbe => {
-    return { type, hash: hashAttribute(encodeCanonicalKeyValue(keyBytes, value)) };
+    return { type, hash: computeFilterHash(encodeCanonicalKeyValue(keyBytes, value)) };
   };
   const probes = [toProbe(valueTypes.text, encodeCanonicalString(Buffer.from(text)))];
   if (isString) return probes;

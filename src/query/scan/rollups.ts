@@ -2,7 +2,7 @@
 import { minuteMs } from '../../common/units.ts';
 import type { Rollups } from '../../store/blocks/rollups.ts';
 import type { Summarizer } from '../../store/blocks/summarizer.ts';
-import { countedBlock } from '../../store/index/counted-blocks.ts';
+import { loadBlockAggregates } from '../../store/index/rollup-source.ts';
 import type { SpanTimes } from '../../store/index/index-records.ts';
 import type { BlockAddress, HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import type { WholeHours } from './whole-hours.ts';
@@ -55,7 +55,7 @@ export async function readBlockRollups(
 ): Promise<Rollups | null> {
   const entry = await source.read(index);
   if (entry?.kind !== 'block') return null;
-  return view.visibility.filterRollups((await countedBlock(entry, summarizer, view)).rows);
+  return view.visibility.filterRollups((await loadBlockAggregates(entry, summarizer, view)).rollups);
 }
 
 /**

@@ -17,7 +17,7 @@ export async function readLabels({ visibility }: ReadView, window: ViewWindow): 
  */
 export function createAttributeNameReader({
   visibility,
-}: ReadView): ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks' | 'isWhole'> | null>) | null {
+}: ReadView): ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'> | null>) | null {
   return visibility.isRestricted ? null : (window) => window.summary();
 }
 

@@ -135,7 +135,7 @@ export class LocalLog {
 
   /** Whether no file of the own log has anything of the blocks up to `number` any more. */
   hasForgotten(number: LogIndex): boolean {
-    return this.#log.compactor.hasDeletedTo(number) && this.#index.hasForgotten(number);
+    return this.#log.compactor.hasDeletedTo(number) && this.#index.hasDeletedTo(number);
   }
 
   /**
@@ -144,7 +144,7 @@ export class LocalLog {
    */
   async compactTrimmed(): Promise<boolean> {
     if (this.base > emptyLog.index) await this.#log.compactor.compactRange(emptyLog.index, this.base);
-    return this.#index.forgetDropped();
+    return this.#index.compactDropped();
   }
 
   /** Names a block by its place, and appends it. Resolves with its number once it is on disk and can be looked up. */

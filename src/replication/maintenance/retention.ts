@@ -20,7 +20,7 @@ import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.t
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
-import type { WindowSeen } from '../../store/index/window-list.ts';
+import type { WindowInfo } from '../../store/index/window-list.ts';
 import { baseAt } from './base-at.ts';
 import { spansFollow } from './spans-follow.ts';
 
@@ -29,7 +29,7 @@ export interface RetentionOptions {
   /** A trim is proposed this often at most. */
   readonly everyMs: number;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly index: { readonly windows: readonly WindowSeen[] };
+  readonly index: { readonly windows: readonly WindowInfo[] };
   /** Rejects with `NotInLogError` for entries trimmed meanwhile; may wait for the repair of damaged ones. */
   readonly log: { readRange(first: LogIndex, last: LogIndex, bytesMax: number): Promise<Entry[]> };
   readonly replica: Pick<Replica, 'base' | 'configuration'> & {
@@ -96,7 +96,7 @@ export class Retention {
   }
 
   /** The last entry up to `due` that is archived, and that the next file does not look back at; 0: none. */
-  async #archived(due: number, windows: readonly WindowSeen[]): Promise<number> {
+  async #archived(due: number, windows: readonly WindowInfo[]): Promise<number> {
     const { archiveAroundMs, log, replica } = this.#options;
     const archivedTo = this.#options.expiresUpTo();
     const end = Math.min(due, archivedTo);
@@ -112,7 +112,7 @@ export class Retention {
   }
 
   /** The end of the newest window that is too old; 0: none. */
-  #byAge(windows: readonly WindowSeen[]): number {
+  #byAge(windows: readonly WindowInfo[]): number {
     const { ageMs } = this.#options.limits;
     const nowMs = ageMs === null ? null : this.#options.expiryTimeMs();
     if (ageMs === null || nowMs === null) return 0;
@@ -120,7 +120,7 @@ export class Retention {
   }
 
   /** The end of the newest window that, with all newer ones, exceeds the limit; 0: none. */
-  #byBytes(windows: readonly WindowSeen[]): number {
+  #byBytes(windows: readonly WindowInfo[]): number {
     const { bytes } = this.#options.limits;
     if (bytes === null) return 0;
     let sum = 0;

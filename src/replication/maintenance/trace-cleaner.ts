@@ -34,7 +34,7 @@ export interface TraceCleanerOptions {
     >;
   };
   readonly entries: Pick<LogReader, 'readStored' | 'rewrite'>;
-  readonly index: Pick<TraceIndexer, 'applied' | 'forgetTraces' | 'forgetDropped'>;
+  readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDropped'>;
   readonly erased: TombstoneSet;
   /** What this node acknowledged alone. Its blocks are deleted once the log has them, so they need not be written again. */
   readonly own: {
@@ -155,7 +155,7 @@ export class TraceCleaner {
     const passing = this.#passing;
     if (!findsAll || !log.compactor.hasDeletedTo(passing.base) || !own.hasForgotten(passing.own)) return;
     if (record.cleanTo < newest) {
-      if (!(await index.forgetDropped())) return;
+      if (!(await index.compactDropped())) return;
       // A crash may have come between the deletion of expired entries and their compaction.
       if (passing.base > emptyLog.index) await log.compactor.compactRange(emptyLog.index, passing.base);
       if (!(await own.compactTrimmed())) return;
@@ -178,7 +178,7 @@ export class TraceCleaner {
       await this.#rewrite(block).catch((error: unknown) => left.set(block, toError(error)));
     }
     const rewritten = blocks.filter((block) => !left.has(block));
-    const unread = await index.forgetTraces(rewritten, (fingerprint) => erased.hasFingerprint(fingerprint));
+    const unread = await index.purgeTraces(rewritten, (fingerprint) => erased.hasFingerprint(fingerprint));
     for (const [block, error] of unread) left.set(block, error);
     for (const [first, last] of nearBlocks(this.#inLog(rewritten))) {
       if (this.#stopped) return;

@@ -222,7 +222,7 @@ export class Inbox {
     const senders = blocks.map(({ sender }) => sender);
     // Own blocks keep the order and the names of their own log (rule H2).
     const canJoin = blocks.length > 1 && blocks.every(({ after }) => after === undefined);
-    const joined = canJoin && formatLevel >= formatLevelOfMergedBlocks ? this.#joiner.join(payloads) : null;
+    const joined = canJoin && formatLevel >= formatLevelOfMergedBlocks ? this.#joiner.merge(payloads) : null;
     if (joined !== null) return [{ kind: 'block', payload: joined, payloadHash: hashPayload(joined), senders }];
     return blocks.map(({ payload, sender }) => ({
       kind: 'block',

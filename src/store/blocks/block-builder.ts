@@ -9,7 +9,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { runToCompletion } from '../../platform/executor.ts';
 import { formatBlockId, sectionTags } from './block-format.ts';
 import { encodeBlock } from './block-encoding.ts';
-import { growColumn } from './columns.ts';
+import { growArray } from './columns.ts';
 import { encodeExports, type ExportOrigin, listExports, type ListedExport } from './export-list.ts';
 import { computeFingerprintAt, FingerprintTable } from './fingerprint.ts';
 import { FrameWriter } from './frame-writer.ts';
@@ -174,10 +174,10 @@ export class BlockBuilder {
   #addRow(): number {
     const row = this.#spanCount;
     if (row === this.#source.length) {
-      this.#source = growColumn(this.#source);
-      this.#start = growColumn(this.#start);
-      this.#end = growColumn(this.#end);
-      this.#next = growColumn(this.#next);
+      this.#source = growArray(this.#source);
+      this.#start = growArray(this.#start);
+      this.#end = growArray(this.#end);
+      this.#next = growArray(this.#next);
     }
     this.#spanCount = row + 1;
     return row;
@@ -185,9 +185,9 @@ export class BlockBuilder {
 
   #appendToTrace(trace: number, row: number, bytes: number): void {
     if (trace === this.#head.length) {
-      this.#head = growColumn(this.#head);
-      this.#tail = growColumn(this.#tail);
-      this.#traceBytes = growColumn(this.#traceBytes);
+      this.#head = growArray(this.#head);
+      this.#tail = growArray(this.#tail);
+      this.#traceBytes = growArray(this.#traceBytes);
     }
     const last = (this.#tail[trace] as number) - 1;
     this.#next[row] = none;
@@ -271,7 +271,7 @@ export class BlockBuilder {
       }
       const source = this.#sources[this.#source[row] as number];
       invariant(source !== undefined, 'every span has a group');
-      frames.span(source.scope, source.request, start, end);
+      frames.writeSpan(source.scope, source.request, start, end);
     }
     frames.endSlice(trace);
   }

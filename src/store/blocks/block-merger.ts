@@ -36,7 +36,7 @@ export class BlockMerger {
    * merging would then save nothing. Also returns null if a block is corrupt, because a faulty follower must not stop
    * the leader.
    */
-  join(payloads: readonly Uint8Array[]): Uint8Array | null {
+  merge(payloads: readonly Uint8Array[]): Uint8Array | null {
     try {
       return this.#merge(payloads);
     } catch (error) {
@@ -90,7 +90,7 @@ function copySpans({ raw, start, end, scopeIds }: RemappedSlice, frames: FrameWr
   for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
     const scope = scopeIds[cursor.scope];
     if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
-    frames.span(scope, source, cursor.start, cursor.end);
+    frames.writeSpan(scope, source, cursor.start, cursor.end);
   }
 }
 

@@ -61,7 +61,7 @@ export class BlockRollups implements Rollups {
   *#iterateRows(): Generator<Rollup, void, void> {
     // A week has millions of rows, so one cursor object is reused for all of them.
     const row = new RowCursor(this.columns);
-    for (let i = 0; i < this.columns.series.length; i += 1) yield row.at(i);
+    for (let i = 0; i < this.columns.series.length; i += 1) yield row.moveTo(i);
   }
 }
 
@@ -77,7 +77,7 @@ class RowCursor implements Rollup {
     this.#columns = columns;
   }
 
-  at(row: number): this {
+  moveTo(row: number): this {
     const { minute, series, longestUs, bucketsEnd } = this.#columns;
     this.minute = minute[row] as number;
     this.series = series[row] as number;

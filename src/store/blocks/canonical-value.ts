@@ -16,7 +16,10 @@ import { putVarint, varintSize, WireReader } from '../../otlp/wire.ts';
 import { toDataView } from '../record.ts';
 import { boolType, doubleType, integerType, stringType } from './summary-constants.ts';
 
-/** Value types as bit flags. An array has the types of its elements. `other` covers maps, bytes and missing values. */
+/**
+ * Value types as bit flags. An array has the types of its elements. `other` covers maps, bytes and missing
+ * values. The keys appear in API responses.
+ */
 export const valueTypes = {
   text: stringType,
   integer: integerType,

@@ -1,5 +1,5 @@
 /** Copies a typed array into a larger one, by default twice as long. */
-export function growColumn<
+export function growArray<
   Column extends Int32Array<ArrayBuffer> | Uint32Array<ArrayBuffer> | Float64Array<ArrayBuffer>,
 >(column: Column, length = column.length * 2): Column {
   const larger = new (column.constructor as new (length: number) => Column)(length);

@@ -61,7 +61,7 @@ export class FrameWriter {
   }
 
   /** Appends the span in source[start, end) to the current slice. */
-  span(scope: number, source: Buffer, start: number, end: number): void {
+  writeSpan(scope: number, source: Buffer, start: number, end: number): void {
     this.#reserve(varintBytes(scope) + varintBytes(end - start) + end - start);
     this.#offset = writeVarint(this.#raw, this.#offset, scope);
     this.#offset = writeVarint(this.#raw, this.#offset, end - start);

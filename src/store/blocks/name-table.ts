@@ -5,7 +5,7 @@
  */
 import type { ByteWriter } from '../varint.ts';
 import { toDataView } from '../record.ts';
-import { growColumn } from './columns.ts';
+import { growArray } from './columns.ts';
 import { none } from './scope-table.ts';
 
 export class NameTable {
@@ -101,8 +101,8 @@ export class NameTable {
   }
 
   #grow(): void {
-    this.#offsets = growColumn(this.#offsets);
-    this.#label = growColumn(this.#label);
+    this.#offsets = growArray(this.#offsets);
+    this.#label = growArray(this.#label);
     const oldSlots = this.#slots;
     const slots = new Int32Array(2 * oldSlots.length);
     this.#slots = slots;

@@ -2,7 +2,7 @@
  * Assigns dense IDs to pairs of 32-bit integers in insertion order. It uses open addressing, because a `Map` would need
  * an object or a string per key.
  */
-import { growColumn } from './columns.ts';
+import { growArray } from './columns.ts';
 
 /** Both columns are indexed by pair ID. */
 export interface Pairs {
@@ -62,8 +62,8 @@ export class PairTable {
 
   #grow(): void {
     const capacity = Math.max(this.#typicalSize, 2 * this.#size);
-    this.#first = growColumn(this.#first, capacity);
-    this.#second = growColumn(this.#second, capacity);
+    this.#first = growArray(this.#first, capacity);
+    this.#second = growArray(this.#second, capacity);
     const slots = new Uint32Array(2 * capacity);
     for (let id = 0; id < this.#size; id += 1) {
       let slot = hashPair(this.#first[id] as number, this.#second[id] as number) & (slots.length - 1);

@@ -290,7 +290,7 @@ function toTimeRange(min: { readonly value: bigint }, max: { readonly value: big
 }
 
 /** Returns the 32-bit hash that block filters store for a canonical KeyValue message. */
-export function hashAttribute(message: Uint8Array): number {
+export function computeFilterHash(message: Uint8Array): number {
   const instance = WasmSummarizer.acquire();
   const i = instance.put(message);
   const hash = instance.wasm.filterHash(i, i + message.length);

@@ -1,28 +1,28 @@
-/** What the index keeps of exports: those of the last minutes, and the spans that came again. */
+/** Encodes the index records about exports: the recent exports of a window, and its resent spans. */
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
-import type { RepeatedSpans } from './recent-exports.ts';
+import type { ResentSpans } from './recent-exports.ts';
 
-const repeatedBytes = 20;
+const resentItemBytes = 20;
 
-/** The bytes at `repeatedKey`: the two entries u64, and the number of the spans u32, of each. */
-export function encodeRepeated(repeated: readonly RepeatedSpans[]): Uint8Array {
-  const bytes = new Uint8Array(repeated.length * repeatedBytes);
+/** The record at `resentSpansKey`. Per item: block index u64, original index u64, span count u32. */
+export function encodeResentSpans(resentSpans: readonly ResentSpans[]): Uint8Array {
+  const bytes = new Uint8Array(resentSpans.length * resentItemBytes);
   const view = toDataView(bytes);
-  for (const [at, { block, before, spans }] of repeated.entries()) {
-    setUint64(view, at * repeatedBytes, block);
-    setUint64(view, at * repeatedBytes + 8, before);
-    view.setUint32(at * repeatedBytes + 16, spans);
+  for (const [i, { block, original, spans }] of resentSpans.entries()) {
+    setUint64(view, i * resentItemBytes, block);
+    setUint64(view, i * resentItemBytes + 8, original);
+    view.setUint32(i * resentItemBytes + 16, spans);
   }
   return bytes;
 }
 
-export function decodeRepeated(bytes: Uint8Array): RepeatedSpans[] {
+export function decodeResentSpans(bytes: Uint8Array): ResentSpans[] {
   const view = toDataView(bytes);
-  return Array.from({ length: Math.floor(bytes.length / repeatedBytes) }, (_, at) => ({
-    block: asIndex(getUint64(view, at * repeatedBytes)),
-    before: asIndex(getUint64(view, at * repeatedBytes + 8)),
-    spans: view.getUint32(at * repeatedBytes + 16),
+  return Array.from({ length: Math.floor(bytes.length / resentItemBytes) }, (_, i) => ({
+    block: asIndex(getUint64(view, i * resentItemBytes)),
+    before: asIndex(getUint64(view, i * resentItemBytes + 8)),
+    spans: view.getUint32(i * resentItemBytes + 16),
   }));
 }
 
@@ -36,7 +36,7 @@ export interface BlockExports {
 
 const blockExportsHeadBytes = 20;
 
-/** The bytes at `exportsKey`: entry u64, time u64, bytes of the list u32, and the list, of each block. */
+/** The record at `exportsKey`. Per block: index u64, time u64, list length u32, export list. */
 export function encodeBlockExports(blocks: readonly BlockExports[]): Uint8Array {
   return Buffer.concat(
     blocks.flatMap(({ block, timeMs, exportList }) => {
@@ -51,14 +51,14 @@ export function encodeBlockExports(blocks: readonly BlockExports[]): Uint8Array 
 
 export function* decodeBlockExports(bytes: Uint8Array): Generator<BlockExports, void, void> {
   const view = toDataView(bytes);
-  for (let at = 0; at + blockExportsHeadBytes <= bytes.length;) {
-    const start = at + blockExportsHeadBytes;
-    const end = start + view.getUint32(at + 16);
+  for (let offset = 0; offset + blockExportsHeadBytes <= bytes.length;) {
+    const start = offset + blockExportsHeadBytes;
+    const end = start + view.getUint32(offset + 16);
     yield {
-      block: asIndex(getUint64(view, at)),
-      timeMs: getUint64(view, at + 8),
+      block: asIndex(getUint64(view, offset)),
+      timeMs: getUint64(view, offset + 8),
       exportList: bytes.subarray(start, end),
     };
-    at = end;
+    offset = end;
   }
 }

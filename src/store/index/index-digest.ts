@@ -1,7 +1,7 @@
 /**
- * Numbers for everything that an index says, however it is cut into windows: the same traces in the same blocks, and the same
- * spans in the same minutes, give the same digests on every node. Each is a sum, so the order does not matter. They find faults,
- * not forgeries.
+ * Digests of an index's contents that do not depend on window boundaries. Nodes that have the same traces in the same
+ * blocks, and the same spans in the same minutes, compute the same digests. Each digest is a sum of hashes, so order
+ * does not matter. The digests detect corruption and bugs, but not tampering.
  */
 import type { LogIndex } from '../../raft/types.ts';
 import { sha256 } from '../../platform/digest.ts';
@@ -10,53 +10,53 @@ import type { RollupLabels, Rollups } from '../blocks/rollups.ts';
 import { toDataView } from '../record.ts';
 
 /**
- * Grows whenever a version tells spans apart in another way, by other labels or buckets for example. Digests of rows are compared
- * only between nodes that count alike.
+ * Increment this whenever rollups change their labels or buckets. Rollup digests are compared only between nodes with
+ * the same version.
  */
-const countingVersion = 1;
+const rollupVersion = 1;
 const rowsPerStep = 64;
 
 export class IndexDigest {
   readonly #references = new HashSum();
-  readonly #rows = new HashSum();
-  #isCounted = true;
+  readonly #rollups = new HashSum();
+  #hasAllRollups = true;
   #count = 0;
 
-  /** How many (trace, block) pairs were added. */
+  /** The number of (trace, block) pairs added. */
   get count(): number {
     return this.#count;
   }
 
   add(fingerprint: Fingerprint, block: LogIndex): void {
-    const place = mix32(block ^ 0x2545f491);
-    const low = mix32((fingerprint % 0x1_0000_0000) ^ place);
+    const blockHash = mix32(block ^ 0x2545f491);
+    const low = mix32((fingerprint % 0x1_0000_0000) ^ blockHash);
     this.#references.add(low, mix32(low ^ mix32(fingerprint / 0x1_0000_0000)));
     this.#count += 1;
   }
 
-  /** Adds how many spans started in each minute. The longest duration of a row is no sum, so it is left out. A job that can pause. */
-  *addingRows({ labels, rows }: Rollups): Generator<void, void, void> {
-    const hashes = labels.map(hashOf);
+  /** Adds the span counts. The longest duration of a row is not additive, so it is omitted. Yields periodically. */
+  *addRollups({ labels, rows: rollupDigest }: Rollups): Generator<void, void, void> {
+    const hashes = labels.map(hashLabels);
     let added = 0;
-    for (const { minute, series, buckets, counts } of rows) {
+    for (const { minute, series, buckets, counts } of rollupDigest) {
       const [low, high] = hashes[series] as LabelHash;
-      for (const [at, bucket] of buckets.entries()) {
+      for (const [i, bucket] of buckets.entries()) {
         const hash = mix32(low ^ mix32(minute ^ mix32(bucket + 1)));
-        this.#rows.add(hash, mix32(hash ^ high), counts[at]);
+        this.#rollups.add(hash, mix32(hash ^ high), counts[i]);
       }
       added += 1;
       if (added % rowsPerStep === 0) yield;
     }
   }
 
-  /** Some spans are not counted by minute yet, so there is no digest of the rows. */
-  lacksRows(): void {
-    this.#isCounted = false;
+  /** Records that some rollups are not backfilled yet, which makes `rollupDigest` unavailable. */
+  markRollupsIncomplete(): void {
+    this.#hasAllRollups = false;
   }
 
-  /** The digest of the rows, and how they were counted; null if some are missing. */
-  get rows(): string | null {
-    return this.#isCounted ? `${countingVersion}-${this.#rows.toString()}` : null;
+  /** The rollup digest, prefixed with `rollupVersion`. Null if some rollups are missing. */
+  get rollupDigest(): string | null {
+    return this.#hasAllRollups ? `${rollupVersion}-${this.#rollups.toString()}` : null;
   }
 
   toString(): string {
@@ -64,7 +64,7 @@ export class IndexDigest {
   }
 }
 
-/** A sum of hashes of 64 bits. */
+/** An order-independent sum of 64-bit hashes. */
 class HashSum {
   #low = 0;
   #high = 0;
@@ -81,15 +81,15 @@ class HashSum {
 
 type LabelHash = readonly [low: number, high: number];
 
-function hashOf(labels: RollupLabels | null): LabelHash {
-  const { service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow } = labels ?? anyLabels;
-  const text = JSON.stringify([service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow]);
-  const hash = toDataView(sha256(Buffer.from(text)));
+function hashLabels(labels: RollupLabels | null): LabelHash {
+  const { service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow } = labels ?? catchAllLabels;
+  const json = JSON.stringify([service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow]);
+  const hash = toDataView(sha256(Buffer.from(json)));
   return [hash.getUint32(0), hash.getUint32(4)];
 }
 
-/** No span has this kind. */
-const anyLabels: RollupLabels = {
+/** Represents the catch-all series. No real span has the kind -1. */
+const catchAllLabels: RollupLabels = {
   service: '',
   version: '',
   operation: '',

@@ -1,7 +1,7 @@
 /**
- * Keys and records of the `index` store. Every key begins with the number of its window, so keys only grow and a flush
- * never overlaps an earlier one (rule F2). There is no fixed key: the newest flush record is the last key of all.
- * The checksum of a record starts from that of its key, so a record in the wrong place counts as damage.
+ * Keys and records of the `index` store. Every key starts with its window number, so keys increase monotonically and a
+ * flush never overlaps an earlier one (rule F2). There is no fixed key: the newest flush record is the last key in the
+ * store. A record's checksum is seeded with the CRC of its key, so a misplaced record is detected as corrupt.
  */
 import { crc32 } from '../../platform/digest.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -9,10 +9,10 @@ import { asIndex, type EntryHash, type LogMetadata, type LogIndex } from '../../
 import { BloomFilter } from './bloom-filter.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import type { HourSum } from './hour-sums.ts';
+import type { HourlyRollupRef } from './hourly-rollups.ts';
 import type { EncodedWindow } from './index-window.ts';
-import type { RepeatedSpans } from './recent-exports.ts';
-import { bucketCount, bucketOf } from './postings.ts';
+import type { ResentSpans } from './recent-exports.ts';
+import { bucketCount, getPostingBucket } from './postings.ts';
 import {
   verifyChecksum,
   checksumBytes,
@@ -31,55 +31,57 @@ import { logIndex, optional, type Reader, type ReadersOf, shape, storedHash, str
 import { storedMetadata } from '../log/log-metadata.ts';
 
 const formatVersion = 1;
-/** What follows the window's number in a key. More bytes can follow: the number of a bucket, for example. */
+/** The byte after the window number in a key. More bytes can follow, such as a bucket number. */
 const kinds = { window: 0, bucket: 1, flush: 2 } as const;
 
 export const firstKey: Uint8Array = Uint8Array.of(0);
 export const keysEnd: Uint8Array = Uint8Array.of(255, 255, 255, 255, 255);
 
-function keyOf(window: number, kind: number, ...rest: number[]): Uint8Array {
+function encodeKey(window: number, kind: number, ...rest: number[]): Uint8Array {
   const key = new Uint8Array(5 + rest.length);
   setUint32(key, 0, window);
   key[4] = kind;
-  for (let at = 0; at < rest.length; at += 1) key[5 + at] = rest[at] as number;
+  for (let i = 0; i < rest.length; i += 1) key[5 + i] = rest[i] as number;
   return key;
 }
-export const windowKey = (window: number): Uint8Array => keyOf(window, kinds.window);
-/** When the spans of the window start; all of its summary but the filters; each shard of the filters; and its rows. */
-export const timesKey = (window: number): Uint8Array => keyOf(window, kinds.window, 8);
+export const windowKey = (window: number): Uint8Array => encodeKey(window, kinds.window);
+/** The ranges of the window's span start times. */
+export const timesKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 8);
 /**
- * Where version 0.3 has the times. It counts spans in its summaries, and today's have no counts. So it must not find today's times,
- * if somebody goes back to it: then it makes its summaries again.
+ * The key under which version 0.3 stores the times. Its summaries include span counts, and current summaries do not.
+ * After a downgrade, version 0.3 must therefore not find the current times, so that it rebuilds its summaries.
  */
-export const earlierTimesKey = (window: number): Uint8Array => keyOf(window, kinds.window, 1);
-export const summaryKey = (window: number): Uint8Array => keyOf(window, kinds.window, 2);
-export const filterKey = (window: number, shard: number): Uint8Array => keyOf(window, kinds.window, 3, shard);
-export const rowsKey = (window: number): Uint8Array => keyOf(window, kinds.window, 4);
-/** The spans of the window that may have been stored before; and its exports, until they are too old to be repeated. */
-export const repeatedKey = (window: number): Uint8Array => keyOf(window, kinds.window, 5);
-export const exportsKey = (window: number): Uint8Array => keyOf(window, kinds.window, 6);
-/** The sum of the hour that ends with this window. */
-export const hourKey = (window: number): Uint8Array => keyOf(window, kinds.window, 7);
-/** The marks of traces, by bucket, for the windows that end with this one. */
-export const marksKey = (window: number, bucket: number): Uint8Array => keyOf(window, kinds.window, 8, bucket);
-export const bucketKey = (window: number, bucket: number): Uint8Array => keyOf(window, kinds.bucket, bucket);
-export const flushKey = (window: number): Uint8Array => keyOf(window, kinds.flush);
-/** The window that a key belongs to. */
-export const windowOfKey = (key: Uint8Array): number => toDataView(key).getUint32(0);
-/** The window of a flush record's key; null for any other key. */
-export function windowOfFlushKey(key: Uint8Array): number | null {
+export const legacyTimesKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 1);
+/** The window's search summary, without the filters. */
+export const summaryKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 2);
+export const filterKey = (window: number, shard: number): Uint8Array => encodeKey(window, kinds.window, 3, shard);
+export const rollupsKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 4);
+/** The window's spans that may be duplicates of earlier ones. */
+export const resentSpansKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 5);
+/** The window's exports, which are kept until they are too old to be matched with a resend. */
+export const exportsKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 6);
+/** The rollups of the hour that ends with this window. */
+export const hourlyRollupsKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 7);
+/** One bucket of the trace signatures for the group that ends with this window. */
+export const signaturesKey = (window: number, bucket: number): Uint8Array => encodeKey(window, kinds.window, 8, bucket);
+export const bucketKey = (window: number, bucket: number): Uint8Array => encodeKey(window, kinds.bucket, bucket);
+export const flushKey = (window: number): Uint8Array => encodeKey(window, kinds.flush);
+/** Returns the window that a key belongs to. */
+export const parseWindowNumber = (key: Uint8Array): number => toDataView(key).getUint32(0);
+/** Returns the window number in a flush record's key, or null for any other key. */
+export function parseFlushKey(key: Uint8Array): number | null {
   return key.length === 5 && key[4] === kinds.flush ? toDataView(key).getUint32(0) : null;
 }
 
-/** How far the index on disk goes (rule F1). */
+/** Records how much of the log the index on disk covers (rule F1). */
 export interface FlushRecord {
   readonly clusterId: string;
   readonly incarnation: string;
   readonly applied: LogIndex;
-  /** The hash of the entry at `applied`. The log must have the same one. */
+  /** The hash of the entry at `applied`, which must match the log. */
   readonly hash: EntryHash;
   readonly firstWindow: number;
-  /** The facts of the log by then, or later; absent: none (rule H3). */
+  /** The log metadata as of `applied` or later. Absent if it is empty (rule H3). */
   readonly facts?: LogMetadata | undefined;
 }
 
@@ -97,68 +99,67 @@ export function encodeFlushRecord(key: Uint8Array, flush: FlushRecord): Uint8Arr
 }
 
 export function decodeFlushRecord(key: Uint8Array, record: Uint8Array): FlushRecord {
-  const where = 'the flush record of the index';
-  const fields = decodeJsonRecord(record, where, crc32(key));
+  const location = 'the flush record of the index';
+  const fields = decodeJsonRecord(record, location, crc32(key));
   const { format } = fields;
   if (typeof format === 'number' && format > formatVersion)
-    throw new UnsupportedFormatError(where, `index format ${format}`);
-  return readFields(flushRecord, fields, where);
+    throw new UnsupportedFormatError(location, `index format ${format}`);
+  return readFields(flushRecord, fields, location);
 }
 
-/** The entries of a window, and what they weigh. */
+/** The entry range of a window, with its size and time. */
 interface WindowRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  readonly weight: EntryStats;
+  readonly stats: EntryStats;
 }
 
-/** The part of a window on disk that stays in memory. */
+/** The in-memory metadata of a window on disk. */
 export class StoredWindow {
   readonly number: number;
   readonly first: LogIndex;
   readonly last: LogIndex;
-  /** Of all its entries. */
-  readonly weight: EntryStats;
-  /** When its spans start; null if its blocks are not summarised yet. */
+  readonly stats: EntryStats;
+  /** The ranges of its span start times. Null until the window has been summarized. */
   times: SpanTimes | null = null;
-  /** Whether its rows are on disk. Then a missing record is damage, and never "no spans". */
-  hasRows = false;
-  /** The sum of an hour that has its rows, if there is one. */
-  hour: HourSum | null = null;
-  /** The spans that may have been stored before. If there are any, they have a record of their own. */
-  repeated: readonly RepeatedSpans[] = [];
+  /** Whether its rollups are on disk. If so, a missing record means corruption, never an empty window. */
+  hasRollups = false;
+  /** The hourly rollup that includes this window, if any. */
+  hour: HourlyRollupRef | null = null;
+  /** Spans that may be duplicates of earlier ones. If there are any, they are stored in a separate record. */
+  resentSpans: readonly ResentSpans[] = [];
   /**
-   * The window was made again (`WindowUpdater.replace`), and this object is used by searches that began before. null: it was not.
-   * Otherwise: how long a shard of its filters was, or is now, at most.
+   * Non-null once `WindowUpdater.replace` has superseded this object, which earlier searches may still be using.
+   * `shardBytes` is an upper bound on the size of both the old and the new filter shards.
    */
   replaced: { readonly shardBytes: number } | null = null;
-  /** null: the window has marks of its traces (trace-marks.ts). */
+  /** Null if the window uses trace signatures on disk instead (see trace-signatures.ts). */
   #filter: BloomFilter | null;
-  /** One bit per bucket, set when the bucket holds anything. Then a missing key is damage. */
+  /** One bit per bucket, set if the bucket is not empty. A missing record for such a bucket means corruption. */
   readonly #buckets: Uint8Array;
 
   constructor(number: number, fields: WindowRange & { filter: BloomFilter; buckets: Uint8Array }) {
     this.number = number;
     this.first = fields.first;
     this.last = fields.last;
-    this.weight = fields.weight;
+    this.stats = fields.stats;
     this.#filter = fields.filter;
     this.#buckets = fields.buckets;
   }
 
-  static from(number: number, { first, last, weight }: WindowRange, encoded: EncodedWindow): StoredWindow {
+  static from(number: number, { first, last, stats }: WindowRange, encoded: EncodedWindow): StoredWindow {
     const buckets = new Uint8Array(bucketCount / 8);
     for (const { bucket } of encoded.buckets)
       buckets[bucket >>> 3] = (buckets[bucket >>> 3] as number) | (1 << (bucket & 7));
-    return new StoredWindow(number, { first, last, weight, filter: encoded.filter, buckets });
+    return new StoredWindow(number, { first, last, stats, filter: encoded.filter, buckets });
   }
 
-  /** If the window is marked, its marks can say more. */
-  mayHave(fingerprint: Fingerprint): boolean {
-    return this.hasBucket(bucketOf(fingerprint)) && (this.#filter?.mayHave(fingerprint) ?? true);
+  /** If the window has signatures, this tests only the bucket, and the signatures can narrow the result. */
+  mayContain(fingerprint: Fingerprint): boolean {
+    return this.hasBucket(getPostingBucket(fingerprint)) && (this.#filter?.mayContain(fingerprint) ?? true);
   }
 
-  get isMarked(): boolean {
+  get hasSignatures(): boolean {
     return this.#filter === null;
   }
 
@@ -166,33 +167,38 @@ export class StoredWindow {
     return this.#filter?.bytes.length ?? 0;
   }
 
-  /** Its marks are on disk. */
-  forgetFilter(): void {
+  /** Frees the Bloom filter once the window's signatures are on disk. */
+  dropFilter(): void {
     this.#filter = null;
   }
 
-  /** Its record will not be written again. */
+  /** Whether backfilling is finished, so that it will not rewrite the window's record. */
   get isComplete(): boolean {
-    return this.times !== null && this.hasRows;
+    return this.times !== null && this.hasRollups;
   }
 
-  /** Whether that bucket holds anything. */
+  /** Whether the bucket is not empty. */
   hasBucket(bucket: number): boolean {
     return ((this.#buckets[bucket >>> 3] as number) & (1 << (bucket & 7))) !== 0;
   }
 
-  /** Record: checksum | format u8, has rows u8, has repeated spans u8, a zero | first u64 | last u64 | bytes u64 | time u64 | bucket bits | filter. */
-  encode({ hasRows } = { hasRows: this.hasRows }): Uint8Array {
+  /**
+   * Record layout:
+   *
+   *   checksum | format u8 | has rollups u8 | has resent spans u8 | zero u8 | first u64 | last u64 | bytes u64 |
+   *   time u64 | bucket bitmap | Bloom filter
+   */
+  encode({ hasRollups } = { hasRollups: this.hasRollups }): Uint8Array {
     invariant(this.#filter !== null, 'a window gets its marks once its record is complete');
     const record = new Uint8Array(windowHeadBytes + this.#buckets.length + this.#filter.bytes.length);
     const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
-    view.setUint8(hasRowsAt, Number(hasRows));
-    view.setUint8(hasRepeatedAt, Number(this.repeated.length > 0));
+    view.setUint8(hasRollupsOffset, Number(hasRollups));
+    view.setUint8(hasResentSpansOffset, Number(this.resentSpans.length > 0));
     setUint64(view, 8, this.first);
     setUint64(view, 16, this.last);
-    setUint64(view, 24, this.weight.bytes);
-    setUint64(view, 32, this.weight.timeMs);
+    setUint64(view, 24, this.stats.bytes);
+    setUint64(view, 32, this.stats.timeMs);
     record.set(this.#buckets, windowHeadBytes);
     record.set(this.#filter.bytes, windowHeadBytes + this.#buckets.length);
     writeChecksum(record, crc32(windowKey(this.number)));
@@ -200,59 +206,59 @@ export class StoredWindow {
   }
 
   /**
-   * The window of the records at `windowKey` and at `timesKey`. The second one is absent until the window is summarised.
-   * Throws `DamagedError` or `UnsupportedFormatError`.
+   * Decodes the records at `windowKey`, `timesKey` and `legacyTimesKey`. The times are absent until the window is
+   * summarized. Throws `CorruptionError` or `UnsupportedFormatError`.
    */
-  static decode(number: number, record: Uint8Array, times?: Uint8Array, earlierTimes?: Uint8Array): StoredWindow {
-    if (times === undefined && earlierTimes?.length === earlyWeightBytes)
-      return StoredWindow.decode(number, fromEarlyBuild(number, record, earlierTimes));
-    const where = `window ${number} of the index`;
-    verifyChecksum(record, where, crc32(windowKey(number)));
+  static decode(number: number, record: Uint8Array, times?: Uint8Array, legacyTimes?: Uint8Array): StoredWindow {
+    if (times === undefined && legacyTimes?.length === earlyStatsBytes)
+      return StoredWindow.decode(number, upgradeEarlyBuildRecord(number, record, legacyTimes));
+    const location = `window ${number} of the index`;
+    verifyChecksum(record, location, crc32(windowKey(number)));
     const view = toDataView(record);
     if (view.getUint8(checksumBytes) > formatVersion) {
-      throw new UnsupportedFormatError(where, `index format ${view.getUint8(checksumBytes)}`);
+      throw new UnsupportedFormatError(location, `index format ${view.getUint8(checksumBytes)}`);
     }
-    const filterAt = windowHeadBytes + bucketCount / 8;
-    if (record.length <= filterAt) throw new CorruptionError(where, 'it is cut');
+    const filterOffset = windowHeadBytes + bucketCount / 8;
+    if (record.length <= filterOffset) throw new CorruptionError(location, 'it is cut');
     const window = new StoredWindow(number, {
       first: asIndex(getUint64(view, 8)),
       last: asIndex(getUint64(view, 16)),
-      weight: { bytes: getUint64(view, 24), timeMs: getUint64(view, 32) },
-      filter: new BloomFilter(record.slice(filterAt)),
-      buckets: record.slice(windowHeadBytes, filterAt),
+      stats: { bytes: getUint64(view, 24), timeMs: getUint64(view, 32) },
+      filter: new BloomFilter(record.slice(filterOffset)),
+      buckets: record.slice(windowHeadBytes, filterOffset),
     });
-    // 0.3 wrote a zero here.
-    window.hasRows = view.getUint8(hasRowsAt) === 1;
-    const [key, known] = times === undefined ? [earlierTimesKey(number), earlierTimes] : [timesKey(number), times];
-    if (known !== undefined) window.times = decodeTimes(openRecord(key, known, `the times of ${where}`));
+    // Version 0.3 always wrote a zero here.
+    window.hasRollups = view.getUint8(hasRollupsOffset) === 1;
+    const [key, timesRecord] = times === undefined ? [legacyTimesKey(number), legacyTimes] : [timesKey(number), times];
+    if (timesRecord !== undefined) window.times = decodeTimes(openRecord(key, timesRecord, `the times of ${location}`));
     return window;
   }
 }
 
-const hasRowsAt = checksumBytes + 1;
-const hasRepeatedAt = checksumBytes + 2;
+const hasRollupsOffset = checksumBytes + 1;
+const hasResentSpansOffset = checksumBytes + 2;
 
-/** Whether the record at `windowKey` says that there is one at `repeatedKey`. */
-export const hasRepeated = (record: Uint8Array): boolean => record[hasRepeatedAt] === 1;
+/** Whether the record at `windowKey` indicates that there is a record at `resentSpansKey`. */
+export const hasResentSpans = (record: Uint8Array): boolean => record[hasResentSpansOffset] === 1;
 
 const windowHeadBytes = 40;
 
-const earlyWeightBytes = 24;
-const weightAt = 24;
+const earlyStatsBytes = 24;
+const statsOffset = 24;
 
 /**
- * The window record of today for a window that the build 0.2.0-dev wrote. That build kept the weight of a window in a
- * record of its own, where version 0.3 has the span times: checksum | format u8, three zeros | bytes u64 | time u64.
+ * Converts a window record from the 0.2.0-dev build to the current layout. That build stored the window's size and time
+ * in a separate record at `legacyTimesKey`: checksum | format u8, three zeros | bytes u64 | time u64.
  */
-function fromEarlyBuild(number: number, record: Uint8Array, weight: Uint8Array): Uint8Array {
+function upgradeEarlyBuildRecord(number: number, record: Uint8Array, stats: Uint8Array): Uint8Array {
   verifyChecksum(record, `window ${number} of the index`, crc32(windowKey(number)));
-  verifyChecksum(weight, `the weight of window ${number} of the index`, crc32(earlierTimesKey(number)));
-  const joined = Buffer.concat([record.subarray(0, weightAt), weight.subarray(8), record.subarray(weightAt)]);
-  writeChecksum(joined, crc32(windowKey(number)));
-  return joined;
+  verifyChecksum(stats, `the weight of window ${number} of the index`, crc32(legacyTimesKey(number)));
+  const upgraded = Buffer.concat([record.subarray(0, statsOffset), stats.subarray(8), record.subarray(statsOffset)]);
+  writeChecksum(upgraded, crc32(windowKey(number)));
+  return upgraded;
 }
 
-/** A record of the index: a checksum that begins with that of its key, and `bytes`. */
+/** Prefixes `bytes` with a checksum that is seeded with the key. */
 export function sealRecord(key: Uint8Array, bytes: Uint8Array): Uint8Array {
   const record = new Uint8Array(checksumBytes + bytes.length);
   record.set(bytes, checksumBytes);
@@ -260,12 +266,12 @@ export function sealRecord(key: Uint8Array, bytes: Uint8Array): Uint8Array {
   return record;
 }
 
-/** What `sealRecord` was given, as a view. Throws `DamagedError`. */
-export function openRecord(key: Uint8Array, record: Uint8Array, where: string): Uint8Array {
-  return verifyChecksum(record, where, crc32(key));
+/** Verifies a record from `sealRecord` and returns a view of its contents. Throws `CorruptionError`. */
+export function openRecord(key: Uint8Array, record: Uint8Array, location: string): Uint8Array {
+  return verifyChecksum(record, location, crc32(key));
 }
 
-/** When spans start: those near the time of their block, and all others. */
+/** The range of span start times near the time of their block, and the range of all others. */
 export interface SpanTimes {
   readonly near: TimeRange;
   readonly far: TimeRange;
@@ -273,8 +279,8 @@ export interface SpanTimes {
 
 export function encodeTimes({ near, far }: SpanTimes): Uint8Array {
   const bytes = new Uint8Array(4 * 8);
-  for (const [at, ms] of [...toStoredRange(near), ...toStoredRange(far)].entries())
-    setUint64(toDataView(bytes), 8 * at, ms);
+  for (const [i, ms] of [...toStoredRange(near), ...toStoredRange(far)].entries())
+    setUint64(toDataView(bytes), 8 * i, ms);
   return bytes;
 }
 

@@ -1,7 +1,7 @@
 /**
  * The key-value store under the trace index, and the readers that cache its records.
  *
- * - A failed read counts as damage, because the log can rebuild the index.
+ * - A failed read is treated as corruption, because the index can be rebuilt from the log.
  * - After a failed write, the store accepts no more writes until it is reopened (rule A5).
  * - The keys of a dropped window are deleted only after all earlier reads under `protect` have finished (rule D3).
  */
@@ -10,36 +10,36 @@ import { DiskError } from '../../platform/disk-error.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { IndexCleaner } from './index-cleaner.ts';
+import { IndexGarbageCollector } from './index-gc.ts';
 import { SummaryReader } from './summary-reader.ts';
-import { TraceMarks } from './trace-marks.ts';
+import { SignatureReader } from './trace-signatures.ts';
 
 export interface IndexStoreOptions {
-  /** Opens the store `index`; called again after a failed write. */
+  /** Opens the index's store. Called again after a failed write. */
   readonly openStore: () => Promise<KeyValueStore>;
-  /** Removes the closed store with all it holds. */
+  /** Deletes the closed store and all its data. */
   readonly destroyStore: () => Promise<void>;
   readonly executor: Executor;
   readonly codec: Codec;
 }
 
 export class IndexStore {
-  readonly cleaner: IndexCleaner;
-  readonly marks = new TraceMarks((keys) => this.read((store) => store.getMany(keys)));
-  /** Why the index must be reset and rebuilt from the log, or null. */
-  damaged: string | null = null;
+  readonly gc: IndexGarbageCollector;
+  readonly signatures = new SignatureReader((keys) => this.read((store) => store.getMany(keys)));
+  /** The reason why the index must be rebuilt from the log, or null. */
+  corruption: string | null = null;
   writeFailed = false;
   readonly #options: IndexStoreOptions;
   #keyValue: Promise<KeyValueStore>;
   #summaries: SummaryReader;
-  /** The reads from windows on disk that are under way. */
+  /** The protected operations in progress. */
   readonly #reads = new Set<Promise<unknown>>();
 
   constructor(options: IndexStoreOptions, keyValue: KeyValueStore) {
     this.#options = options;
     this.#keyValue = Promise.resolve(keyValue);
     this.#summaries = this.#createSummaryReader();
-    this.cleaner = new IndexCleaner(options.executor, () => {
+    this.gc = new IndexGarbageCollector(options.executor, () => {
       this.writeFailed = true;
     });
   }
@@ -53,10 +53,10 @@ export class IndexStore {
   }
 
   #createSummaryReader(): SummaryReader {
-    return new SummaryReader({ codec: this.#options.codec, get: (keys) => this.read((from) => from.getMany(keys)) });
+    return new SummaryReader({ codec: this.#options.codec, get: (keys) => this.read((store) => store.getMany(keys)) });
   }
 
-  /** Rejects with `DamagedError` if the disk fails. */
+  /** Rejects with `CorruptionError` if the disk fails. */
   async read<Result>(operation: (store: KeyValueStore) => Promise<Result>): Promise<Result> {
     try {
       return await operation(await this.#keyValue);
@@ -67,13 +67,13 @@ export class IndexStore {
   }
 
   async has(key: Uint8Array): Promise<boolean> {
-    const found = await this.read((store) => store.keys({ gte: key, lt: Uint8Array.of(...key, 0), limit: 1 }));
-    return found.length > 0;
+    const keys = await this.read((store) => store.keys({ gte: key, lt: Uint8Array.of(...key, 0), limit: 1 }));
+    return keys.length > 0;
   }
 
-  /** Runs `operation`, and keeps the keys of all current windows until it has finished. */
+  /** Runs `operation`, and prevents garbage collection of all current windows until it has finished. */
   async protect<Result>(operation: () => Promise<Result>): Promise<Result> {
-    this.assertSound();
+    this.assertIntact();
     const reads = operation();
     this.#reads.add(reads);
     try {
@@ -83,7 +83,7 @@ export class IndexStore {
     }
   }
 
-  /** For what can be made again. */
+  /** Only for records that can be recomputed. */
   async writeUnsynced(store: KeyValueStore, operations: readonly KeyValueOperation[]): Promise<void> {
     try {
       await store.batch(operations, { sync: false });
@@ -94,39 +94,39 @@ export class IndexStore {
   }
 
   /** Starts deleting the windows below `firstWindow` in the background. */
-  async startCleaning(firstWindow: number): Promise<void> {
-    if (firstWindow === 0 || this.damaged !== null) return;
-    const unread = Promise.allSettled(this.#reads);
-    this.cleaner.start({ store: await this.#keyValue, firstWindow, unread });
+  async startGc(firstWindow: number): Promise<void> {
+    if (firstWindow === 0 || this.corruption !== null) return;
+    const readsDrained = Promise.allSettled(this.#reads);
+    this.gc.start({ store: await this.#keyValue, firstWindow, readsDrained });
   }
 
-  /** Replaces the store with an empty one. The index counts as damaged until that has succeeded. */
+  /** Replaces the store with an empty one. The index is treated as corrupt until this succeeds. */
   async reset(): Promise<void> {
-    this.damaged = 'it is being reset';
-    // Windows are numbered from zero again. A read under way may still keep a summary, under the number of an old window.
+    this.corruption = 'it is being reset';
+    // Window numbers restart at zero, and a read in progress could still cache a summary under an old number.
     this.#summaries = this.#createSummaryReader();
     const { openStore, destroyStore } = this.#options;
     this.#keyValue = this.close().then(destroyStore).then(openStore);
     await this.#keyValue;
     this.writeFailed = false;
-    this.damaged = null;
+    this.corruption = null;
   }
 
-  /** A store takes no more writes after one failed, so it is opened again. Lookups wait for that. */
+  /** Reopens the store, which rejects all writes after a failed one. Lookups wait until it is open. */
   async reopen(): Promise<void> {
     this.#keyValue = this.close().then(() => this.#options.openStore());
     await this.#keyValue;
     this.writeFailed = false;
   }
 
-  /** Closes the store, even when it did not open. */
+  /** Safe to call even if the store failed to open. */
   async close(): Promise<void> {
     const store = this.#keyValue;
-    await this.cleaner.stop();
+    await this.gc.stop();
     await store.then((opened) => opened.close()).catch(() => undefined);
   }
 
-  assertSound(): void {
-    if (this.damaged !== null) throw new CorruptionError('the index', this.damaged);
+  assertIntact(): void {
+    if (this.corruption !== null) throw new CorruptionError('the index', this.corruption);
   }
 }

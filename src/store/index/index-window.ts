@@ -1,39 +1,39 @@
 /**
- * A window of the index while it is in memory: the entries of about 8,000 traces (rule F2). It keeps columns of
- * numbers, no object per trace. Its work grows with the traces in each block, not with the spans.
+ * An in-memory window of the index, which covers the entries of about 8,000 traces (rule F2). It uses typed-array
+ * columns instead of an object per trace. The cost of adding a block is proportional to its traces, not its spans.
  */
 import type { EntryHash, LogIndex } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
 import { BloomFilter } from './bloom-filter.ts';
-import { growColumn } from '../blocks/columns.ts';
+import { growArray } from '../blocks/columns.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
 import type { EntryStats } from '../log/entry.ts';
 import type { BlockSummary } from '../blocks/block-summary.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
-import { RollupAccumulator } from './row-sums.ts';
-import type { WindowRollups } from './window-rows.ts';
+import { RollupAccumulator } from './rollup-accumulator.ts';
+import type { WindowRollups } from './window-rollups.ts';
 import type { BlockExports } from './export-records.ts';
-import type { RepeatedSpans } from './recent-exports.ts';
+import type { ResentSpans } from './recent-exports.ts';
 import { WindowSummary } from './window-summary.ts';
 import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { bucketCount, bucketOf, encodePostings, type Posting } from './postings.ts';
+import { bucketCount, getPostingBucket, encodePostings, type Posting } from './postings.ts';
 
 const none = -1;
-/** Buckets encoded between two pauses. */
+/** The number of buckets to encode between yields. */
 const bucketsPerStep = 8;
 const tracesPerStep = 1_024;
-/** Blocks whose summaries are joined in one go: about half a millisecond. */
-const joinedAtOnce = 16;
+/** The number of block summaries to merge at a time, which takes about half a millisecond. */
+const mergeBatchSize = 16;
 
 export interface EncodedWindow {
   readonly filter: BloomFilter;
-  /** Buckets that hold anything, ascending. */
+  /** The non-empty buckets in ascending order. */
   readonly buckets: readonly { readonly bucket: number; readonly postings: Uint8Array }[];
 }
 
 export class IndexWindow {
-  /** The first entry of the window; it covers all entries from there to `last`. */
+  /** The window covers the entries [first, last]. */
   readonly first: LogIndex;
   #last: LogIndex;
   #lastHash: EntryHash;
@@ -41,22 +41,26 @@ export class IndexWindow {
   #firstTimeMs = 0;
   #timeMs = 0;
   readonly #summary = new WindowSummary();
-  readonly #rows = new RollupAccumulator();
-  readonly #uncounted = new Set<LogIndex>();
-  readonly #repeated: RepeatedSpans[] = [];
+  readonly #rollups = new RollupAccumulator();
+  readonly #blocksWithoutRollups = new Set<LogIndex>();
+  readonly #resentSpans: ResentSpans[] = [];
   readonly #exports: BlockExports[] = [];
-  /** The last blocks, whose summaries are not joined yet. Several in a row take less time than one at a time. */
-  #unjoined: { readonly index: LogIndex; readonly timeMs: number; readonly summary: BlockSummary | 'unknown' }[] = [];
+  /** Summaries that have not been merged yet. Merging them in batches is faster than merging each on arrival. */
+  #pendingSummaries: {
+    readonly index: LogIndex;
+    readonly timeMs: number;
+    readonly summary: BlockSummary | 'unknown';
+  }[] = [];
   readonly #traces = new FingerprintTable();
-  // Per trace: the first and the last of its references, plus one, so that zero means none.
+  // Per trace: the first and last node of its linked list of references, plus one so that zero means empty.
   #head = new Int32Array(16);
   #tail = new Int32Array(16);
-  // Per reference: its entry as a distance from `first`, and the next one of the trace.
+  // Per reference: its entry, relative to `first`, and the trace's next reference.
   #entry = new Uint32Array(256);
   #next = new Int32Array(256);
   #references = 0;
 
-  /** An empty window that begins after entry `applied`. */
+  /** Creates an empty window that starts after the entry `applied`. */
   constructor(applied: LogIndex, hash: EntryHash) {
     this.first = asIndex(applied + 1);
     this.#last = applied;
@@ -69,8 +73,7 @@ export class IndexWindow {
   get lastHash(): EntryHash {
     return this.#lastHash;
   }
-  /** Of all its entries. */
-  get weight(): EntryStats {
+  get stats(): EntryStats {
     return { bytes: this.#bytes, timeMs: this.#timeMs };
   }
   /** The time of the first entry. */
@@ -80,85 +83,84 @@ export class IndexWindow {
   get traceCount(): number {
     return this.#traces.size;
   }
-  /** Entries covered, those without traces included. */
+  /** Includes entries without traces. */
   get entryCount(): number {
     return this.#last - this.first + 1;
   }
 
-  /** What its blocks say of themselves. */
+  /** The merged summaries of its blocks. */
   get summary(): WindowSummary {
-    this.#join();
+    this.#mergePending();
     return this.#summary;
   }
 
-  /** Its blocks that are not in its rows: those of earlier versions do not say how many spans started when. */
-  get uncounted(): ReadonlySet<LogIndex> {
-    return this.#uncounted;
+  /** Blocks that are missing from the window's rollups, because an earlier version wrote them without any. */
+  get blocksWithoutRollups(): ReadonlySet<LogIndex> {
+    return this.#blocksWithoutRollups;
   }
 
-  /** Its spans that may have been stored before. */
-  get repeated(): readonly RepeatedSpans[] {
-    return this.#repeated;
+  /** Spans that may be duplicates of earlier ones. */
+  get resentSpans(): readonly ResentSpans[] {
+    return this.#resentSpans;
   }
 
-  /** The exports of its blocks. */
   get exports(): readonly BlockExports[] {
     return this.#exports;
   }
 
-  /** Adds the exports of its last block, and those of its spans that came before. */
-  noteExports(exports: BlockExports, repeated: readonly RepeatedSpans[]): void {
-    // A view would keep the whole block in memory.
+  /** Records the exports of the most recent block, and which of its spans were resent. */
+  addExports(exports: BlockExports, resentSpans: readonly ResentSpans[]): void {
+    // Copy the list, because a view would keep the whole block in memory.
     this.#exports.push({ ...exports, exportList: exports.exportList.slice() });
-    this.#repeated.push(...repeated);
+    this.#resentSpans.push(...resentSpans);
   }
 
-  /** See `RollupAccumulator.note`. */
-  noteRows(): () => WindowRollups {
-    this.#join();
-    return this.#rows.note();
+  /** See `RollupAccumulator.snapshot`. */
+  snapshotRollups(): () => WindowRollups {
+    this.#mergePending();
+    return this.#rollups.snapshot();
   }
 
-  /** Adds the rows of a block that is not in them yet. */
-  addRows(index: LogIndex, rows: BlockRollups): void {
-    if (this.#uncounted.delete(index)) this.#rows.add(rows);
+  /** Adds backfilled rollups. Does nothing unless the block is in `blocksWithoutRollups`. */
+  addRollups(index: LogIndex, rollups: BlockRollups): void {
+    if (this.#blocksWithoutRollups.delete(index)) this.#rollups.add(rollups);
   }
 
-  #join(): void {
-    for (const { index, timeMs, summary } of this.#unjoined) {
+  #mergePending(): void {
+    for (const { index, timeMs, summary } of this.#pendingSummaries) {
       if (summary === 'unknown') this.#summary.addUnknown(index, timeMs);
       else this.#summary.add(index, summary);
-      if (summary !== 'unknown' && summary.rollups !== null) this.#rows.add(summary.rollups);
+      if (summary !== 'unknown' && summary.rollups !== null) this.#rollups.add(summary.rollups);
     }
-    this.#unjoined = [];
+    this.#pendingSummaries = [];
   }
 
   /** Adds the entry after `last`. */
-  add(index: LogIndex, hash: EntryHash, { fingerprints, summary }: IndexedBlock, weight: EntryStats): void {
+  add(index: LogIndex, hash: EntryHash, { fingerprints, summary }: IndexedBlock, stats: EntryStats): void {
     invariant(index === this.#last + 1, `entry ${index} does not follow entry ${this.#last} in the index`);
-    if (index === this.first) this.#firstTimeMs = weight.timeMs;
-    this.#bytes += weight.bytes;
-    this.#timeMs = weight.timeMs;
+    if (index === this.first) this.#firstTimeMs = stats.timeMs;
+    this.#bytes += stats.bytes;
+    this.#timeMs = stats.timeMs;
     this.#last = index;
     this.#lastHash = hash;
-    if (summary !== null) this.#unjoined.push({ index, timeMs: weight.timeMs, summary });
-    if (summary === 'unknown' || summary?.format === 1) this.#uncounted.add(index);
-    if (this.#unjoined.length >= joinedAtOnce) this.#join();
+    if (summary !== null) this.#pendingSummaries.push({ index, timeMs: stats.timeMs, summary });
+    if (summary === 'unknown' || summary?.format === 1) this.#blocksWithoutRollups.add(index);
+    if (this.#pendingSummaries.length >= mergeBatchSize) this.#mergePending();
     const entry = index - this.first;
     for (const fingerprint of fingerprints) this.#addReference(this.#traces.add(fingerprint), entry);
   }
 
   #addReference(trace: number, entry: number): void {
     if (trace === this.#head.length) {
-      this.#head = growColumn(this.#head);
-      this.#tail = growColumn(this.#tail);
+      this.#head = growArray(this.#head);
+      this.#tail = growArray(this.#tail);
     }
     const last = (this.#tail[trace] as number) - 1;
     if (last !== none && this.#entry[last] === entry) return;
     const reference = this.#references;
     if (reference === this.#entry.length) {
-      this.#entry = growColumn(this.#entry);
-      this.#next = growColumn(this.#next);
+      this.#entry = growArray(this.#entry);
+      this.#next = growArray(this.#next);
     }
     this.#entry[reference] = entry;
     this.#next[reference] = none;
@@ -168,19 +170,19 @@ export class IndexWindow {
     this.#references = reference + 1;
   }
 
-  /** The entries that hold the trace, ascending. */
+  /** Returns the entries that contain the fingerprint, in ascending order. */
   find(fingerprint: Fingerprint): LogIndex[] {
     const trace = this.#traces.find(fingerprint);
-    return trace === none ? [] : this.#indicesOf(trace);
+    return trace === none ? [] : this.#getIndices(trace);
   }
 
-  /** All postings, in no order. Entries may be added meanwhile. */
+  /** Yields all postings in no particular order. Entries may be added during the iteration. */
   *postings(): Generator<Posting> {
     for (let trace = 0; trace < this.#traces.size; trace += 1)
-      yield { fingerprint: this.#traces.at(trace), indices: this.#indicesOf(trace) };
+      yield { fingerprint: this.#traces.at(trace), indices: this.#getIndices(trace) };
   }
 
-  #indicesOf(trace: number): LogIndex[] {
+  #getIndices(trace: number): LogIndex[] {
     const indices: LogIndex[] = [];
     for (
       let reference = (this.#head[trace] as number) - 1;
@@ -192,22 +194,22 @@ export class IndexWindow {
     return indices;
   }
 
-  /** Encodes the window for the disk, with pauses; it must not change meanwhile. */
-  *encoding(): Generator<void, EncodedWindow, void> {
-    const filter = BloomFilter.for(this.#traces.size);
+  /** Encodes the window for storage, yielding periodically. The window must not change until this finishes. */
+  *encode(): Generator<void, EncodedWindow, void> {
+    const filter = BloomFilter.withCapacity(this.#traces.size);
     const byBucket: number[][] = Array.from({ length: bucketCount }, () => []);
     for (let trace = 0; trace < this.#traces.size; trace += 1) {
       const fingerprint = this.#traces.at(trace);
       filter.add(fingerprint);
-      byBucket[bucketOf(fingerprint)]?.push(trace);
+      byBucket[getPostingBucket(fingerprint)]?.push(trace);
       if (trace % tracesPerStep === 0) yield;
     }
     const buckets: { bucket: number; postings: Uint8Array }[] = [];
     for (const [bucket, traces] of byBucket.entries()) {
       if (traces.length > 0) {
         const postings = traces
-          .map((trace) => ({ fingerprint: this.#traces.at(trace), indices: this.#indicesOf(trace) }))
-          .toSorted((one, other) => one.fingerprint - other.fingerprint);
+          .map((trace) => ({ fingerprint: this.#traces.at(trace), indices: this.#getIndices(trace) }))
+          .toSorted((a, b) => a.fingerprint - b.fingerprint);
         buckets.push({ bucket, postings: encodePostings(postings, this.first) });
       }
       if (bucket % bucketsPerStep === 0) yield;

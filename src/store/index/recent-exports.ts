@@ -1,40 +1,40 @@
 /**
- * Notices exports that come again, by the names in the blocks (export-list.ts): a client sends an export again if it got no answer,
- * and both can be stored. Must always hold:
+ * Detects resent exports by their fingerprints (see export-list.ts). A client resends an export if it gets no response,
+ * and both copies can end up stored. Invariant:
  *
- *   an export repeats another one if that came at most ten minutes of entry time and `recentExportsMax` exports before
+ *   an export is a resend if an equal one is at most ten minutes of entry time and `recentExportsMax` exports older
  *
- * So it depends on the log alone, and all nodes say the same, whenever they started.
+ * The result depends only on the log, so all nodes agree regardless of when they started.
  */
 import { limits } from '../../common/limits.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
-import { growColumn } from '../blocks/columns.ts';
+import { growArray } from '../blocks/columns.ts';
 import { decodeExports } from '../blocks/export-list.ts';
 import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 
-/** Spans that may have been stored before. */
-export interface RepeatedSpans {
-  /** The entry that has them again. */
+/** Spans that may be duplicates of earlier ones. */
+export interface ResentSpans {
+  /** The entry that contains the duplicates. */
   readonly block: LogIndex;
   /**
-   * The entry that had them before: if it has expired, they count once. Equal to `block` if another cell may have them; 0 if the other
-   * log of this node has them.
+   * The entry that contains the earlier copy. Once it has expired, the spans are no longer duplicates. Equal to `block`
+   * if the other copy may be in another cell, and 0 if it is in this node's other log.
    */
-  readonly before: LogIndex;
+  readonly original: LogIndex;
   readonly spans: number;
 }
 
 const none = -1;
 
-/** Exports that came one after the other, by name. Of equal ones, the last one. */
-class Exports {
+/** One generation of consecutive exports, keyed by fingerprint. A later export overwrites an equal earlier one. */
+class ExportGeneration {
   readonly firstMs: number;
-  readonly names = new FingerprintTable();
+  readonly fingerprints = new FingerprintTable();
   block = new Float64Array(64);
-  /** The entry with the export that it repeats; 0: it repeats none. */
+  /** The entry with the earlier copy of the export, or 0 if it is not a resend. */
   before = new Float64Array(64);
   timeMs = new Float64Array(64);
-  /** How many exports came before it. */
+  /** The export's sequence number. */
   number = new Float64Array(64);
   spans = new Uint32Array(64);
 
@@ -42,47 +42,47 @@ class Exports {
     this.firstMs = firstMs;
   }
 
-  /** The row for this name. */
-  add(name: Fingerprint): number {
-    const row = this.names.add(name);
+  /** Returns the row for this fingerprint, adding it if necessary. */
+  add(fingerprint: Fingerprint): number {
+    const row = this.fingerprints.add(fingerprint);
     if (row < this.block.length) return row;
-    for (const column of ['block', 'before', 'timeMs', 'number'] as const) this[column] = growColumn(this[column]);
-    this.spans = growColumn(this.spans);
+    for (const column of ['block', 'before', 'timeMs', 'number'] as const) this[column] = growArray(this[column]);
+    this.spans = growArray(this.spans);
     return row;
   }
 }
 
 export class RecentExports {
   #count = 0;
-  /** The newest ones, and those before them. Together they reach far enough back. */
-  #newest = new Exports(0);
-  #older = new Exports(0);
+  /** Two generations, which together cover the whole detection period. */
+  #current = new ExportGeneration(0);
+  #previous = new ExportGeneration(0);
 
-  /** Takes the exports of the next block, and says which spans came before. */
-  add(block: LogIndex, timeMs: number, exportList: Uint8Array): RepeatedSpans[] {
-    const repeated: RepeatedSpans[] = [];
+  /** Records the exports of the next block, and returns those of its spans that were resent. */
+  add(block: LogIndex, timeMs: number, exportList: Uint8Array): ResentSpans[] {
+    const resentSpans: ResentSpans[] = [];
     for (const { fingerprint, spans, isContinuation, isSecondTry } of decodeExports(exportList)) {
       if (
-        this.#newest.names.size >= limits.recentExportsMax ||
-        timeMs - this.#newest.firstMs > limits.repeatedExportMs
+        this.#current.fingerprints.size >= limits.recentExportsMax ||
+        timeMs - this.#current.firstMs > limits.repeatedExportMs
       ) {
-        this.#older = this.#newest;
-        this.#newest = new Exports(timeMs);
+        this.#previous = this.#current;
+        this.#current = new ExportGeneration(timeMs);
       }
-      const known = this.#find(fingerprint, timeMs);
-      const before = known === null ? 0 : isContinuation ? known.before : known.block;
-      if (before > 0 || isSecondTry) repeated.push({ block, before: before > 0 ? asIndex(before) : block, spans });
-      this.#note(fingerprint, { block, before, timeMs, spans: isContinuation ? (known?.spans ?? 0) + spans : spans });
+      const match = this.#find(fingerprint, timeMs);
+      const before = match === null ? 0 : isContinuation ? match.before : match.block;
+      if (before > 0 || isSecondTry) resentSpans.push({ block, original: before > 0 ? asIndex(before) : block, spans });
+      this.#record(fingerprint, { block, before, timeMs, spans: isContinuation ? (match?.spans ?? 0) + spans : spans });
     }
-    return repeated;
+    return resentSpans;
   }
 
-  #note(
-    name: Fingerprint,
+  #record(
+    fingerprint: Fingerprint,
     { block, before, timeMs, spans }: { block: number; before: number; timeMs: number; spans: number },
   ): void {
-    const exports = this.#newest;
-    const row = exports.add(name);
+    const exports = this.#current;
+    const row = exports.add(fingerprint);
     exports.block[row] = block;
     exports.before[row] = before;
     exports.timeMs[row] = timeMs;
@@ -92,11 +92,11 @@ export class RecentExports {
   }
 
   #find(
-    name: Fingerprint,
+    fingerprint: Fingerprint,
     timeMs: number,
   ): { readonly block: number; readonly before: number; readonly spans: number } | null {
-    for (const { names, block, before, timeMs: times, number, spans } of [this.#newest, this.#older]) {
-      const row = names.find(name);
+    for (const { fingerprints, block, before, timeMs: times, number, spans } of [this.#current, this.#previous]) {
+      const row = fingerprints.find(fingerprint);
       if (row === none) continue;
       const isRecent =
         timeMs - (times[row] as number) <= limits.repeatedExportMs &&
@@ -109,23 +109,30 @@ export class RecentExports {
   }
 
   /**
-   * The spans above entry `above` that another log has, too: in mode ap, a client that got no answer sends its export to another node.
+   * Returns the spans after the entry `above` that are also in another log. In AP mode, a client that gets no response
+   * resends its export to another node.
    */
-  alsoIn(other: RecentExports, above: LogIndex): RepeatedSpans[] {
-    return [this.#newest, this.#older].flatMap(({ names, block, before, spans }) => {
-      const found: RepeatedSpans[] = [];
-      for (let row = 0; row < names.size; row += 1) {
-        if ((block[row] as number) <= above || !other.#has(names.at(row))) continue;
-        if (names !== this.#newest.names && this.#newest.names.find(names.at(row)) !== none) continue;
-        // If this log has the export twice, it has said so of the second one.
+  findDuplicatesIn(other: RecentExports, above: LogIndex): ResentSpans[] {
+    return [this.#current, this.#previous].flatMap(({ fingerprints, block, before, spans }) => {
+      const duplicates: ResentSpans[] = [];
+      for (let row = 0; row < fingerprints.size; row += 1) {
+        if ((block[row] as number) <= above || !other.#has(fingerprints.at(row))) continue;
+        if (
+          fingerprints !== this.#current.fingerprints &&
+          this.#current.fingerprints.find(fingerprints.at(row)) !== none
+        )
+          continue;
+        // If this log has the export twice, the second copy is already reported, so report the first.
         const first = asIndex((before[row] as number) > above ? (before[row] as number) : (block[row] as number));
-        found.push({ block: first, before: emptyLog.index, spans: spans[row] as number });
+        duplicates.push({ block: first, original: emptyLog.index, spans: spans[row] as number });
       }
-      return found;
+      return duplicates;
     });
   }
 
-  #has(name: Fingerprint): boolean {
-    return this.#newest.names.find(name) !== none || this.#older.names.find(name) !== none;
+  #has(fingerprint: Fingerprint): boolean {
+    return (
+      this.#current.fingerprints.find(fingerprint) !== none || this.#previous.fingerprints.find(fingerprint) !== none
+    );
   }
 }

@@ -1,7 +1,7 @@
 /**
- * A window of the index as searches and statistics see it: when its spans start, a summary of its blocks, their filters, and how
- * many spans started in each minute. A window of an early version has none of these until summary-backfill.ts has made them, and
- * all its blocks are candidates until then.
+ * The view of an index window that searches and aggregations use: its span start times, block summaries, filters and
+ * rollups. A window written by an early version has none of these until summary-backfill.ts has computed them, and
+ * until then all of its blocks are candidates.
  */
 import type { Codec } from '../../platform/codec.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
@@ -13,7 +13,7 @@ import type { EntryStats } from '../log/entry.ts';
 import {
   encodeTimes,
   filterKey,
-  rowsKey,
+  rollupsKey,
   sealRecord,
   type SpanTimes,
   type StoredWindow,
@@ -21,131 +21,136 @@ import {
   timesKey,
 } from './index-records.ts';
 import type { IndexWindow } from './index-window.ts';
-import type { HourSum } from './hour-sums.ts';
-import type { RepeatedSpans } from './recent-exports.ts';
+import type { HourlyRollupRef } from './hourly-rollups.ts';
+import type { ResentSpans } from './recent-exports.ts';
 import type { SummaryReader } from './summary-reader.ts';
-import type { WindowRollups } from './window-rows.ts';
+import type { WindowRollups } from './window-rollups.ts';
 import { WindowSummary } from './window-summary.ts';
 
-/** Its methods resolve with null if the window has expired, and reject with `DamagedError`. */
+/** The methods resolve with null if the window has expired, and reject with `CorruptionError`. */
 export interface SearchableWindow {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  readonly weight: EntryStats;
-  /** When the spans of its blocks start. */
+  readonly stats: EntryStats;
+  /** The ranges of its span start times. */
   readonly times: SpanTimes;
   readonly summary: (limiter: Limiter) => Promise<WindowSummary | null>;
-  /** One shard of the filters of all its blocks, one after the other. */
+  /** Returns one shard of every block's filter, concatenated. */
   readonly filterShard: (shard: number, limiter: Limiter) => Promise<Uint8Array | null>;
-  /** The spans of the entries from `first` to `last`, by minute. Also null if `hasAllRows` is false. */
-  readonly rows: (limiter: Limiter) => Promise<WindowRollups | null>;
-  /** The sum of an hour that has its rows, if there is one. */
+  /** Returns the rollups of the entries [first, last]. Also resolves with null if `hasAllRollups` is false. */
+  readonly rollups: (limiter: Limiter) => Promise<WindowRollups | null>;
+  /** The hourly rollup that includes this window, if any. */
   readonly hour: SearchableHour | null;
-  /** Those of its spans that may have been stored before. They are in its rows, too. */
-  readonly repeated: readonly RepeatedSpans[];
-  /** Whether all its blocks are in its rows. Those of earlier versions are counted in the background. */
-  readonly hasAllRows: boolean;
+  /** Spans that may be duplicates of earlier ones. The rollups include them. */
+  readonly resentSpans: readonly ResentSpans[];
+  /** False until the rollups of blocks from earlier versions have been backfilled. */
+  readonly hasAllRollups: boolean;
 }
 
 export interface SearchableHour {
   /** The same object for all windows of the hour. */
-  readonly sum: HourSum;
-  /** Each with the first minute of its hour. */
-  readonly rows: (limiter: Limiter) => Promise<WindowRollups | null>;
+  readonly ref: HourlyRollupRef;
+  /** Each row's minute is the start of its hour. */
+  readonly rollups: (limiter: Limiter) => Promise<WindowRollups | null>;
 }
 
 /** The largest OTLP timestamp. */
 const latestTimestampMs = Math.ceil(2 ** 64 / 1e6);
 const noFilters = new Uint8Array(0);
 
-/** Runs a read of the index, or rejects. */
-export type Ask = <Result>(look: () => Promise<Result>) => Promise<Result>;
+/** Wraps a read of the index, and rejects if the index cannot serve it. */
+export type ReadGuard = <Result>(read: () => Promise<Result>) => Promise<Result>;
 
-/** The window as it is now. Entries can be added to it before its rows are asked for, and must not be in them. */
-export function searchableInMemory(window: IndexWindow, ask: Ask): SearchableWindow {
-  const { first, last, weight, summary } = window;
-  const hasAllRows = window.uncounted.size === 0;
-  const rows = window.noteRows();
+/** Takes a snapshot, so that the rollups exclude any entries that are added before they are read. */
+export function toSearchableInMemory(window: IndexWindow, guard: ReadGuard): SearchableWindow {
+  const { first, last, stats, summary } = window;
+  const hasAllRollups = window.blocksWithoutRollups.size === 0;
+  const rollups = window.snapshotRollups();
   return {
     first,
     last,
-    weight,
+    stats,
     times: summary,
-    summary: () => ask(async () => summary),
-    filterShard: (shard) => ask(async () => summary.filterShard(shard)),
-    rows: () => ask(async () => (hasAllRows ? rows() : null)),
-    repeated: [...window.repeated],
+    summary: () => guard(async () => summary),
+    filterShard: (shard) => guard(async () => summary.filterShard(shard)),
+    rollups: () => guard(async () => (hasAllRollups ? rollups() : null)),
+    resentSpans: [...window.resentSpans],
     hour: null,
-    hasAllRows,
+    hasAllRollups,
   };
 }
 
 interface StoredReads {
   readonly summaries: SummaryReader;
-  /** Reads from the window, or resolves with null if the window is gone. */
-  readonly stored: <Result>(window: StoredWindow, look: () => Promise<Result>) => Promise<Result | null>;
+  /** Runs `read`, or resolves with null if the window has been dropped. */
+  readonly readIfPresent: <Result>(window: StoredWindow, read: () => Promise<Result>) => Promise<Result | null>;
 }
 
-/** A week has tens of thousands of windows, and each answer looks at all of them. So these objects are few and small. */
-export function searchableOnDisk(
+/**
+ * A week has tens of thousands of windows, and every query visits all of them, so keep the allocations per window
+ * small.
+ */
+export function toSearchableOnDisk(
   windows: readonly StoredWindow[],
-  { summaries, stored }: StoredReads,
+  { summaries, readIfPresent }: StoredReads,
 ): SearchableWindow[] {
   let hour: SearchableHour | null = null;
   return windows.map((window) => {
-    const { hour: sum } = window;
-    if (sum === null) hour = null;
-    else if (sum !== hour?.sum) hour = { sum, rows: (limiter) => stored(window, () => summaries.hour(sum, limiter)) };
-    const { first, last, times, weight, hasRows: hasAllRows, repeated } = window;
-    const rows = async (limiter: Limiter): Promise<WindowRollups | null> =>
-      hasAllRows ? stored(window, () => summaries.rows(window, limiter)) : null;
-    if (times === null) return { ...unsummarised(window), rows, hour };
+    const { hour: ref } = window;
+    if (ref === null) hour = null;
+    else if (ref !== hour?.ref)
+      hour = { ref, rollups: (limiter) => readIfPresent(window, () => summaries.hourlyRollups(ref, limiter)) };
+    const { first, last, times, stats, hasRollups: hasAllRollups, resentSpans } = window;
+    const rollups = async (limiter: Limiter): Promise<WindowRollups | null> =>
+      hasAllRollups ? readIfPresent(window, () => summaries.rollups(window, limiter)) : null;
+    if (times === null) return { ...toUnsummarized(window), rows: rollups, hour };
     const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
-      stored(window, () => summaries.summary(window, limiter));
+      readIfPresent(window, () => summaries.summary(window, limiter));
     const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
-      stored(window, async () => {
+      readIfPresent(window, async () => {
         const filters = await summaries.filterShard(window, shard, limiter);
-        // The search may have read the summary before, which does not fit to these filters. So they hide nothing.
+        // The search may already have read the old summary, which does not match the new filters, so return filters
+        // that match everything.
         return window.replaced === null ? filters : new Uint8Array(window.replaced.shardBytes).fill(0xff);
       });
-    return { first, last, weight, times, summary, filterShard, rows, hour, repeated, hasAllRows };
+    return { first, last, stats, times, summary, filterShard, rows: rollups, hour, resentSpans, hasAllRollups };
   });
 }
 
-function unsummarised(window: StoredWindow): Omit<SearchableWindow, 'rows' | 'hour'> {
-  const { first, last, weight, repeated, hasRows: hasAllRows } = window;
+function toUnsummarized(window: StoredWindow): Omit<SearchableWindow, 'rollups' | 'hour'> {
+  const { first, last, stats, resentSpans, hasRollups: hasAllRollups } = window;
   // Windows from early versions are assumed to have correct clocks; otherwise every search would start by scanning all of them. A
   // window with rollups has probably lost its time record, and its counts are reported as exact, so it must match any time (rule S1).
-  const latestMs = hasAllRows ? latestTimestampMs : weight.timeMs;
+  const latestMs = hasAllRollups ? latestTimestampMs : stats.timeMs;
   return {
     first,
     last,
-    weight,
-    repeated,
-    hasAllRows,
+    stats,
+    resentSpans,
+    hasAllRollups,
     times: { near: { min: 0, max: latestMs + nearRangeMs.after }, far: emptyTimeRange },
     summary: async () => WindowSummary.unknown(first, last, latestMs),
     filterShard: async () => noFilters,
   };
 }
 
-export function recordAt(key: Uint8Array, bytes: Uint8Array): KeyValueOperation {
+export function createPutRecord(key: Uint8Array, bytes: Uint8Array): KeyValueOperation {
   return { type: 'put', key, value: sealRecord(key, bytes) };
 }
 
-/** What a window on disk needs to be searched by its summary. Its times come first. */
-export function summaryRecords(number: number, summary: WindowSummary, codec: Codec): KeyValueOperation[] {
+/** Returns the records that make a window searchable by its summary. The first one holds the times. */
+export function createSummaryRecords(number: number, summary: WindowSummary, codec: Codec): KeyValueOperation[] {
   // A window without blocks has no filters.
   const shards = Array.from({ length: summary.blocks.length === 0 ? 0 : filterShards }, (_, shard) =>
-    recordAt(filterKey(number, shard), summary.filterShard(shard)),
+    createPutRecord(filterKey(number, shard), summary.filterShard(shard)),
   );
   return [
-    recordAt(timesKey(number), encodeTimes(summary)),
-    recordAt(summaryKey(number), summary.encode(codec)),
+    createPutRecord(timesKey(number), encodeTimes(summary)),
+    createPutRecord(summaryKey(number), summary.encode(codec)),
     ...shards,
   ];
 }
 
-/** Goes into the same batch as the record of the window, which says that it is there. */
-export const rowsRecord = (number: number, rows: WindowRollups, codec: Codec): KeyValueOperation =>
-  recordAt(rowsKey(number), rows.encode(codec));
+/** Must be written in the same batch as the window record whose flag refers to it. */
+export const createRollupsRecord = (number: number, rollups: WindowRollups, codec: Codec): KeyValueOperation =>
+  createPutRecord(rollupsKey(number), rollups.encode(codec));

@@ -1,10 +1,12 @@
 /**
- * Summarises and counts blocks of earlier versions in the background, the newest first: those in memory, then windows on disk. Then
- * it adds up the windows of each hour (hour-sums.ts), and writes marks of the traces in old windows (trace-marks.ts).
+ * Computes missing index data in the background. It first backfills summaries and rollups for blocks written by earlier
+ * versions, newest first: blocks in memory, then windows on disk. It then builds hourly rollups (hourly-rollups.ts),
+ * and writes trace signatures for old windows (trace-signatures.ts).
  *
- * - Blocks of 0.2 say nothing of themselves (rule S2). Searches find their spans from the start, but open every such block.
- * - Blocks of 0.3 do not say how many spans started in each minute. Until their window is counted, statistics lack their spans,
- *   and name the time from which on they are complete.
+ * - Blocks from version 0.2 have no summary (rule S2). Searches find their spans immediately, but must open every such
+ *   block.
+ * - Blocks from version 0.3 have no rollups. Until their window is backfilled, statistics omit their spans and report
+ *   the time from which they are complete.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -14,16 +16,16 @@ import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { Summarizer } from '../blocks/summarizer.ts';
 import type { BlockLog } from '../log/block-log.ts';
-import { countedBlock } from './counted-blocks.ts';
-import { RollupAccumulator } from './row-sums.ts';
+import { loadBlockAggregates } from './rollup-source.ts';
+import { RollupAccumulator } from './rollup-accumulator.ts';
 import type { TraceIndex } from './trace-index.ts';
-import type { WindowSeen } from './window-list.ts';
+import type { WindowInfo } from './window-list.ts';
 import { WindowSummary } from './window-summary.ts';
 
 export interface SummaryBackfillOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly index: Pick<TraceIndex, 'flushed' | 'updater'>;
-  /** The read of a damaged entry waits until the entry is repaired. */
+  /** A read of a corrupt entry waits for its repair. */
   readonly entries: Pick<BlockLog, 'readRange'>;
   /** All entries up to this one have expired. */
   readonly base: () => LogIndex;
@@ -33,48 +35,51 @@ export interface SummaryBackfillOptions {
 export class SummaryBackfill {
   readonly #options: SummaryBackfillOptions;
   readonly #pause: Sleeper;
-  readonly #summariser = new Summarizer();
-  #working: Promise<void> | null = null;
+  readonly #summarizer = new Summarizer();
+  #running: Promise<void> | null = null;
   #stopped = false;
-  /** The last flush after which there was no work. Only flushes bring work for windows on disk, and there can be thousands of these. */
-  #doneAt: TraceIndex['flushed'] | undefined;
+  /**
+   * The most recent flush after which there was no work. Only a flush creates work for windows on disk, so this avoids
+   * rescanning thousands of them.
+   */
+  #idleAtFlush: TraceIndex['flushed'] | undefined;
 
   constructor(options: SummaryBackfillOptions) {
     this.#options = options;
     this.#pause = new Sleeper(options.platform.clock);
   }
 
-  /** Goes on where there is work. May be called at any time. */
+  /** Starts the backfill if there is work. Safe to call at any time. */
   wake(): void {
     const { index } = this.#options;
-    if (this.#stopped || this.#working !== null) return;
-    if (index.flushed === this.#doneAt && index.updater.uncounted === null) return;
-    this.#working = this.#work().finally(() => {
-      this.#working = null;
+    if (this.#stopped || this.#running !== null) return;
+    if (index.flushed === this.#idleAtFlush && index.updater.nextBlockWithoutRollups === null) return;
+    this.#running = this.#run().finally(() => {
+      this.#running = null;
     });
   }
 
-  async #work(): Promise<void> {
+  async #run(): Promise<void> {
     const { index, logger } = this.#options;
     while (!this.#stopped) {
-      const [block, window, hour, old] = [
-        index.updater.uncounted,
-        index.updater.unsummarised,
-        index.updater.unsummed,
-        index.updater.unmarked,
+      const [block, window, hour, signatureGroup] = [
+        index.updater.nextBlockWithoutRollups,
+        index.updater.nextUnsummarizedWindow,
+        index.updater.nextHourToRollUp,
+        index.updater.nextSignatureGroup,
       ];
-      if (block === null && window === null && hour === null && old === null) {
-        this.#doneAt = index.flushed;
+      if (block === null && window === null && hour === null && signatureGroup === null) {
+        this.#idleAtFlush = index.flushed;
         return;
       }
       try {
-        if (block !== null) await this.#count(block);
-        else if (window !== null) await this.#summarise(window);
-        else if (hour !== null) await index.updater.sumHour(hour);
-        else if (old !== null) await index.updater.markTraces(old);
+        if (block !== null) await this.#backfillBlock(block);
+        else if (window !== null) await this.#summarize(window);
+        else if (hour !== null) await index.updater.rollUpHour(hour);
+        else if (signatureGroup !== null) await index.updater.writeSignatures(signatureGroup);
       } catch (error) {
         if (this.#stopped) return;
-        // An entry can expire while it is read, and a disk can be full.
+        // For example, an entry expired during the read, or the disk is full.
         logger.info(
           { error: toError(error).message },
           'stored spans could not be summarised now. Searches find them all the same, and this node tries again by itself',
@@ -84,31 +89,31 @@ export class SummaryBackfill {
     }
   }
 
-  /** Counts the spans of a block whose window is in memory. */
-  async #count(block: LogIndex): Promise<void> {
+  /** Computes the rollups of a block whose window is in memory. */
+  async #backfillBlock(block: LogIndex): Promise<void> {
     const { entries, platform, index } = this.#options;
     const [entry] = await entries.readRange(block, block, 1);
     if (entry === undefined) return;
-    const { rows } = await countedBlock(entry, this.#summariser, platform);
-    index.updater.addRows(block, rows);
+    const { rollups } = await loadBlockAggregates(entry, this.#summarizer, platform);
+    index.updater.addRollups(block, rollups);
     await this.#pause.sleep(limits.summaryRestMs);
   }
 
-  async #summarise(window: WindowSeen): Promise<void> {
+  async #summarize(window: WindowInfo): Promise<void> {
     const { entries, platform, base, index } = this.#options;
     const summary = new WindowSummary();
-    const rows = new RollupAccumulator();
+    const accumulator = new RollupAccumulator();
     for (let next = window.first; next <= window.last; next = asIndex(next + 1)) {
       if (this.#stopped) return;
       if (next <= base()) continue;
       const [entry] = await entries.readRange(next, next, 1);
       if (entry?.kind !== 'block') continue;
-      const block = await countedBlock(entry, this.#summariser, platform);
+      const block = await loadBlockAggregates(entry, this.#summarizer, platform);
       summary.add(next, block.summary);
-      rows.add(block.rows);
+      accumulator.add(block.rollups);
       await this.#pause.sleep(limits.summaryRestMs);
     }
-    await index.updater.addSummary(window, summary, rows.note()());
+    await index.updater.addSummary(window, summary, accumulator.snapshot()());
   }
 
   stop(): void {
@@ -116,8 +121,8 @@ export class SummaryBackfill {
     this.#pause.wake();
   }
 
-  /** Resolves when it reads nothing any more; after `stop`. */
+  /** Resolves when all background work has finished. Call it after `stop`. */
   async idle(): Promise<void> {
-    await this.#working;
+    await this.#running;
   }
 }

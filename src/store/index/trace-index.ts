@@ -1,14 +1,16 @@
 /**
- * Maps trace ids to log entries (rules F1, F2). It is a cache: the log can always rebuild it. Must always hold:
+ * Maps trace IDs to log entries (rules F1, F2). The index is a cache that can always be rebuilt from the log.
+ * Invariants:
  *
- *   flushed.applied <= applied;  windows on disk, full ones and the open one follow each other without a gap
+ *   flushed.applied <= applied;  the stored, full and open windows cover consecutive entries
  *
- * - A lookup returns every applied entry that holds the trace. If a record is missing or damaged, the lookup throws.
- * - A flush is one synced batch: whole windows, and how far they reach. Later entries are replayed from the log.
- * - A failed write costs nothing but memory: the windows stay there, and a later flush opens the store again (rule A5).
- * - Windows that are trimmed completely are dropped, oldest first: from memory, then by a synced flush record, and only
- *   then from the store. A lookup sees every window that exists when it is called, and their keys stay until it has
- *   finished (rule D3).
+ * - A lookup returns every applied entry that contains the trace. It throws if a record is missing or corrupt.
+ * - A flush is one synced batch of whole windows and a flush record. After a crash, later entries are replayed from the
+ *   log.
+ * - A failed write costs only memory: the windows stay in memory, and a later flush reopens the store (rule A5).
+ * - Fully trimmed windows are dropped oldest first: from memory, then by a synced flush record, and only then from the
+ *   store. A lookup sees every window that exists when it starts, and their keys remain until it has finished (rule
+ *   D3).
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -22,8 +24,8 @@ import {
   openRecord,
   decodeFlushRecord,
   exportsKey,
-  hourKey,
-  repeatedKey,
+  hourlyRollupsKey,
+  resentSpansKey,
   sealRecord,
   encodeFlushRecord,
   firstKey,
@@ -31,57 +33,60 @@ import {
   keysEnd,
   StoredWindow,
   windowKey,
-  windowOfFlushKey,
+  parseFlushKey,
 } from './index-records.ts';
-import { closedHours, hourSumOf } from './hour-sums.ts';
-import { encodeBlockExports, encodeRepeated } from './export-records.ts';
+import { groupClosedHours, getHourlyRollupRef } from './hourly-rollups.ts';
+import { encodeBlockExports, encodeResentSpans } from './export-records.ts';
 import { IndexWindow } from './index-window.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
 import { RecentExports } from './recent-exports.ts';
 import {
-  type Ask,
-  recordAt,
-  rowsRecord,
-  searchableInMemory,
-  searchableOnDisk,
+  type ReadGuard,
+  createPutRecord,
+  createRollupsRecord,
+  toSearchableInMemory,
+  toSearchableOnDisk,
   type SearchableWindow,
-  summaryRecords,
+  createSummaryRecords,
 } from './searchable-window.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { bucketOf, findPosting } from './postings.ts';
+import { getPostingBucket, findPosting } from './postings.ts';
 import type { EntryStats } from '../log/entry.ts';
 import { loadExports, loadWindows } from './index-loader.ts';
 import { IndexScanner } from './index-scanner.ts';
 import { IndexStore, type IndexStoreOptions } from './index-store.ts';
-import { WindowList, type WindowSeen } from './window-list.ts';
+import { WindowList, type WindowInfo } from './window-list.ts';
 import { WindowUpdater } from './window-updater.ts';
 
 export interface TraceIndexOptions extends IndexStoreOptions {
   readonly clock: Clock;
   readonly clusterId: string;
   readonly incarnation: string;
-  /** The facts of the log up to an entry. Every flush record keeps them, so that a start need not read the log again. */
-  readonly facts?: (upTo: LogIndex) => LogMetadata | undefined;
+  /**
+   * Returns the log metadata up to an entry. Every flush record stores it, so that a restart does not have to reread
+   * the log.
+   */
+  readonly metadata?: (upTo: LogIndex) => LogMetadata | undefined;
   readonly windowTraces?: number;
-  /** A window is also closed before it would span more entry time, and once its entries have `windowBytes`. */
+  /** A window is also closed before it would exceed this much entry time, or when its entries reach `windowBytes`. */
   readonly windowMs?: number;
   readonly windowBytes?: number;
   readonly flushEntries?: number;
   readonly flushMs?: number;
   readonly flushWindows?: number;
-  /** How many completely trimmed windows are kept. */
+  /** The number of fully trimmed windows to keep. */
   readonly expiredWindows?: number;
-  /** Memory for the filters of windows on disk. */
-  readonly filterBytesMax?: number;
+  /** The memory limit for the Bloom filters of windows on disk. */
+  readonly maxFilterBytes?: number;
 }
 
-/** How far an index goes: an entry, and its hash. */
+/** The index and hash of the last entry that an index covers. */
 export interface AppliedPosition {
   readonly applied: LogIndex;
   readonly hash: EntryHash;
 }
 
-const start: AppliedPosition = { applied: emptyLog.index, hash: emptyLog.hash };
+const emptyPosition: AppliedPosition = { applied: emptyLog.index, hash: emptyLog.hash };
 
 export class TraceIndex {
   readonly scanner: IndexScanner;
@@ -90,15 +95,15 @@ export class TraceIndex {
   readonly #store: IndexStore;
   readonly #windows = new WindowList();
   #firstWindow = 0;
-  /** The first window that the newest flush record names. */
-  #recordedFirst = 0;
-  /** Everything up to here is trimmed. */
-  #trimmedTo: LogIndex = start.applied;
-  #exports = new RecentExports();
+  /** The first window according to the newest flush record. */
+  #durableFirstWindow = 0;
+  /** All entries up to this index are trimmed. */
+  #trimmedTo: LogIndex = emptyPosition.applied;
+  #recentExports = new RecentExports();
   #flushed: AppliedPosition | null = null;
-  #facts: LogMetadata | undefined;
+  #storedMetadata: LogMetadata | undefined;
   #flushing: Promise<void> | null = null;
-  #triedAtMs: number;
+  #lastFlushAttemptMs: number;
   #hasCompactedDropped = false;
 
   private constructor(options: TraceIndexOptions, store: KeyValueStore) {
@@ -110,20 +115,19 @@ export class TraceIndex {
       flushMs: limits.indexFlushMs,
       flushWindows: limits.indexFlushWindows,
       expiredWindows: limits.indexExpiredWindows,
-      filterBytesMax: limits.traceFilterBytesMax,
-      facts: () => undefined,
+      maxFilterBytes: limits.traceFilterBytesMax,
+      metadata: () => undefined,
       ...options,
     };
     this.#store = new IndexStore(options, store);
     this.scanner = new IndexScanner(this.#store, this.#windows, options.executor);
     this.updater = new WindowUpdater(this.#store, this.#windows, this.#options);
-    this.#triedAtMs = options.clock.monotonicMs();
+    this.#lastFlushAttemptMs = options.clock.monotonicMs();
   }
 
   /**
-   * Opens the index as of its last flush. The caller then compares `flushed` with the log. It calls `reset` when the
-   * log has another hash there, or when `damaged` is not null. Then it applies the entries after `applied`. Rejects
-   * with `UnsupportedFormatError`.
+   * Opens the index as of its last flush. The caller must compare `flushed` with the log, call `reset` if the hashes
+   * differ or `corruption` is set, and then apply the entries after `applied`. Rejects with `UnsupportedFormatError`.
    */
   static async open(options: TraceIndexOptions): Promise<TraceIndex> {
     const index = new TraceIndex(options, await options.openStore());
@@ -131,9 +135,9 @@ export class TraceIndex {
       await index.#load();
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      index.#store.damaged = error.message;
+      index.#store.corruption = error.message;
     }
-    await index.#store.startCleaning(index.#recordedFirst);
+    await index.#store.startGc(index.#durableFirstWindow);
     return index;
   }
 
@@ -142,7 +146,7 @@ export class TraceIndex {
     const [newest] = await this.#store.read((store) => store.range(range));
     if (newest === undefined) return;
     const [key, record] = newest;
-    const lastWindow = windowOfFlushKey(key);
+    const lastWindow = parseFlushKey(key);
     if (lastWindow === null) throw new CorruptionError('the index', 'it does not end with a flush record');
     const flush = decodeFlushRecord(key, record);
     const { clusterId, incarnation } = this.#options;
@@ -151,53 +155,54 @@ export class TraceIndex {
     }
     this.#windows.stored = await loadWindows(this.#store, flush.firstWindow, lastWindow);
     this.#firstWindow = flush.firstWindow;
-    this.#recordedFirst = flush.firstWindow;
+    this.#durableFirstWindow = flush.firstWindow;
     if (this.#windows.stored.at(-1)?.last !== flush.applied)
       throw new CorruptionError('the index', 'its windows do not reach its end');
     this.#flushed = { applied: flush.applied, hash: flush.hash };
-    this.#facts = flush.facts;
+    this.#storedMetadata = flush.facts;
     this.#windows.open = new IndexWindow(flush.applied, flush.hash);
-    await loadExports(this.#store, this.#windows.stored, this.#exports);
-    for (const windows of closedHours(this.#windows.stored)) {
-      const hour = hourSumOf(windows);
-      if (await this.#store.has(hourKey(hour.number))) for (const window of windows) window.hour = hour;
+    await loadExports(this.#store, this.#windows.stored, this.#recentExports);
+    for (const windows of groupClosedHours(this.#windows.stored)) {
+      const hour = getHourlyRollupRef(windows);
+      if (await this.#store.has(hourlyRollupsKey(hour.number))) for (const window of windows) window.hour = hour;
     }
   }
 
-  /** As of the last flush; null when there is none. */
+  /** The position of the last flush, or null if there has been none. */
   get flushed(): AppliedPosition | null {
     return this.#flushed;
   }
-  /** The facts of the log at the last flush before this start, or later. */
-  get factsFound(): LogMetadata | undefined {
-    return this.#facts;
+  /** The log metadata from the flush record that was loaded at startup. */
+  get storedMetadata(): LogMetadata | undefined {
+    return this.#storedMetadata;
   }
-  /** Why the index must be reset and rebuilt from the log, or null. */
-  get damaged(): string | null {
-    return this.#store.damaged;
+  /** The reason why the index must be rebuilt from the log, or null. */
+  get corruption(): string | null {
+    return this.#store.corruption;
   }
-  /** The last entry taken in. */
+  /** The last applied entry. */
   get applied(): LogIndex {
     return this.#windows.open.last;
   }
-  /** The exports of the last minutes. */
   get exports(): RecentExports {
-    return this.#exports;
+    return this.#recentExports;
   }
-  /** Whether the disk has nothing of the entries up to this one any more, which are trimmed. */
-  hasForgotten(index: LogIndex): boolean {
+  /** Whether all data about the trimmed entries up to `index` is deleted from disk. */
+  hasDeletedTo(index: LogIndex): boolean {
     const first = this.#windows.stored[0]?.first ?? Infinity;
     return (
-      first > index && this.#recordedFirst === this.#firstWindow && this.#store.cleaner.hasCleaned(this.#recordedFirst)
+      first > index &&
+      this.#durableFirstWindow === this.#firstWindow &&
+      this.#store.gc.hasCollected(this.#durableFirstWindow)
     );
   }
   /**
-   * Has the disk forget all windows that were dropped, also if a crash came between their deletion and their compaction. Resolves with
-   * false while some are still being deleted. Rejects when the write failed.
+   * Physically removes all dropped windows, even if a crash occurred between their deletion and their compaction.
+   * Resolves with false while any are still being deleted. Rejects if the write fails.
    */
-  async forgetDropped(): Promise<boolean> {
-    const first = this.#recordedFirst;
-    if (first !== this.#firstWindow || !this.#store.cleaner.hasCleaned(first)) return false;
+  async compactDropped(): Promise<boolean> {
+    const first = this.#durableFirstWindow;
+    if (first !== this.#firstWindow || !this.#store.gc.hasCollected(first)) return false;
     if (first > 0 && !this.#hasCompactedDropped)
       await this.#store.protect(async () =>
         (await this.#store.keyValue).compact({ gte: firstKey, lt: windowKey(first) }),
@@ -210,74 +215,74 @@ export class TraceIndex {
     return this.#windows.first;
   }
   /** The windows on disk and in memory, oldest first, without gaps. */
-  get windows(): readonly WindowSeen[] {
+  get windows(): readonly WindowInfo[] {
     const inMemory = this.#windows.inMemory.filter(({ entryCount }) => entryCount > 0);
-    return [...this.#windows.stored, ...inMemory].map(({ first, last, weight }) => ({ first, last, ...weight }));
+    return [...this.#windows.stored, ...inMemory].map(({ first, last, stats }) => ({ first, last, ...stats }));
   }
 
   /**
-   * Empties the index, to be rebuilt from the entry after `position` on. The store is removed as a whole: an unreadable
-   * store cannot be emptied key by key. Rejects with a `DiskError`; a later call tries again.
+   * Empties the index so that it can be rebuilt from the entry after `position`. The whole store is destroyed, because
+   * an unreadable store cannot be emptied key by key. Rejects with `DiskError`, and can be retried.
    */
-  async reset(position: AppliedPosition = start): Promise<void> {
+  async reset(position: AppliedPosition = emptyPosition): Promise<void> {
     invariant(this.#flushing === null, 'no reset during a flush');
     this.#windows.stored = [];
     this.#firstWindow = 0;
-    this.#recordedFirst = 0;
+    this.#durableFirstWindow = 0;
     this.#windows.full = [];
     this.#windows.open = new IndexWindow(position.applied, position.hash);
-    this.#exports = new RecentExports();
+    this.#recentExports = new RecentExports();
     this.#flushed = null;
     await this.#store.reset();
   }
 
   /** Adds the entry after `applied`. */
-  apply(index: LogIndex, hash: EntryHash, block: IndexedBlock, weight: EntryStats): void {
-    this.#store.assertSound();
+  apply(index: LogIndex, hash: EntryHash, block: IndexedBlock, stats: EntryStats): void {
+    this.#store.assertIntact();
     const { windowTraces, windowMs, windowBytes } = this.#options;
-    if (this.#windows.open.entryCount > 0 && weight.timeMs - this.#windows.open.firstTimeMs > windowMs)
+    if (this.#windows.open.entryCount > 0 && stats.timeMs - this.#windows.open.firstTimeMs > windowMs)
       this.#windows.closeOpen();
-    this.#windows.open.add(index, hash, block, weight);
+    this.#windows.open.add(index, hash, block, stats);
     const { exportList } = block;
     if (exportList !== undefined && exportList.length > 0) {
-      const repeated = this.#exports.add(index, weight.timeMs, exportList);
-      this.#windows.open.noteExports({ block: index, timeMs: weight.timeMs, exportList }, repeated);
+      const resentSpans = this.#recentExports.add(index, stats.timeMs, exportList);
+      this.#windows.open.addExports({ block: index, timeMs: stats.timeMs, exportList }, resentSpans);
     }
-    if (this.#windows.open.traceCount >= windowTraces || this.#windows.open.weight.bytes >= windowBytes)
+    if (this.#windows.open.traceCount >= windowTraces || this.#windows.open.stats.bytes >= windowBytes)
       this.#windows.closeOpen();
   }
 
   /**
-   * Everything up to `base` is trimmed. The next `maybeFlush` drops the windows that hold nothing else, but keeps the
-   * newest `expiredWindows` of them: they tell a lookup that a part of a trace has expired. May be called at any time.
+   * Records that the log is trimmed up to `base`. The next `maybeFlush` drops the fully trimmed windows, except the
+   * newest `expiredWindows`, which let a lookup detect that part of a trace has expired. Safe to call at any time.
    */
   trimTo(base: LogIndex): void {
     if (base > this.#trimmedTo) this.#trimmedTo = base;
   }
 
-  /** How many of the windows on disk must be dropped. */
-  get #expired(): number {
+  /** The number of windows on disk that must be dropped. */
+  get #expiredCount(): number {
     const { expiredWindows } = this.#options;
-    const isLeft = ({ last }: { last: LogIndex }): boolean => last > this.#trimmedTo;
-    const onDisk = this.#windows.stored.findIndex(isLeft);
+    const hasLiveEntries = ({ last }: { last: LogIndex }): boolean => last > this.#trimmedTo;
+    const onDisk = this.#windows.stored.findIndex(hasLiveEntries);
     if (onDisk >= 0) return Math.max(0, onDisk - expiredWindows);
-    const inMemory = this.#windows.full.findIndex(isLeft);
+    const inMemory = this.#windows.full.findIndex(hasLiveEntries);
     const count = this.#windows.stored.length + (inMemory < 0 ? this.#windows.full.length : inMemory);
     return Math.min(this.#windows.stored.length, Math.max(0, count - expiredWindows));
   }
 
   #dropExpired(): void {
-    const count = this.#expired;
+    const count = this.#expiredCount;
     this.#windows.stored = this.#windows.stored.slice(count);
     this.#firstWindow += count;
     if (this.#options.expiredWindows > 0 || this.#flushed !== null) return;
-    // Nothing is on disk yet, so windows that hold nothing any more never have to go there.
+    // Nothing has been flushed yet, so fully trimmed windows never need to be written.
     this.#windows.full = this.#windows.full.filter(({ last }) => last > this.#trimmedTo);
   }
 
   /**
-   * The entries that may hold the trace, ascending, each once. Disk reads go through `limiter`. Rejects with
-   * `DamagedError`: then rebuild.
+   * Returns the distinct entries that may contain the trace, in ascending order. Disk reads go through `limiter`.
+   * Rejects with `CorruptionError`, after which the caller must rebuild the index.
    */
   lookup(fingerprint: Fingerprint, limiter: Limiter = unlimited): Promise<LogIndex[]> {
     return this.#store.protect(() => this.#lookup(fingerprint, limiter));
@@ -285,73 +290,77 @@ export class TraceIndex {
 
   async #lookup(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
     const inMemory = this.#windows.inMemory.flatMap((window) => window.find(fingerprint));
-    const mayHave = this.#windows.stored.filter((window) => window.mayHave(fingerprint));
-    const windows = await this.#store.marks.among(mayHave, fingerprint, limiter);
+    const candidates = this.#windows.stored.filter((window) => window.mayContain(fingerprint));
+    const windows = await this.#store.signatures.filterWindows(candidates, fingerprint, limiter);
     if (windows.length === 0) return inMemory;
-    const keys = windows.map((window) => bucketKey(window.number, bucketOf(fingerprint)));
+    const keys = windows.map((window) => bucketKey(window.number, getPostingBucket(fingerprint)));
     const records = await limiter(() => this.#store.read((store) => store.getMany(keys)));
-    const onDisk = windows.flatMap((window, at) => {
-      const where = `bucket ${bucketOf(fingerprint)} of window ${window.number} of the index`;
-      const record = records[at];
-      if (record === undefined) throw new CorruptionError(where, 'it is missing');
-      const postings = openRecord(keys[at] as Uint8Array, record, where);
-      const found = findPosting(postings, fingerprint, window.first);
-      if (found === null) throw new CorruptionError(where, 'it does not hold whole postings');
-      return found;
+    const onDisk = windows.flatMap((window, i) => {
+      const location = `bucket ${getPostingBucket(fingerprint)} of window ${window.number} of the index`;
+      const record = records[i];
+      if (record === undefined) throw new CorruptionError(location, 'it is missing');
+      const postings = openRecord(keys[i] as Uint8Array, record, location);
+      const indices = findPosting(postings, fingerprint, window.first);
+      if (indices === null) throw new CorruptionError(location, 'it does not hold whole postings');
+      return indices;
     });
     return [...onDisk, ...inMemory];
   }
 
-  /** All windows, for a search: oldest first. */
+  /** All windows, oldest first. */
   get searchable(): readonly SearchableWindow[] {
-    return this.searchableBy((look) => look());
+    return this.getSearchable((read) => read());
   }
 
-  /** The same, and each read goes through `ask`. */
-  searchableBy(ask: Ask): readonly SearchableWindow[] {
-    this.#store.assertSound();
-    const onDisk = searchableOnDisk(this.#windows.stored, {
+  /** Like `searchable`, but every read goes through `guard`. */
+  getSearchable(guard: ReadGuard): readonly SearchableWindow[] {
+    this.#store.assertIntact();
+    const onDisk = toSearchableOnDisk(this.#windows.stored, {
       summaries: this.#store.summaries,
-      stored: (window, look) =>
-        ask(() => this.#store.protect(async () => (this.#windows.isReadable(window) ? look() : null))),
+      readIfPresent: (window, read) =>
+        guard(() => this.#store.protect(async () => (this.#windows.isReadable(window) ? read() : null))),
     });
     const inMemory = this.#windows.inMemory.filter(({ entryCount }) => entryCount > 0);
-    return [...onDisk, ...inMemory.map((window) => searchableInMemory(window, ask))];
+    return [...onDisk, ...inMemory.map((window) => toSearchableInMemory(window, guard))];
   }
 
   /**
-   * Flushes when it is time: after `flushEntries` entries or `flushWindows` full windows, when a full window has waited
-   * for `flushMs`, or when windows must be dropped. Resolves with whether it flushed. Rejects when the write failed;
-   * nothing is lost, and a later call tries again.
+   * Flushes after `flushEntries` entries or `flushWindows` full windows, when a full window has waited for `flushMs`,
+   * or when windows must be dropped. Resolves with whether it flushed. Rejects if the write fails; no data is lost, and
+   * a later call retries.
    */
   async maybeFlush(): Promise<boolean> {
-    if (this.#flushing !== null || this.#store.damaged !== null) return false;
+    if (this.#flushing !== null || this.#store.corruption !== null) return false;
     const { clock, flushEntries, flushMs, flushWindows } = this.#options;
-    const waited = clock.monotonicMs() - this.#triedAtMs >= flushMs;
-    if (this.#store.writeFailed && !waited) return false;
+    const isFlushDue = clock.monotonicMs() - this.#lastFlushAttemptMs >= flushMs;
+    if (this.#store.writeFailed && !isFlushDue) return false;
     const entries = this.applied - (this.#windows.full[0] ?? this.#windows.open).first + 1;
     if (entries >= flushEntries) await this.flush();
-    else if (this.#windows.full.length >= flushWindows || (waited && this.#windows.full.length > 0) || this.#mustTrim)
+    else if (
+      this.#windows.full.length >= flushWindows ||
+      (isFlushDue && this.#windows.full.length > 0) ||
+      this.#mustTrim
+    )
       await this.#flushFull();
     else return false;
     return true;
   }
 
-  /** Windows must be dropped, or were dropped in memory but not yet in the flush record. */
+  /** Whether windows must be dropped, or have been dropped in memory but not yet in a flush record. */
   get #mustTrim(): boolean {
-    return this.#expired > 0 || this.#recordedFirst < this.#firstWindow;
+    return this.#expiredCount > 0 || this.#durableFirstWindow < this.#firstWindow;
   }
 
-  /** Writes all that is in memory. Rejects when the write failed; nothing is lost. */
+  /** Writes all windows that are in memory. Rejects if the write fails, but no data is lost. */
   async flush(): Promise<void> {
-    this.#store.assertSound();
+    this.#store.assertIntact();
     await this.#flushing?.catch(() => undefined);
     if (this.#windows.open.entryCount > 0) this.#windows.closeOpen();
     await this.#flushFull();
   }
 
-  /** Resolves when no flush is under way, however the last one ended. */
-  async whenFlushEnded(): Promise<void> {
+  /** Resolves when the flush in progress, if any, has succeeded or failed. */
+  async waitForFlush(): Promise<void> {
     await this.#flushing?.catch(() => undefined);
   }
 
@@ -363,18 +372,18 @@ export class TraceIndex {
   }
 
   async #writeFull(): Promise<void> {
-    this.#triedAtMs = this.#options.clock.monotonicMs();
+    this.#lastFlushAttemptMs = this.#options.clock.monotonicMs();
     if (this.#store.writeFailed) await this.#store.reopen();
-    // After a replay, or a time without disk space, there are more full windows than one batch should hold.
+    // After a replay or a period without disk space, there can be more full windows than one batch should hold.
     this.#dropExpired();
-    for (let left = this.#windows.full.length; left > 0; left -= this.#options.flushWindows) {
-      await this.#writeWindows(this.#windows.full.slice(0, Math.min(left, this.#options.flushWindows)));
+    for (let remaining = this.#windows.full.length; remaining > 0; remaining -= this.#options.flushWindows) {
+      await this.#writeWindows(this.#windows.full.slice(0, Math.min(remaining, this.#options.flushWindows)));
     }
-    if (this.#recordedFirst < this.#firstWindow) await this.#writeWindows([]);
-    await this.#store.startCleaning(this.#recordedFirst);
+    if (this.#durableFirstWindow < this.#firstWindow) await this.#writeWindows([]);
+    await this.#store.startGc(this.#durableFirstWindow);
   }
 
-  /** Writes one synced batch: these windows (the oldest in memory), how far they reach, and the first window. */
+  /** Writes `windows`, which are the oldest in memory, and a flush record in one synced batch. */
   async #writeWindows(windows: readonly IndexWindow[]): Promise<void> {
     const last = windows.at(-1);
     const flushed = last === undefined ? this.#flushed : { applied: last.last, hash: last.lastHash };
@@ -385,27 +394,30 @@ export class TraceIndex {
     const put = (key: Uint8Array, value: Uint8Array): number => operations.push({ type: 'put', key, value });
     for (const window of windows) {
       const number = firstWindow + this.#windows.stored.length + stored.length;
-      const encoded = await this.#options.executor.run(window.encoding());
-      const kept = StoredWindow.from(number, window, encoded);
-      stored.push(kept);
-      kept.hasRows = window.uncounted.size === 0;
-      kept.repeated = window.repeated;
-      if (kept.repeated.length > 0) operations.push(recordAt(repeatedKey(number), encodeRepeated(kept.repeated)));
-      if (window.exports.length > 0) operations.push(recordAt(exportsKey(number), encodeBlockExports(window.exports)));
-      if (kept.hasRows) operations.push(rowsRecord(number, window.noteRows()(), this.#options.codec));
-      put(windowKey(number), kept.encode());
+      const encoded = await this.#options.executor.run(window.encode());
+      const storedWindow = StoredWindow.from(number, window, encoded);
+      stored.push(storedWindow);
+      storedWindow.hasRollups = window.blocksWithoutRollups.size === 0;
+      storedWindow.resentSpans = window.resentSpans;
+      if (storedWindow.resentSpans.length > 0)
+        operations.push(createPutRecord(resentSpansKey(number), encodeResentSpans(storedWindow.resentSpans)));
+      if (window.exports.length > 0)
+        operations.push(createPutRecord(exportsKey(number), encodeBlockExports(window.exports)));
+      if (storedWindow.hasRollups)
+        operations.push(createRollupsRecord(number, window.snapshotRollups()(), this.#options.codec));
+      put(windowKey(number), storedWindow.encode());
       for (const { bucket, postings } of encoded.buckets) {
         const key = bucketKey(number, bucket);
         put(key, sealRecord(key, postings));
       }
-      if (!window.summary.isWhole) continue;
-      kept.times = { near: window.summary.near, far: window.summary.far };
-      operations.push(...summaryRecords(number, window.summary, this.#options.codec));
+      if (!window.summary.isComplete) continue;
+      storedWindow.times = { near: window.summary.near, far: window.summary.far };
+      operations.push(...createSummaryRecords(number, window.summary, this.#options.codec));
     }
-    operations.push(...this.#oldExports(stored));
+    operations.push(...this.#deleteOldExports(stored));
     const key = flushKey(firstWindow + this.#windows.stored.length + stored.length - 1);
     const { clusterId, incarnation } = this.#options;
-    const facts = this.#options.facts(flushed.applied);
+    const facts = this.#options.metadata(flushed.applied);
     put(key, encodeFlushRecord(key, { clusterId, incarnation, ...flushed, firstWindow, facts }));
     try {
       await (await this.#store.keyValue).batch(operations, { sync: true });
@@ -416,22 +428,25 @@ export class TraceIndex {
     this.#windows.stored.push(...stored);
     this.#windows.full = this.#windows.full.slice(windows.length);
     this.#flushed = flushed;
-    this.#recordedFirst = firstWindow;
+    this.#durableFirstWindow = firstWindow;
   }
 
-  /** Deletes the exports of windows that became too old with these. After a crash, the cleaner does it later. */
-  #oldExports(stored: readonly StoredWindow[]): KeyValueOperation[] {
-    const before = (this.#windows.stored.at(-1)?.weight.timeMs ?? 0) - limits.repeatedExportMs;
-    const sinceMs = (stored.at(-1)?.weight.timeMs ?? 0) - limits.repeatedExportMs;
+  /**
+   * Returns deletions for the export records that the new windows make too old. Any that a crash leaves behind are
+   * garbage-collected with their window.
+   */
+  #deleteOldExports(stored: readonly StoredWindow[]): KeyValueOperation[] {
+    const previousSinceMs = (this.#windows.stored.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
+    const sinceMs = (stored.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
     return this.#windows.stored
-      .filter(({ weight }) => weight.timeMs >= before && weight.timeMs < sinceMs)
+      .filter(({ stats }) => stats.timeMs >= previousSinceMs && stats.timeMs < sinceMs)
       .map(({ number }) => ({ type: 'del', key: exportsKey(number) }));
   }
 
-  /** Flushes what is in memory and releases the store, also when the flush fails: then it rejects. */
-  async close({ flushes = true }: { readonly flushes?: boolean } = {}): Promise<void> {
+  /** Flushes and closes the store. If the flush fails, it still closes the store and then rejects. */
+  async close({ shouldFlush = true }: { readonly shouldFlush?: boolean } = {}): Promise<void> {
     try {
-      if (flushes && this.#store.damaged === null) await this.flush();
+      if (shouldFlush && this.#store.corruption === null) await this.flush();
     } finally {
       await this.#store.close();
     }

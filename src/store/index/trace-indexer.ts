@@ -1,10 +1,9 @@
 /**
- * Keeps the index in step with the log (rule F1). The index is a cache. If it is damaged, or was made from another log,
- * the node empties it and rebuilds it from the log. Until the rebuild is complete, the node answers no lookup from it
- * (rule D6).
+ * Keeps the index in sync with the log (rule F1). The index is a cache: if it is corrupt or was built from a different
+ * log, it is emptied and rebuilt. No lookups are served from it until the rebuild is complete (rule D6).
  *
- * The index need not cover entries at or below the log's base, because they have expired. So an index that ends below
- * the base is simply emptied, and begins again at the base.
+ * Entries at or below the log's base have expired and need not be indexed. An index that ends below the base is
+ * therefore emptied, and restarts at the base.
  *
  *   index.applied <= applied,  index.first - 1 <= log.base
  */
@@ -24,46 +23,52 @@ import { getEntryStats } from '../log/entry.ts';
 import { type LogMetadataTracker, toStoredMetadata } from '../log/log-metadata.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { readIndexedBlock } from '../blocks/indexed-block.ts';
-import { PartialRows } from './partial-rows.ts';
-import { remadeWindow } from './remade-window.ts';
+import { PartialRollups } from './partial-rollups.ts';
+import { rebuildWindow } from './window-rebuild.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
 import type { IndexDigest } from './index-digest.ts';
 import type { RecentExports } from './recent-exports.ts';
 import type { SearchableWindow } from './searchable-window.ts';
-import type { WindowRollups } from './window-rows.ts';
+import type { WindowRollups } from './window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
-import type { WindowSeen } from './window-list.ts';
+import type { WindowInfo } from './window-list.ts';
 
 export interface TraceIndexerOptions extends Partial<
   Pick<
     TraceIndexOptions,
-    'flushEntries' | 'flushWindows' | 'windowMs' | 'windowBytes' | 'expiredWindows' | 'filterBytesMax'
+    'flushEntries' | 'flushWindows' | 'windowMs' | 'windowBytes' | 'expiredWindows' | 'maxFilterBytes'
   >
 > {
   readonly platform: Platform;
-  /** The store of the index; absent: `index`. */
+  /** The name of the index's key-value store. Defaults to `index`. */
   readonly store?: string;
   readonly log: Pick<BlockLog, 'base' | 'durableBase' | 'positionAt' | 'getExpectedHash'>;
-  /** Reads the log for a rebuild. The read of a damaged entry waits until the entry is repaired. */
+  /** Reads the log for a rebuild. A read of a corrupt entry waits for its repair. */
   readonly entries: Pick<BlockLog, 'readRange'>;
   readonly logger: Logger;
   readonly incarnation: string;
-  /** The facts of the log (rule H3). The index keeps them, and adds here those that it had kept before this start. */
-  readonly facts?: LogMetadataTracker;
+  /**
+   * The log metadata (rule H3). The index persists it with every flush, and merges the persisted state back in at
+   * startup.
+   */
+  readonly metadata?: LogMetadataTracker;
 }
 
-/** A `LogConsumer`. */
+/** Implements `LogConsumer`. */
 export class TraceIndexer {
   readonly name = 'index';
   readonly #options: TraceIndexerOptions;
   readonly #index: TraceIndex;
   readonly #pause: Sleeper;
-  readonly #summariser = new Summarizer();
+  readonly #summarizer = new Summarizer();
   readonly #backfill: SummaryBackfill;
-  readonly #partialRows: PartialRows;
-  /** All committed entries up to this one were applied or have expired. During a rebuild, the index may lack some. */
+  readonly #partialRollups: PartialRollups;
+  /**
+   * All committed entries up to this one have been applied or have expired. During a rebuild, the index may lack some
+   * of them.
+   */
   #applied: LogIndex;
-  /** An installed base that is past the last applied entry. The log may not have it yet. */
+  /** The newest installed base that was beyond the applied index. The log may not have it yet. */
   #installed: LogPosition = emptyLog;
   #rebuilding: Promise<void> | null = null;
   #resets = 0;
@@ -71,25 +76,25 @@ export class TraceIndexer {
 
   private constructor(options: TraceIndexerOptions, index: TraceIndex, applied: LogIndex) {
     this.#options = options;
-    options.facts?.merge(index.factsFound);
+    options.metadata?.merge(index.storedMetadata);
     this.#index = index;
     this.#pause = new Sleeper(options.platform.clock);
     this.#applied = applied;
-    this.#partialRows = new PartialRows(options);
+    this.#partialRollups = new PartialRollups(options);
     this.#backfill = new SummaryBackfill({ ...options, index, base: () => this.#base.index });
   }
 
   /**
-   * Opens the index of this log. The index is empty if the one on disk is damaged or belongs to another log. The caller
-   * then applies the entries that the index lacks.
+   * Opens the index, and empties it if it is corrupt or belongs to a different log. The caller then applies the entries
+   * after `applied`.
    */
   static async open(options: TraceIndexerOptions): Promise<TraceIndexer> {
-    const { platform, log, logger, store = 'index', facts } = options;
+    const { platform, log, logger, store = 'index', metadata } = options;
     if (log.base === null) throw new Error('the index opens after the log is founded');
     const { position } = log.base;
     const index = await TraceIndex.open({
       ...options,
-      facts: (upTo) => facts && toStoredMetadata(facts.snapshotAt(upTo)),
+      metadata: (upTo) => metadata && toStoredMetadata(metadata.snapshotAt(upTo)),
       openStore: () => openIndexStore(platform.disk, store, (message) => logger.warn({}, message)),
       destroyStore: () => platform.disk.destroyKeyValue(store),
       clock: platform.clock,
@@ -98,18 +103,19 @@ export class TraceIndexer {
       clusterId: log.base.clusterId,
     });
     index.trimTo(position.index);
-    // Usually after a crash that followed a trim. All that this index held has expired; what it lacks is replayed.
-    const endsBelow = index.damaged === null && index.applied < position.index;
-    const fault = endsBelow ? null : (index.damaged ?? (await faultOf(log, index)));
-    if (fault === null && !endsBelow) return new TraceIndexer(options, index, index.applied);
+    // This usually happens after a crash that follows a trim. Everything in the index has expired, and later entries
+    // are replayed.
+    const endsBelowBase = index.corruption === null && index.applied < position.index;
+    const reason = endsBelowBase ? null : (index.corruption ?? (await findLogMismatch(log, index)));
+    if (reason === null && !endsBelowBase) return new TraceIndexer(options, index, index.applied);
     try {
       await index.reset({ applied: position.index, hash: position.hash });
-      if (fault !== null) logger.warn({}, `the index is rebuilt from the log, because ${fault}; no action is needed`);
+      if (reason !== null) logger.warn({}, `the index is rebuilt from the log, because ${reason}; no action is needed`);
       return new TraceIndexer(options, index, index.applied);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       const indexer = new TraceIndexer(options, index, position.index);
-      indexer.#rebuild(fault ?? 'it ends before the first entry of the log');
+      indexer.#startRebuild(reason ?? 'it ends before the first entry of the log');
       return indexer;
     }
   }
@@ -124,33 +130,33 @@ export class TraceIndexer {
     return this.#index.first;
   }
 
-  /** See `TraceIndex.hasForgotten`. */
-  hasForgotten(index: LogIndex): boolean {
-    return this.#rebuilding === null && this.#index.hasForgotten(index);
+  /** See `TraceIndex.hasDeletedTo`. */
+  hasDeletedTo(index: LogIndex): boolean {
+    return this.#rebuilding === null && this.#index.hasDeletedTo(index);
   }
 
-  /** See `TraceIndex.forgetDropped`. Rejects as `lookup` does, too. */
-  forgetDropped(): Promise<boolean> {
-    return this.#ask(() => this.#index.forgetDropped());
+  /** See `TraceIndex.compactDropped`. Also rejects like `lookup`. */
+  compactDropped(): Promise<boolean> {
+    return this.#guard(() => this.#index.compactDropped());
   }
 
   get rebuilding(): boolean {
     return this.#rebuilding !== null;
   }
 
-  /** See `TraceIndex.windows`; empty while the index is being rebuilt. */
-  get windows(): readonly WindowSeen[] {
+  /** See `TraceIndex.windows`. Empty during a rebuild. */
+  get windows(): readonly WindowInfo[] {
     return this.#rebuilding === null ? this.#index.windows : [];
   }
 
-  /** The log was trimmed up to `base`, which this node had applied. */
+  /** Records that the log was trimmed up to `base`, which this node has already applied. */
   trimTo(base: LogIndex): void {
     this.#index.trimTo(base);
   }
 
   /**
-   * A base was installed: no entry at or below it will be applied any more. If the base is past the last applied entry,
-   * the index is emptied and begins again at the base. Until that is done, no lookup is answered.
+   * Handles a newly installed base, at or below which no more entries will be applied. If the base is beyond the
+   * applied index, the index is emptied and restarts at the base, and lookups are rejected in the meantime.
    */
   installBase(base: LogPosition): void {
     this.#index.trimTo(base.index);
@@ -162,10 +168,10 @@ export class TraceIndexer {
       { base: base.index },
       'the index is rebuilt, because all that it covered has expired; no action is needed',
     );
-    this.#rebuilding = this.#rebuildInTheEnd();
+    this.#rebuilding = this.#rebuildWithRetry();
   }
 
-  /** Takes in the next committed entry. */
+  /** Applies the next committed entry. */
   apply(entry: Entry): void {
     this.#applied = entry.index;
     if (this.#rebuilding === null) this.#add(entry);
@@ -173,157 +179,160 @@ export class TraceIndexer {
 
   #add(entry: Entry): void {
     const { codec } = this.#options.platform;
-    const block = readIndexedBlock(entry, { codec, summarizer: this.#summariser });
+    const block = readIndexedBlock(entry, { codec, summarizer: this.#summarizer });
     this.#index.apply(entry.index, entry.hash, block, getEntryStats(entry));
   }
 
   /**
-   * Returns the entries that may hold a trace, in ascending order. Entries at or below the base may be among them or
-   * missing, so the caller must leave them out. Rejects with `not-ready` while the index is being rebuilt.
+   * Returns the entries that may contain a trace, in ascending order. The result may or may not include entries at or
+   * below the base, so the caller must ignore those. Rejects with `not-ready` during a rebuild.
    */
   lookup(fingerprint: Fingerprint, limiter?: Limiter): Promise<LogIndex[]> {
-    return this.#ask(() => this.#index.lookup(fingerprint, limiter));
+    return this.#guard(() => this.#index.lookup(fingerprint, limiter));
   }
 
-  /** See `IndexScanner.blocksWith`. Rejects as `lookup` does. */
-  blocksWith(isMeant: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
-    const isMeantUntilStop = (fingerprint: Fingerprint): boolean => {
-      if (this.#stopped) throw this.#notReady();
-      return isMeant(fingerprint);
+  /** See `IndexScanner.findBlocks`. Rejects like `lookup`. */
+  findBlocks(predicate: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
+    const abortablePredicate = (fingerprint: Fingerprint): boolean => {
+      if (this.#stopped) throw this.#createNotReadyError();
+      return predicate(fingerprint);
     };
-    return this.#ask(() => this.#index.scanner.blocksWith(isMeantUntilStop));
+    return this.#guard(() => this.#index.scanner.findBlocks(abortablePredicate));
   }
 
   /**
-   * See `TraceIndex.searchable`. Of the window that `above` is in, only the spans of later entries are in its rows. Throws and
-   * rejects with `not-ready` while the index is being rebuilt.
+   * See `TraceIndex.searchable`. The rollups of the window that contains `above` cover only the later entries. During a
+   * rebuild, this throws `not-ready`, and reads of the returned windows reject with it.
    */
   searchableAbove(above: LogIndex): readonly SearchableWindow[] {
-    if (this.#rebuilding !== null) throw this.#notReady();
-    // After a reset of the index, an older window would look as if it had expired.
+    if (this.#rebuilding !== null) throw this.#createNotReadyError();
+    // After a reset, a window from the old index would appear to have expired, so reject its reads instead.
     const resets = this.#resets;
     const end = asIndex(Math.max(above, this.#base.index));
     return this.#index
-      .searchableBy((look) => this.#ask(look, resets))
+      .getSearchable((read) => this.#guard(read, resets))
       .map((window) => {
-        const isWhole = window.first > end;
-        const hour = window.hour !== null && window.hour.sum.first > end ? window.hour : null;
-        // Nearly all are as they should be.
-        if (isWhole && hour === window.hour && window.repeated.length === 0) return window;
-        const partOf = (): Promise<WindowRollups | null> =>
-          window.last > end ? this.#partialRows.between(asIndex(end + 1), window.last) : Promise.resolve(null);
+        const isFullyIncluded = window.first > end;
+        const hour = window.hour !== null && window.hour.ref.first > end ? window.hour : null;
+        // Fast path: nearly all windows need no adjustment.
+        if (isFullyIncluded && hour === window.hour && window.resentSpans.length === 0) return window;
+        const readPartialRollups = (): Promise<WindowRollups | null> =>
+          window.last > end ? this.#partialRollups.getRange(asIndex(end + 1), window.last) : Promise.resolve(null);
         return {
           ...window,
-          rows: isWhole ? window.rows : partOf,
-          hasAllRows: window.hasAllRows || !isWhole,
+          rollups: isFullyIncluded ? window.rollups : readPartialRollups,
+          hasAllRollups: window.hasAllRollups || !isFullyIncluded,
           hour,
-          // Spans whose first copy has expired are there once.
-          repeated: window.repeated.filter(({ before }) => before > end),
+          // Spans whose earlier copy has expired are no longer duplicates.
+          resentSpans: window.resentSpans.filter(({ original }) => original > end),
         };
       });
   }
 
-  /** The exports of the last minutes. */
   get exports(): RecentExports {
     return this.#index.exports;
   }
 
-  /** See `IndexScanner.digest`. Rejects with `not-ready` during a rebuild, or if the index begins after `above + 1`. */
+  /** See `IndexScanner.digest`. Rejects with `not-ready` during a rebuild, or if the index starts after `above + 1`. */
   async digest(above: LogIndex, to: LogIndex): Promise<IndexDigest> {
     const windows = this.searchableAbove(above).filter(({ first, last }) => first <= to && last > above);
-    const digest = await this.#ask(async () => {
+    const digest = await this.#guard(async () => {
       if (above + 1 < this.#index.first)
         throw new QuorateError('not-ready', `log entries after ${above} expired in the meantime: retry`);
       return this.#index.scanner.digest(above, to);
     });
-    for (const { first, last, rows } of windows) {
-      const counted = await (last <= to
-        ? rows(unlimited)
-        : this.#partialRows.between(asIndex(Math.max(first, above + 1)), to));
-      if (counted === null) digest.lacksRows();
-      else await this.#options.platform.executor.run(digest.addingRows(counted));
+    for (const { first, last, rollups: readRollups } of windows) {
+      const rollups = await (last <= to
+        ? readRollups(unlimited)
+        : this.#partialRollups.getRange(asIndex(Math.max(first, above + 1)), to));
+      if (rollups === null) digest.markRollupsIncomplete();
+      else await this.#options.platform.executor.run(digest.addRollups(rollups));
     }
     return digest;
   }
 
-  /** `resets`: how often the index had been emptied when the question arose. */
-  async #ask<Answer>(ask: () => Promise<Answer>, resets = this.#resets): Promise<Answer> {
-    if (this.#rebuilding !== null || resets !== this.#resets) throw this.#notReady();
+  /**
+   * Runs an operation on the index, and starts a rebuild if it finds corruption. Rejects with `not-ready` if the index
+   * has been reset since `resets` was read.
+   */
+  async #guard<Result>(operation: () => Promise<Result>, resets = this.#resets): Promise<Result> {
+    if (this.#rebuilding !== null || resets !== this.#resets) throw this.#createNotReadyError();
     try {
-      const answer = await ask();
-      if (resets === this.#resets) return answer;
+      const result = await operation();
+      if (resets === this.#resets) return result;
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      if (resets === this.#resets) this.#rebuild(error.message);
+      if (resets === this.#resets) this.#startRebuild(error.message);
     }
-    // The index was emptied in the meantime, so the answer or the damage belongs to neither the old nor the new index.
-    throw this.#notReady();
+    // The index has been reset in the meantime, so the outcome is not valid for either the old or the new index.
+    throw this.#createNotReadyError();
   }
 
   /**
-   * Checks that the index finds a block through every trace in it. If not, the index is rebuilt (rule F2). Also returns
-   * true if the check is impossible now, for example during a rebuild.
+   * Verifies that every trace in a block maps to that block, and starts a rebuild if not (rule F2). Also returns true
+   * if the check is not possible now, for example during a rebuild.
    */
-  async finds(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<boolean> {
+  async verifyBlock(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<boolean> {
     if (this.#rebuilding !== null || block > this.#index.applied) return true;
     const resets = this.#resets;
-    let fault: string;
+    let reason: string;
     try {
-      const unfound = await this.#index.scanner.unfound(block, fingerprints);
-      if (unfound === null) return true;
-      fault = `entry ${block} is not found through a trace in it`;
+      const unindexed = await this.#index.scanner.findUnindexed(block, fingerprints);
+      if (unindexed === null) return true;
+      reason = `entry ${block} is not found through a trace in it`;
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      fault = error.message;
+      reason = error.message;
     }
     if (this.#rebuilding !== null || resets !== this.#resets) return true;
-    this.#rebuild(fault);
+    this.#startRebuild(reason);
     return false;
   }
 
   /**
-   * Makes the windows with these blocks again, whose deleted traces are no longer in the log. Afterwards no file of the index has anything
-   * of these traces, but for the blocks that it resolves with: the log cannot read an entry of their windows now. Rejects if nothing is
-   * possible now: call it again.
+   * Rebuilds the windows that contain these blocks, which have already been purged in the log, so that no index file
+   * retains the deleted traces. Resolves with the blocks whose window could not be rebuilt because an entry is
+   * unreadable. If it rejects, the caller must retry.
    */
-  async forgetTraces(
+  async purgeTraces(
     blocks: readonly LogIndex[],
     isDeleted: (fingerprint: Fingerprint) => boolean,
   ): Promise<ReadonlyMap<LogIndex, Error>> {
     const { entries, platform } = this.#options;
-    if (!this.#mayFlush) throw this.#notReady();
-    return this.#ask(async () => {
-      const left = new Map<LogIndex, Error>();
+    if (!this.#canFlush) throw this.#createNotReadyError();
+    return this.#guard(async () => {
+      const failures = new Map<LogIndex, Error>();
       await this.#index.flush();
-      for (const window of this.#index.updater.windowsWith(blocks)) {
-        if (this.#stopped) throw this.#notReady();
-        const postings = await this.#index.scanner.postingsOf(window);
+      for (const window of this.#index.updater.findWindows(blocks)) {
+        if (this.#stopped) throw this.#createNotReadyError();
+        const postings = await this.#index.scanner.readPostings(window);
         const base = this.#base.index;
-        const seen = { first: window.first, last: window.last, ...window.weight };
-        const remade = await remadeWindow(seen, { platform, entries, base, postings, isDeleted }).catch(toError);
-        if (!(remade instanceof Error)) await this.#index.updater.replace(window, remade);
-        else for (const block of blocks) if (block >= window.first && block <= window.last) left.set(block, remade);
+        const info = { first: window.first, last: window.last, ...window.stats };
+        const rebuilt = await rebuildWindow(info, { platform, entries, base, postings, isDeleted }).catch(toError);
+        if (!(rebuilt instanceof Error)) await this.#index.updater.replace(window, rebuilt);
+        else
+          for (const block of blocks) if (block >= window.first && block <= window.last) failures.set(block, rebuilt);
       }
-      return left;
+      return failures;
     });
   }
 
-  #notReady(): QuorateError {
+  #createNotReadyError(): QuorateError {
     return new QuorateError('not-ready', 'this node is rebuilding its index: ask another node, or retry later');
   }
 
-  #rebuild(fault: string): void {
+  #startRebuild(reason: string): void {
     if (this.#rebuilding !== null || this.#stopped) return;
-    this.#options.logger.warn({}, `the index is rebuilt from the log, because ${fault}; no action is needed`);
-    this.#rebuilding = this.#rebuildInTheEnd();
+    this.#options.logger.warn({}, `the index is rebuilt from the log, because ${reason}; no action is needed`);
+    this.#rebuilding = this.#rebuildWithRetry();
   }
 
   /**
-   * Retries until the rebuild succeeds. Until then, no lookup is answered. A full disk is no reason to give up, because
-   * space may be freed later (rule A5).
+   * Retries until the rebuild succeeds, and rejects lookups until then. It keeps retrying on a full disk, because space
+   * may be freed later (rule A5).
    */
-  async #rebuildInTheEnd(): Promise<void> {
-    let told = false;
+  async #rebuildWithRetry(): Promise<void> {
+    let hasLogged = false;
     while (!this.#stopped) {
       try {
         await this.#replay();
@@ -332,12 +341,12 @@ export class TraceIndexer {
         if (this.#stopped) return;
         // The log was trimmed past the entry that was being read.
         if (error instanceof NotInLogError && this.#isBelowBase) continue;
-        if (!told)
+        if (!hasLogged)
           this.#options.logger.error(
             { error: toError(error).message },
             'the index could not be rebuilt. This node tries again by itself; check its disk',
           );
-        told = true;
+        hasLogged = true;
       }
       await this.#pause.sleep(limits.indexRebuildRetryMs);
     }
@@ -345,25 +354,25 @@ export class TraceIndexer {
 
   async #replay(): Promise<void> {
     const { entries: reader, platform } = this.#options;
-    await this.#index.whenFlushEnded();
-    await this.#beginAtBase();
+    await this.#index.waitForFlush();
+    await this.#resetToBase();
     while (this.#index.applied < this.#applied && !this.#stopped) {
       if (this.#isBelowBase) {
-        await this.#beginAtBase();
+        await this.#resetToBase();
         continue;
       }
       const entries = await reader.readRange(asIndex(this.#index.applied + 1), this.#applied, limits.appendBytesMax);
       for (const entry of entries) this.#add(entry);
-      // If the flush fails, the index stays in memory and the rebuild goes on.
-      if (this.#mayFlush) await this.#index.maybeFlush().catch(() => false);
+      // If the flush fails, the windows stay in memory and the rebuild continues.
+      if (this.#canFlush) await this.#index.maybeFlush().catch(() => false);
       await platform.executor.nextTurn();
     }
-    // This must happen in the same turn as the last check of the loop condition. Otherwise an entry that is applied in
+    // This must run in the same event loop turn as the last check of the loop condition. Otherwise an entry applied in
     // between would be missing from the index.
     if (!this.#stopped) this.#rebuilding = null;
   }
 
-  /** The base of the log, or a later one that was installed and that the log does not have yet. */
+  /** The log's base, or a later installed base that the log does not have yet. */
   get #base(): LogPosition {
     const base = this.#options.log.base?.position ?? emptyLog;
     return base.index > this.#installed.index ? base : this.#installed;
@@ -373,7 +382,7 @@ export class TraceIndexer {
     return this.#index.applied < this.#base.index;
   }
 
-  async #beginAtBase(): Promise<void> {
+  async #resetToBase(): Promise<void> {
     const { index, hash } = this.#base;
     this.#resets += 1;
     this.#index.trimTo(index);
@@ -381,17 +390,17 @@ export class TraceIndexer {
   }
 
   /**
-   * The index is not flushed while the newest base is not on disk yet. Otherwise the flushed index could be past the
-   * trim entry: after a crash, that entry would not be applied again, and the log would keep its old base.
+   * The index is not flushed until the newest base is durable. Otherwise the flushed index could be past the trim
+   * entry, which would then not be reapplied after a crash, and the log would keep its old base.
    */
-  get #mayFlush(): boolean {
+  get #canFlush(): boolean {
     const { base, durableBase } = this.#options.log;
     return durableBase === (base?.position.index ?? emptyLog.index);
   }
 
   /** Flushes the index if a flush is due. A failure costs memory, not data: it is logged and retried (rule A5). */
   async maybeFlush(): Promise<void> {
-    if (this.#rebuilding !== null || !this.#mayFlush) return;
+    if (this.#rebuilding !== null || !this.#canFlush) return;
     this.#backfill.wake();
     try {
       await this.#index.maybeFlush();
@@ -403,7 +412,7 @@ export class TraceIndexer {
     }
   }
 
-  /** Ends a rebuild that is under way. */
+  /** Aborts any rebuild or backfill in progress. */
   stop(): void {
     this.#stopped = true;
     this.#backfill.stop();
@@ -415,7 +424,7 @@ export class TraceIndexer {
     await this.#rebuilding;
     await this.#backfill.idle();
     try {
-      await this.#index.close({ flushes: this.#mayFlush });
+      await this.#index.close({ shouldFlush: this.#canFlush });
     } catch (error) {
       this.#options.logger.error(
         { error: toError(error).message },
@@ -426,19 +435,19 @@ export class TraceIndexer {
 }
 
 /**
- * Opens the store of the index. If its files are damaged, they are deleted and the store begins empty: the index is a
- * cache, so this must not stop the node from starting.
+ * Opens the index's store. If its files are corrupt, it is recreated empty: the index is a cache, so it must not keep
+ * the node from starting.
  */
 export async function openIndexStore(
   disk: Disk,
   name: string,
-  told?: (message: string) => void,
+  warn?: (message: string) => void,
 ): Promise<KeyValueStore> {
   try {
     return await disk.openKeyValue(name);
   } catch (error) {
     if (!(error instanceof DiskError) || (error.code !== 'damaged' && error.code !== 'io')) throw error;
-    told?.(
+    warn?.(
       `the index is rebuilt from the log, because its files cannot be opened (${error.message}); no action is needed`,
     );
     await disk.destroyKeyValue(name);
@@ -446,16 +455,16 @@ export async function openIndexStore(
   }
 }
 
-/** Why the index cannot belong to this log, or null. The caller knows that it does not end below the base. */
-async function faultOf(log: TraceIndexerOptions['log'], index: TraceIndex): Promise<string | null> {
+/** Returns the reason why the index does not match this log, or null. The index must not end below the base. */
+async function findLogMismatch(log: TraceIndexerOptions['log'], index: TraceIndex): Promise<string | null> {
   const { flushed } = index;
-  const begin = log.base?.position.index ?? emptyLog.index;
-  // A trim drops windows of the index only after the log has its new base. If the new base is then lost, entries
-  // between the log's base and the first window are missing from the index.
-  if (index.first > begin + 1) return `it begins with entry ${index.first}, the log with entry ${begin + 1}`;
+  const baseIndex = log.base?.position.index ?? emptyLog.index;
+  // Windows are dropped only after the log has its new base. If that base is later lost, the entries between the old
+  // base and the first window are missing from the index.
+  if (index.first > baseIndex + 1) return `it begins with entry ${index.first}, the log with entry ${baseIndex + 1}`;
   if (flushed === null) return null;
   const position = await log.positionAt(flushed.applied).catch((error: unknown) =>
-    // A hole in the log is no reason to rebuild the index: the hash of the damaged entry is still known.
+    // A hole in the log does not require a rebuild, because the next entry still has the corrupt entry's hash.
     error instanceof CorruptEntryError ? log.getExpectedHash(flushed.applied).catch(() => null) : null,
   );
   return position?.hash === flushed.hash ? null : 'it was made from another log';

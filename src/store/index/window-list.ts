@@ -6,12 +6,12 @@ import { emptyLog, type LogIndex } from '../../raft/types.ts';
 import type { StoredWindow } from './index-records.ts';
 import { IndexWindow } from './index-window.ts';
 
-/** A window, and what its entries weigh. */
-export interface WindowSeen {
+/** The entry range of a window, with its size and time. */
+export interface WindowInfo {
   readonly first: LogIndex;
   readonly last: LogIndex;
   readonly bytes: number;
-  /** The entry time of the last one. */
+  /** The time of the last entry. */
   readonly timeMs: number;
 }
 

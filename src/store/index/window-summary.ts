@@ -1,8 +1,8 @@
 /**
- * The summaries of all blocks of an index window, joined (rule S2): a search looks through a window at once, and opens only
- * the blocks that may hold what it wants. Texts are kept once for the window.
+ * The merged summaries of all blocks in an index window (rule S2). A search evaluates a whole window at once, and opens
+ * only the blocks that may match. Strings are stored once per window.
  *
- * The filters of the blocks are kept apart from the rest, in 16 shards, because a search needs one or two of them.
+ * The blocks' Bloom filters are stored separately, in 16 shards, because a search needs only one or two shards.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
@@ -25,199 +25,207 @@ import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 
-/** A window with more of them has blocks that may hold anything. Names made of ids would fill the index otherwise. */
-const seriesMax = 8_192;
-const namesMax = 8_192;
-/** Series 0 of every window: spans with any labels. */
-const anySeries = 0;
+/**
+ * Beyond these limits, blocks are treated as possibly containing anything. Otherwise names that contain IDs would bloat
+ * the index.
+ */
+const maxSeries = 8_192;
+const maxNames = 8_192;
+/** Series 0 of every window, whose spans may have any labels. */
+const catchAllSeries = 0;
 const formatVersion = 1;
 
-export interface SummarisedBlock {
+export interface SummarizedBlock {
   readonly index: LogIndex;
   readonly near: TimeRange;
   readonly far: TimeRange;
-  // Per series of the block: its number in the window, its highest duration (`toDurationStep`), and the frames it is in.
+  // Per series of the block: its ID in the window, its longest duration (see `toDurationStep`) and its frame mask.
   readonly series: Uint16Array;
   readonly longest: Uint8Array;
   readonly frames: Uint8Array;
-  // Per attribute name of the block, ascending: its number in the window, and its flags.
+  // Per attribute name of the block: its ID in the window, in ascending order, and its flags.
   readonly names: Uint16Array;
   readonly nameFlags: Uint8Array;
   readonly hasMoreNames: boolean;
   readonly salt: number;
-  /** Bytes of one shard of its filter. */
+  /** The size of one shard of the block's filter. */
   readonly shardBytes: number;
 }
 
 export class WindowSummary {
-  /** By number. null: any labels. */
+  /** Indexed by series ID. Null marks the catch-all series. */
   readonly labels: (SeriesLabels | null)[] = [null];
   readonly names: string[] = [];
-  readonly blocks: SummarisedBlock[] = [];
+  readonly blocks: SummarizedBlock[] = [];
   near = emptyTimeRange;
   far = emptyTimeRange;
-  #isWhole = true;
-  /** null until a block is added: a summary that came from the disk has no use for them. */
-  #tables: Tables | null = null;
-  /** The filters of the blocks; empty when the summary came from the disk. */
+  #isComplete = true;
+  /** Created when the first block is added, because a summary read from disk does not need them. */
+  #tables: InternTables | null = null;
+  /** The blocks' filters. Empty if the summary was read from disk. */
   readonly #filters: FilterBytes[] = [];
 
-  /** The summary of a window whose blocks nobody has looked into. `timeMs`: the entry time of the last one. */
+  /** Returns a placeholder for a window that has not been summarized. `timeMs` is the time of its last entry. */
   static unknown(first: LogIndex, last: LogIndex, timeMs: number): WindowSummary {
     const summary = new WindowSummary();
     for (let index = first; index <= last; index = asIndex(index + 1)) summary.addUnknown(index, timeMs);
     return summary;
   }
 
-  /** About how much memory it takes, without filters. */
+  /** The approximate memory usage, excluding filters. */
   get memoryBytes(): number {
-    const ofBlocks = this.blocks.reduce(
+    const blockBytes = this.blocks.reduce(
       (sum, { series, names }) => sum + 4 * series.length + 3 * names.length + 500,
       0,
     );
-    return ofBlocks + 200 * this.labels.length + 100 * this.names.length;
+    return blockBytes + 200 * this.labels.length + 100 * this.names.length;
   }
 
-  /** Whether all blocks are summarised. */
-  get isWhole(): boolean {
-    return this.#isWhole;
+  /** Whether all blocks are summarized. */
+  get isComplete(): boolean {
+    return this.#isComplete;
   }
 
-  /** Adds an entry that may be a block with any spans, as long as their clocks were right. */
+  /** Adds an entry that may be a block with any spans, assuming only that their clocks were correct. */
   addUnknown(index: LogIndex, timeMs: number): void {
-    this.#isWhole = false;
+    this.#isComplete = false;
     this.#push({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearRangeMs.after } });
     this.#filters.push(noFilter);
   }
 
-  /** Adds the block at `index`. Every node does this for every block: no object per series. */
-  add(index: LogIndex, { columns, filter }: Pick<BlockSummary, 'columns' | 'filter'>): void {
-    const first = columns.frames[0] === 0 ? 1 : 0;
-    const series = new Uint16Array(columns.bits.length - first);
+  /** Adds the block at `index`. Every node runs this for every block, so it creates no object per series. */
+  add(index: LogIndex, { columns: encodeColumns, filter }: Pick<BlockSummary, 'columns' | 'filter'>): void {
+    const first = encodeColumns.frames[0] === 0 ? 1 : 0;
+    const series = new Uint16Array(encodeColumns.bits.length - first);
     const services: number[] = [];
-    const tables = (this.#tables ??= newTables());
-    for (let at = 0; at < series.length; at += 1) series[at] = this.#seriesOf(columns, first + at, services, tables);
-    const names = this.#namesOf(columns, tables);
-    const numbers = new Uint16Array(names.length);
+    const tables = (this.#tables ??= createTables());
+    for (let i = 0; i < series.length; i += 1) series[i] = this.#mapSeries(encodeColumns, first + i, services, tables);
+    const names = this.#mapNames(encodeColumns, tables);
+    const ids = new Uint16Array(names.length);
     const nameFlags = new Uint8Array(names.length);
-    for (let at = 0; at < names.length; at += 1) {
-      numbers[at] = (names[at] as number) >>> 8;
-      nameFlags[at] = names[at] as number;
+    for (let i = 0; i < names.length; i += 1) {
+      ids[i] = (names[i] as number) >>> 8;
+      nameFlags[i] = names[i] as number;
     }
     this.#push({
       index,
-      near: columns.near,
-      far: columns.far,
+      near: encodeColumns.near,
+      far: encodeColumns.far,
       series,
-      longest: columns.longest.slice(first),
-      frames: columns.frames.slice(first),
-      names: numbers,
+      longest: encodeColumns.longest.slice(first),
+      frames: encodeColumns.frames.slice(first),
+      names: ids,
       nameFlags,
-      hasMoreNames: columns.hasMoreNames || names.length < columns.names.length,
+      hasMoreNames: encodeColumns.hasMoreNames || names.length < encodeColumns.names.length,
       salt: filter.salt,
       shardBytes: filter.bytes.length / filterShards,
     });
     this.#filters.push(filter);
   }
 
-  /** The number that series `at` of a block has in the window. `services`: those of the block, as far as they are known. */
-  #seriesOf(columns: SummaryColumns, at: number, services: number[], tables: Tables): number {
-    if (at === 0) return anySeries;
-    const { strings, service, operation, bits } = columns;
-    const one = (services[service[at] as number] ??= numberIn(tables.services, strings, service[at] as number));
-    if (one === none) return anySeries;
-    const label = (one << 8) | (bits[at] as number);
-    const number = numberIn(tables.series, strings, operation[at] as number, label) + 1;
-    if (number === this.labels.length) this.labels.push(getSeriesLabels(columns, at));
-    return number;
+  /** Maps a series of a block to its ID in the window. `services` caches the same mapping for the block's services. */
+  #mapSeries(encodeColumns: SummaryColumns, blockSeries: number, services: number[], tables: InternTables): number {
+    if (blockSeries === 0) return catchAllSeries;
+    const { strings, service, operation, bits } = encodeColumns;
+    const serviceId = (services[service[blockSeries] as number] ??= internString(
+      tables.services,
+      strings,
+      service[blockSeries] as number,
+    ));
+    if (serviceId === none) return catchAllSeries;
+    const label = (serviceId << 8) | (bits[blockSeries] as number);
+    const id = internString(tables.series, strings, operation[blockSeries] as number, label) + 1;
+    if (id === this.labels.length) this.labels.push(getSeriesLabels(encodeColumns, blockSeries));
+    return id;
   }
 
-  /** The attribute names of a block, ascending: for each its number in the window, and its flags in the lower 8 bits. */
-  #namesOf({ names, nameFlags }: SummaryColumns, tables: Tables): Uint32Array {
-    const known = new Uint32Array(names.length);
+  /**
+   * Returns the block's attribute names in ascending order, each packed as its window ID followed by 8 bits of flags.
+   */
+  #mapNames({ names, nameFlags }: SummaryColumns, tables: InternTables): Uint32Array {
+    const packed = new Uint32Array(names.length);
     let length = 0;
-    for (let at = 0; at < names.length; at += 1) {
-      const number = numberIn(tables.names, names, at);
-      if (number === none) continue;
-      if (number === this.names.length) this.names.push(names.stringAt(at));
-      known[length] = (number << 8) | (nameFlags[at] as number);
+    for (let i = 0; i < names.length; i += 1) {
+      const id = internString(tables.names, names, i);
+      if (id === none) continue;
+      if (id === this.names.length) this.names.push(names.stringAt(i));
+      packed[length] = (id << 8) | (nameFlags[i] as number);
       length += 1;
     }
-    return known.subarray(0, length).sort();
+    return packed.subarray(0, length).sort();
   }
 
-  #push(block: SummarisedBlock): void {
+  #push(block: SummarizedBlock): void {
     this.blocks.push(block);
-    this.near = joined(this.near, block.near);
-    this.far = joined(this.far, block.far);
+    this.near = unionRanges(this.near, block.near);
+    this.far = unionRanges(this.far, block.far);
   }
 
-  /** One shard of all filters: that of every block, one after the other. Only before the summary went to the disk. */
+  /** Returns one shard of every block's filter, concatenated. Not available on a summary read from disk. */
   filterShard(shard: number): Uint8Array {
-    const joinedShard = new Uint8Array(this.blocks.reduce((sum, { shardBytes }) => sum + shardBytes, 0));
-    let at = 0;
+    const result = new Uint8Array(this.blocks.reduce((sum, { shardBytes }) => sum + shardBytes, 0));
+    let offset = 0;
     for (const { bytes } of this.#filters) {
       const length = bytes.length / filterShards;
-      joinedShard.set(bytes.subarray(shard * length, (shard + 1) * length), at);
-      at += length;
+      result.set(bytes.subarray(shard * length, (shard + 1) * length), offset);
+      offset += length;
     }
-    return joinedShard;
+    return result;
   }
 
-  /** All but the filters: version u8, bytes of the columns u32, and the columns as one frame. */
+  /** Encodes everything except the filters: version u8, raw size u32, and the columns as one compressed frame. */
   encode(codec: Codec): Uint8Array {
-    const columns = this.columns();
-    const frame = codec.compress(columns);
+    const encodeColumns = this.encodeColumns();
+    const frame = codec.compress(encodeColumns);
     const record = new Uint8Array(headBytes + frame.length);
     record[0] = formatVersion;
-    toDataView(record).setUint32(1, columns.length);
+    toDataView(record).setUint32(1, encodeColumns.length);
     record.set(frame, headBytes);
     return record;
   }
 
-  /** All but the filters, before compression. Equal for equal blocks in equal order. */
-  columns(): Uint8Array {
+  /** Encodes the uncompressed columns. The output is deterministic for the same blocks in the same order. */
+  encodeColumns(): Uint8Array {
     const raw = new ByteWriter();
     writeLabels(raw, this.labels.slice(1) as SeriesLabels[]);
     raw.strings(this.names);
     raw.varint(this.blocks.length);
     const times = new Uint8Array(8);
-    const time = (ms: number): void => {
+    const writeUint64 = (ms: number): void => {
       setUint64(toDataView(times), 0, ms);
       raw.put(times);
     };
-    for (const { index } of this.blocks) time(index);
+    for (const { index } of this.blocks) writeUint64(index);
     for (const { near, far } of this.blocks)
-      for (const range of [near, far]) for (const ms of toStoredRange(range)) time(ms);
+      for (const range of [near, far]) for (const ms of toStoredRange(range)) writeUint64(ms);
     for (const { series } of this.blocks) raw.varint(series.length);
-    for (const { series } of this.blocks) for (const number of series) raw.varint(number);
+    for (const { series } of this.blocks) for (const id of series) raw.varint(id);
     for (const { longest } of this.blocks) raw.put(longest);
     for (const { frames } of this.blocks) raw.put(frames);
     for (const { names } of this.blocks) raw.varint(names.length);
-    for (const { names } of this.blocks)
-      for (const [at, number] of names.entries()) raw.varint(number - (names[at - 1] ?? 0));
+    for (const { names } of this.blocks) for (const [i, id] of names.entries()) raw.varint(id - (names[i - 1] ?? 0));
     for (const { nameFlags } of this.blocks) raw.put(nameFlags);
     for (const { hasMoreNames } of this.blocks) raw.byte(Number(hasMoreNames));
     for (const { salt } of this.blocks) raw.varint(salt >>> 0);
     for (const { shardBytes } of this.blocks) raw.varint(shardBytes);
-    // Version 0.3 counted spans here, by the minute in which they entered the log.
+    // An empty list in place of the per-minute span counts that version 0.3 stored here.
     raw.varint(0);
     return raw.bytes;
   }
 
-  /** Throws `DamagedError` or `UnsupportedFormatError`. */
+  /** Throws `CorruptionError` or `UnsupportedFormatError`. */
   static decode(record: Uint8Array, codec: Codec): WindowSummary {
-    if ((record[0] ?? 0) > formatVersion) throw new UnsupportedFormatError(where, `format ${record[0]}`);
+    if ((record[0] ?? 0) > formatVersion) throw new UnsupportedFormatError(location, `format ${record[0]}`);
     let reader: VarintReader;
     try {
       reader = new VarintReader(codec.decompress(record.subarray(headBytes), toDataView(record).getUint32(1)));
     } catch (error) {
-      throw new CorruptionError(where, 'it cannot be decompressed', { cause: error });
+      throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
     }
     const summary = new WindowSummary();
     summary.#read(reader);
-    // Nobody reads the counts of version 0.3, which are last.
-    if (!reader.ok) throw new CorruptionError(where, 'its columns are cut');
+    // Trailing bytes are allowed: they are the unused counts of version 0.3.
+    if (!reader.ok) throw new CorruptionError(location, 'its columns are cut');
     return summary;
   }
 
@@ -225,69 +233,68 @@ export class WindowSummary {
     this.labels.push(...readLabels(reader));
     this.names.push(...reader.strings());
     const count = reader.next();
-    const number = (): number => reader.next();
-    const byte = (): number => reader.byte();
-    const time = (): number => reader.uint64();
-    /** The columns of all blocks in one array: a window has thousands of them. */
-    const uint16s = (lengths: readonly number[]): Uint16Array[] => {
+    const readVarint = (): number => reader.next();
+    const readByte = (): number => reader.byte();
+    const readUint64 = (): number => reader.uint64();
+    /** Reads the lists of all blocks into one backing array, because a window has thousands of them. */
+    const readUint16Lists = (lengths: readonly number[]): Uint16Array[] => {
       const all = reader.uint16s(lengths.reduce((sum, length) => sum + length, 0));
       let end = 0;
       return lengths.map((length) => all.subarray(end, (end += length)));
     };
-    const range = (): TimeRange => fromStoredRange(time(), time());
-    const indices = column(count, reader, time);
-    const ranges = column(count, reader, () => [range(), range()] as const);
-    const seriesCounts = column(count, reader, number);
-    const series = uint16s(seriesCounts);
+    const readRange = (): TimeRange => fromStoredRange(readUint64(), readUint64());
+    const indices = readColumn(count, reader, readUint64);
+    const ranges = readColumn(count, reader, () => [readRange(), readRange()] as const);
+    const seriesCounts = readColumn(count, reader, readVarint);
+    const series = readUint16Lists(seriesCounts);
     const longest = seriesCounts.map((length) => reader.take(length));
     const frames = seriesCounts.map((length) => reader.take(length));
-    const nameCounts = column(count, reader, number);
-    const names = uint16s(nameCounts);
-    for (const numbers of names)
-      for (let at = 1; at < numbers.length; at += 1)
-        numbers[at] = (numbers[at] as number) + (numbers[at - 1] as number);
+    const nameCounts = readColumn(count, reader, readVarint);
+    const names = readUint16Lists(nameCounts);
+    for (const ids of names)
+      for (let i = 1; i < ids.length; i += 1) ids[i] = (ids[i] as number) + (ids[i - 1] as number);
     const nameFlags = nameCounts.map((length) => reader.take(length));
-    const hasMoreNames = column(count, reader, byte);
-    const salts = column(count, reader, number);
-    const shardBytes = column(count, reader, number);
-    for (const [at, [near, far]] of ranges.entries())
+    const hasMoreNames = readColumn(count, reader, readByte);
+    const salts = readColumn(count, reader, readVarint);
+    const shardBytes = readColumn(count, reader, readVarint);
+    for (const [i, [near, far]] of ranges.entries())
       this.#push({
-        index: asIndex(indices[at] as number),
+        index: asIndex(indices[i] as number),
         near,
         far,
-        series: series[at] as Uint16Array,
-        longest: longest[at] as Uint8Array,
-        frames: frames[at] as Uint8Array,
-        names: names[at] as Uint16Array,
-        nameFlags: nameFlags[at] as Uint8Array,
-        hasMoreNames: hasMoreNames[at] === 1,
-        salt: (salts[at] as number) | 0,
-        shardBytes: shardBytes[at] as number,
+        series: series[i] as Uint16Array,
+        longest: longest[i] as Uint8Array,
+        frames: frames[i] as Uint8Array,
+        names: names[i] as Uint16Array,
+        nameFlags: nameFlags[i] as Uint8Array,
+        hasMoreNames: hasMoreNames[i] === 1,
+        salt: (salts[i] as number) | 0,
+        shardBytes: shardBytes[i] as number,
       });
   }
 }
 
-/** The numbers that texts have in a window. */
-interface Tables {
+/** The interning tables that assign the window's IDs. */
+interface InternTables {
   readonly services: NameTable;
-  /** All series but `anySeries`, by operation. Its label is the number of the service and the other labels as bits. */
+  /** All series except the catch-all, keyed by operation. The label packs the service ID and the label bits. */
   readonly series: NameTable;
-  /** Of attributes. */
+  /** Attribute names. */
   readonly names: NameTable;
 }
-const newTables = (): Tables => ({
-  services: new NameTable(seriesMax),
-  series: new NameTable(seriesMax - 1),
-  names: new NameTable(namesMax),
+const createTables = (): InternTables => ({
+  services: new NameTable(maxSeries),
+  series: new NameTable(maxSeries - 1),
+  names: new NameTable(maxNames),
 });
 
 const noFilter: FilterBytes = { salt: 0, bytes: new Uint8Array(0) };
-/** Every condition may hold in it. */
-export const unknownBlock: SummarisedBlock = {
+/** A block that may match any predicate. */
+export const unknownBlock: SummarizedBlock = {
   index: asIndex(0),
   near: emptyTimeRange,
   far: emptyTimeRange,
-  series: Uint16Array.of(anySeries),
+  series: Uint16Array.of(catchAllSeries),
   longest: Uint8Array.of(255),
   frames: Uint8Array.of(255),
   names: new Uint16Array(0),
@@ -297,15 +304,15 @@ export const unknownBlock: SummarisedBlock = {
   shardBytes: 0,
 };
 
-const where = 'the search summary of an index window';
+const location = 'the search summary of an index window';
 const headBytes = 5;
 
 function writeLabels(raw: ByteWriter, labels: readonly SeriesLabels[]): void {
   const services = [...new Set(labels.map(({ service }) => service))];
-  const numbers = new Map(services.map((service, number) => [service, number]));
+  const ids = new Map(services.map((service, id) => [service, id]));
   raw.strings(services);
   raw.strings(labels.map(({ operation }) => operation));
-  for (const { service } of labels) raw.varint(numbers.get(service) as number);
+  for (const { service } of labels) raw.varint(ids.get(service) as number);
   for (const { kind, status, isRoot, isTruncated } of labels)
     raw.byte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isTruncated) << 6));
 }
@@ -313,32 +320,32 @@ function writeLabels(raw: ByteWriter, labels: readonly SeriesLabels[]): void {
 function readLabels(reader: VarintReader): SeriesLabels[] {
   const services = reader.strings();
   const operations = reader.strings();
-  const serviceOf = column(operations.length, reader, () => reader.next());
-  return operations.map((operation, at) => {
+  const serviceIds = readColumn(operations.length, reader, () => reader.next());
+  return operations.map((operation, i) => {
     const bits = reader.byte();
     return {
-      service: services[serviceOf[at] as number] ?? '',
+      service: services[serviceIds[i] as number] ?? '',
       operation,
       kind: bits & 7,
       status: (bits >>> 3) & 3,
       isRoot: (bits & 32) !== 0,
-      isCut: (bits & 64) !== 0,
+      isTruncated: (bits & 64) !== 0,
     };
   });
 }
 
-/** The number that a text has in a table; `none` if the table is full. */
-function numberIn(table: NameTable, texts: StringColumn, text: number, label = 0): number {
-  return table.add(texts.view, texts.startOffset(text), texts.ends[text] as number, label);
+/** Returns the string's ID in `table`, or `none` if the table is full. */
+function internString(table: NameTable, strings: StringColumn, stringId: number, label = 0): number {
+  return table.add(strings.view, strings.startOffset(stringId), strings.ends[stringId] as number, label);
 }
 
-/** `length` values, or fewer when the reader has failed. */
-function column<Value>(length: number, reader: VarintReader, next: () => Value): Value[] {
+/** Reads `length` values, or fewer if the reader fails. */
+function readColumn<Value>(length: number, reader: VarintReader, next: () => Value): Value[] {
   const values: Value[] = [];
   while (values.length < length && reader.ok) values.push(next());
   return values;
 }
 
-function joined(one: TimeRange, other: TimeRange): TimeRange {
-  return { min: Math.min(one.min, other.min), max: Math.max(one.max, other.max) };
+function unionRanges(a: TimeRange, b: TimeRange): TimeRange {
+  return { min: Math.min(a.min, b.min), max: Math.max(a.max, b.max) };
 }

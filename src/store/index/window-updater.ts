@@ -1,8 +1,9 @@
 /**
- * Updates windows after they were built: backfills summaries, rollups and trace marks, and replaces windows that contain deleted traces.
+ * Updates windows after they were built: backfills summaries, rollups and trace signatures, and replaces windows that
+ * contain deleted traces.
  *
- * A window may be dropped, replaced or reset during any `await`, so each update checks that it is still current before it writes.
- * Backfilled records can be recomputed and are written unsynced; a replacement is synced.
+ * A window may be dropped, replaced or reset during any `await`, so each update checks that it is still current before
+ * it writes. Backfilled records can be recomputed and are written unsynced; a replacement is synced.
  */
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -10,28 +11,34 @@ import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { bucketKey, earlierTimesKey, filterKey, hourKey, StoredWindow, windowKey } from './index-records.ts';
-import { closedHours, HourRows, hourSumOf, type WindowsOfHour, windowsOfItsHour } from './hour-sums.ts';
+import { bucketKey, legacyTimesKey, filterKey, hourlyRollupsKey, StoredWindow, windowKey } from './index-records.ts';
+import {
+  groupClosedHours,
+  HourlyDownsampler,
+  getHourlyRollupRef,
+  type HourWindows,
+  findHourWindows,
+} from './hourly-rollups.ts';
 import type { IndexWindow } from './index-window.ts';
 import { filterShards } from '../blocks/value-filter.ts';
-import { recordAt, rowsRecord, summaryRecords } from './searchable-window.ts';
-import { RollupAccumulator } from './row-sums.ts';
+import { createPutRecord, createRollupsRecord, createSummaryRecords } from './searchable-window.ts';
+import { RollupAccumulator } from './rollup-accumulator.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
-import type { WindowRollups } from './window-rows.ts';
+import type { WindowRollups } from './window-rollups.ts';
 import type { WindowSummary } from './window-summary.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { bucketCount, encodePostings } from './postings.ts';
-import { NewMarks, unmarkedWindows } from './trace-marks.ts';
+import { SignatureWriter, findNextSignatureGroup } from './trace-signatures.ts';
 import { decodeBucket } from './index-scanner.ts';
 import type { IndexStore } from './index-store.ts';
-import type { WindowList, WindowSeen } from './window-list.ts';
+import type { WindowList, WindowInfo } from './window-list.ts';
 
 const bucketsPerRead = 32;
 
 export interface WindowUpdaterOptions {
   readonly codec: Codec;
   readonly executor: Executor;
-  readonly filterBytesMax: number;
+  readonly maxFilterBytes: number;
 }
 
 export class WindowUpdater {
@@ -45,125 +52,139 @@ export class WindowUpdater {
     this.#options = options;
   }
 
-  /** The newest block in memory whose spans are not counted by minute, or null. */
-  get uncounted(): LogIndex | null {
-    const newest = this.#windows.inMemory.findLast(({ uncounted }) => uncounted.size > 0);
-    return [...(newest?.uncounted ?? [])].at(-1) ?? null;
+  /** The newest block in memory that has no rollups, or null. */
+  get nextBlockWithoutRollups(): LogIndex | null {
+    const newest = this.#windows.inMemory.findLast(
+      ({ blocksWithoutRollups: nextBlockWithoutRollups }) => nextBlockWithoutRollups.size > 0,
+    );
+    return [...(newest?.blocksWithoutRollups ?? [])].at(-1) ?? null;
   }
 
-  /** Adds the rows of such a block. */
-  addRows(block: LogIndex, rows: BlockRollups): void {
-    for (const window of this.#windows.inMemory) window.addRows(block, rows);
+  /** Adds the backfilled rollups of a block in memory. */
+  addRollups(block: LogIndex, rollups: BlockRollups): void {
+    for (const window of this.#windows.inMemory) window.addRollups(block, rollups);
   }
 
-  /** The newest window on disk without a summary or without rows, or null. */
-  get unsummarised(): WindowSeen | null {
-    const window = this.#windows.stored.findLast(({ times, hasRows }) => times === null || !hasRows);
-    return window === undefined ? null : { first: window.first, last: window.last, ...window.weight };
+  /** The newest window on disk that lacks a summary or rollups, or null. */
+  get nextUnsummarizedWindow(): WindowInfo | null {
+    const window = this.#windows.stored.findLast(({ times, hasRollups }) => times === null || !hasRollups);
+    return window === undefined ? null : { first: window.first, last: window.last, ...window.stats };
   }
 
-  /** Adds what a window on disk lacks of these. Rejects when the write failed; nothing is lost. */
-  async addSummary({ first, last }: WindowSeen, summary: WindowSummary, rows: WindowRollups): Promise<void> {
+  /** Writes whichever of the summary and rollups the window lacks. Rejects if the write fails, but no data is lost. */
+  async addSummary({ first, last }: WindowInfo, summary: WindowSummary, rollups: WindowRollups): Promise<void> {
     await this.#store.protect(async () => {
-      const window = this.#windows.stored.find((each) => each.first === first && each.last === last);
-      // Meanwhile the window may have been replaced, and a summary of its former entries must not come back.
-      if (window === undefined || window.isComplete || !summary.isWhole) return;
+      const window = this.#windows.stored.find((candidate) => candidate.first === first && candidate.last === last);
+      // The window may have been replaced in the meantime, and a summary of its old entries must not be restored.
+      if (window === undefined || window.isComplete || !summary.isComplete) return;
       const { number } = window;
       const { codec } = this.#options;
       const store = await this.#store.keyValue;
       const write = (operations: KeyValueOperation[]): Promise<void> => this.#store.writeUnsynced(store, operations);
-      // The window is searched by its summary only once all of it is written.
-      const [times, ...rest] = window.times === null ? summaryRecords(number, summary, codec) : [];
+      // The times record makes the summary visible to searches, so it is written last.
+      const [times, ...rest] = window.times === null ? createSummaryRecords(number, summary, codec) : [];
       if (rest.length > 0) await write(rest);
-      const value = window.encode({ hasRows: true });
+      const value = window.encode({ hasRollups: true });
       const record: KeyValueOperation = { type: 'put', key: windowKey(number), value };
-      // A window of 0.2.0-dev has another record there, which this one does not need.
-      const earlier: KeyValueOperation = { type: 'del', key: earlierTimesKey(number) };
-      await write([record, rowsRecord(number, rows, codec), ...(times === undefined ? [] : [times, earlier])]);
-      window.hasRows = true;
+      // A window from 0.2.0-dev has its size and time under this key, which the new window record makes obsolete.
+      const deleteLegacyTimes: KeyValueOperation = { type: 'del', key: legacyTimesKey(number) };
+      await write([
+        record,
+        createRollupsRecord(number, rollups, codec),
+        ...(times === undefined ? [] : [times, deleteLegacyTimes]),
+      ]);
+      window.hasRollups = true;
       window.times ??= { near: summary.near, far: summary.far };
     });
   }
 
-  /** The newest hour on disk without a sum, or null. */
-  get unsummed(): WindowsOfHour<StoredWindow> | null {
-    const isReady = (windows: WindowsOfHour<StoredWindow>): boolean =>
-      windows[0].hour === null && windows.every(({ hasRows }) => hasRows);
-    return closedHours(this.#windows.stored).findLast(isReady) ?? null;
+  /** The windows of the newest closed hour that has no hourly rollup, or null. */
+  get nextHourToRollUp(): HourWindows<StoredWindow> | null {
+    const isReady = (windows: HourWindows<StoredWindow>): boolean =>
+      windows[0].hour === null && windows.every(({ hasRollups }) => hasRollups);
+    return groupClosedHours(this.#windows.stored).findLast(isReady) ?? null;
   }
 
-  /** Adds up the rows of its windows. Rejects when the write failed; nothing is lost. */
-  async sumHour(windows: WindowsOfHour<StoredWindow>): Promise<void> {
+  /** Builds and writes the hourly rollup of these windows. Rejects if the write fails, but no data is lost. */
+  async rollUpHour(windows: HourWindows<StoredWindow>): Promise<void> {
     const { codec, executor } = this.#options;
-    const [sums, hourRows, summaries] = [new RollupAccumulator(), new HourRows(), this.#store.summaries];
+    const [accumulator, downsampler, summaries] = [
+      new RollupAccumulator(),
+      new HourlyDownsampler(),
+      this.#store.summaries,
+    ];
     for (const window of windows) {
-      const rows = await this.#store.protect(async () =>
-        this.#windows.isCurrent(window) ? summaries.rows(window, unlimited) : null,
+      const rollups = await this.#store.protect(async () =>
+        this.#windows.isCurrent(window) ? summaries.rollups(window, unlimited) : null,
       );
-      if (rows === null) return;
-      sums.add(hourRows.of(rows));
+      if (rollups === null) return;
+      accumulator.add(downsampler.downsample(rollups));
       await executor.nextTurn();
     }
-    const hour = hourSumOf(windows);
-    const record = recordAt(hourKey(hour.number), sums.note()().encode(codec));
+    const hour = getHourlyRollupRef(windows);
+    const record = createPutRecord(hourlyRollupsKey(hour.number), accumulator.snapshot()().encode(codec));
     const store = await this.#store.keyValue;
-    // After a reset, other windows have these numbers.
+    // After a reset, these numbers belong to different windows.
     if (!windows.every((window) => this.#windows.isCurrent(window))) return;
     await this.#store.writeUnsynced(store, [record]);
-    summaries.forget(hour);
+    summaries.invalidate(hour);
     for (const window of windows) window.hour = hour;
   }
 
-  /** The windows with these entries. All of them must be on disk: see `TraceIndex.flush`. */
-  windowsWith(blocks: readonly LogIndex[]): readonly StoredWindow[] {
-    const found = new Set<StoredWindow>();
-    let at = 0;
-    for (const block of blocks.toSorted((one, other) => one - other)) {
-      while (at < this.#windows.stored.length && (this.#windows.stored[at] as StoredWindow).last < block) at += 1;
-      const window = this.#windows.stored[at];
-      if (window !== undefined && window.first <= block) found.add(window);
+  /** Returns the windows that contain these entries. All of them must be on disk; see `TraceIndex.flush`. */
+  findWindows(blocks: readonly LogIndex[]): readonly StoredWindow[] {
+    const windows = new Set<StoredWindow>();
+    let position = 0;
+    for (const block of blocks.toSorted((a, b) => a - b)) {
+      while (position < this.#windows.stored.length && (this.#windows.stored[position] as StoredWindow).last < block)
+        position += 1;
+      const window = this.#windows.stored[position];
+      if (window !== undefined && window.first <= block) windows.add(window);
     }
-    return [...found];
+    return [...windows];
   }
 
   /**
-   * Puts `remade` in place of a window on disk, which has the same entries, in one synced batch, and has the disk forget the former one.
-   * Lookups and searches that began before go on. `remade` has the summary and the rows of all its blocks. Rejects when the write failed.
+   * Replaces a window on disk with `rebuilt` in one synced batch, then compacts away the old records. `rebuilt` must
+   * cover the same entries and have a complete summary and rollups. Lookups and searches in progress continue to work.
+   * Rejects if the write fails.
    */
-  async replace(window: StoredWindow, remade: IndexWindow): Promise<void> {
+  async replace(window: StoredWindow, rebuilt: IndexWindow): Promise<void> {
     const { codec, executor } = this.#options;
     const { number } = window;
-    const { summary } = remade;
-    invariant(summary.isWhole && remade.uncounted.size === 0, 'a window is replaced by a complete one');
-    const encoded = await executor.run(remade.encoding());
-    const kept = StoredWindow.from(number, remade, encoded);
-    kept.hasRows = true;
-    kept.times = { near: summary.near, far: summary.far };
-    kept.repeated = window.repeated;
-    kept.hour = window.hour;
-    // A record is never empty.
-    const noFilters = new Uint8Array(1);
-    const noBlocks = (bucket: number): Uint8Array =>
+    const { summary } = rebuilt;
+    invariant(summary.isComplete && rebuilt.blocksWithoutRollups.size === 0, 'a window is replaced by a complete one');
+    const encoded = await executor.run(rebuilt.encode());
+    const replacement = StoredWindow.from(number, rebuilt, encoded);
+    replacement.hasRollups = true;
+    replacement.times = { near: summary.near, far: summary.far };
+    replacement.resentSpans = window.resentSpans;
+    replacement.hour = window.hour;
+    // Records must not be empty.
+    const placeholderShard = new Uint8Array(1);
+    const encodeEmptyBucket = (bucket: number): Uint8Array =>
       encodePostings([{ fingerprint: bucket as Fingerprint, indices: [] }], window.first);
     const operations = [
-      { type: 'put' as const, key: windowKey(number), value: kept.encode() },
-      // A lookup may be about to read a bucket that is empty now.
+      { type: 'put' as const, key: windowKey(number), value: replacement.encode() },
+      // Overwrite newly empty buckets instead of deleting them, because a lookup may be about to read one.
       ...Array.from({ length: bucketCount }, (_, bucket) => bucket)
-        .filter((bucket) => window.hasBucket(bucket) && !kept.hasBucket(bucket))
-        .map((bucket) => recordAt(bucketKey(number, bucket), noBlocks(bucket))),
-      ...encoded.buckets.map(({ bucket, postings }) => recordAt(bucketKey(number, bucket), postings)),
-      ...Array.from({ length: filterShards }, (_, shard) => recordAt(filterKey(number, shard), noFilters)),
-      ...summaryRecords(number, summary, codec),
-      rowsRecord(number, remade.noteRows()(), codec),
-      { type: 'del' as const, key: earlierTimesKey(number) },
+        .filter((bucket) => window.hasBucket(bucket) && !replacement.hasBucket(bucket))
+        .map((bucket) => createPutRecord(bucketKey(number, bucket), encodeEmptyBucket(bucket))),
+      ...encoded.buckets.map(({ bucket, postings }) => createPutRecord(bucketKey(number, bucket), postings)),
+      ...Array.from({ length: filterShards }, (_, shard) =>
+        createPutRecord(filterKey(number, shard), placeholderShard),
+      ),
+      ...createSummaryRecords(number, summary, codec),
+      createRollupsRecord(number, rebuilt.snapshotRollups()(), codec),
+      { type: 'del' as const, key: legacyTimesKey(number) },
     ];
-    if (window.isMarked) kept.forgetFilter();
+    if (window.hasSignatures) replacement.dropFilter();
     await this.#store.protect(async () => {
       const store = await this.#store.keyValue;
-      const before = await this.#store.read((from) => from.get(filterKey(number, 0)));
+      const oldShard = await this.#store.read((keyValue) => keyValue.get(filterKey(number, 0)));
       if (!this.#windows.isCurrent(window)) return;
-      // From now on, nobody knows which filters a search reads.
-      window.replaced = { shardBytes: Math.max(before?.length ?? 0, summary.filterShard(0).length) };
+      // From here on, a search may read either the old or the new filters.
+      window.replaced = { shardBytes: Math.max(oldShard?.length ?? 0, summary.filterShard(0).length) };
       try {
         await store.batch(operations, { sync: true });
       } catch (error) {
@@ -172,41 +193,45 @@ export class WindowUpdater {
         throw error;
       }
       if (!this.#windows.isCurrent(window)) return;
-      this.#windows.stored = this.#windows.stored.map((each) => (each === window ? kept : each));
-      this.#store.summaries.forget(window);
-      const hour = windowsOfItsHour(this.#windows.stored, kept);
-      const { number: sum } = hourSumOf(hour);
-      if (await this.#store.has(hourKey(sum))) await this.sumHour(hour);
-      for (const each of new Set([number, sum])) await store.compact({ gte: windowKey(each), lt: windowKey(each + 1) });
+      this.#windows.stored = this.#windows.stored.map((stored) => (stored === window ? replacement : stored));
+      this.#store.summaries.invalidate(window);
+      const hour = findHourWindows(this.#windows.stored, replacement);
+      const { number: lastWindowOfHour } = getHourlyRollupRef(hour);
+      if (await this.#store.has(hourlyRollupsKey(lastWindowOfHour))) await this.rollUpHour(hour);
+      for (const changed of new Set([number, lastWindowOfHour]))
+        await store.compact({ gte: windowKey(changed), lt: windowKey(changed + 1) });
     });
   }
 
-  /** Old windows whose filters take too much memory, or null. */
-  get unmarked(): readonly StoredWindow[] | null {
-    return unmarkedWindows(this.#windows.stored, this.#options.filterBytesMax);
+  /** The next group of old windows whose filters should be replaced by signatures to save memory, or null. */
+  get nextSignatureGroup(): readonly StoredWindow[] | null {
+    return findNextSignatureGroup(this.#windows.stored, this.#options.maxFilterBytes);
   }
 
-  /** Writes marks of their traces, and forgets their filters. Rejects when the write failed; nothing is lost. */
-  async markTraces(windows: readonly StoredWindow[]): Promise<void> {
-    const marks = new NewMarks(windows);
+  /** Writes the windows' trace signatures and drops their filters. Rejects if the write fails, but no data is lost. */
+  async writeSignatures(windows: readonly StoredWindow[]): Promise<void> {
+    const writer = new SignatureWriter(windows);
     for (const window of windows)
       for (let bucket = 0; bucket < bucketCount; bucket += bucketsPerRead) {
-        const buckets = Array.from({ length: bucketsPerRead }, (_, at) => bucket + at).filter((one) =>
-          window.hasBucket(one),
+        const buckets = Array.from({ length: bucketsPerRead }, (_, i) => bucket + i).filter((bucketNumber) =>
+          window.hasBucket(bucketNumber),
         );
         const records = await this.#store.protect(async () =>
           this.#windows.isCurrent(window)
-            ? this.#store.read((store) => store.getMany(buckets.map((one) => bucketKey(window.number, one))))
+            ? this.#store.read((store) =>
+                store.getMany(buckets.map((bucketNumber) => bucketKey(window.number, bucketNumber))),
+              )
             : null,
         );
         if (records === null) return;
-        for (const [at, one] of buckets.entries()) marks.add(window, one, decodeBucket(window, one, records[at]));
+        for (const [i, bucketNumber] of buckets.entries())
+          writer.add(window, bucketNumber, decodeBucket(window, bucketNumber, records[i]));
         await this.#options.executor.nextTurn();
       }
     const store = await this.#store.keyValue;
-    // After a reset, other windows have these numbers.
+    // After a reset, these numbers belong to different windows.
     if (!windows.every((window) => this.#windows.isCurrent(window))) return;
-    await this.#store.writeUnsynced(store, marks.records);
-    for (const window of windows) window.forgetFilter();
+    await this.#store.writeUnsynced(store, writer.records);
+    for (const window of windows) window.dropFilter();
   }
 }

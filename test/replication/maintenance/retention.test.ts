@@ -17,7 +17,7 @@ import {
 import { NotInLogError } from '../../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
 import { hashPayload, getPosition, sealEntry, getEntryStats, type EntryStats } from '../../../src/store/log/entry.ts';
-import type { WindowSeen } from '../../../src/store/index/window-list.ts';
+import type { WindowInfo } from '../../../src/store/index/window-list.ts';
 import { Retention, type RetentionOptions, windowBounds } from '../../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../../store/support.ts';
 
@@ -35,7 +35,7 @@ const second = 1_000;
 class Leader {
   readonly entries: Entry[] = [];
   base: LogBase = founding;
-  windows: WindowSeen[] = [];
+  windows: WindowInfo[] = [];
   appliedTo = 0;
   archivedTo = asIndex(Number.MAX_SAFE_INTEGER);
   leads = true;

@@ -172,8 +172,8 @@ function cleanerOf(
   };
   const index = {
     applied: asIndex(100),
-    forgetDropped: async () => !disk.hasDroppedWindows,
-    forgetTraces: async () => {
+    compactDropped: async () => !disk.hasDroppedWindows,
+    purgeTraces: async () => {
       onIndexed();
       return new Map<LogIndex, Error>();
     },

@@ -76,7 +76,7 @@ test('hundreds of traces are found by reading the whole index, in memory and on 
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await send(late);
-  const walks = vi.spyOn(IndexScanner.prototype, 'blocksWith');
+  const walks = vi.spyOn(IndexScanner.prototype, 'findBlocks');
   onTestFinished(() => walks.mockRestore());
   const traceIds = Buffer.concat([...early, ...late].map(traceIdOf));
   await cluster.scheduler.complete(

@@ -40,7 +40,7 @@ test('hold the same spans under the same traces, and name all blocks', () => {
       fc.pre(exports.length > 0);
       const blocks = blocksOf(exports);
       const payloads = blocks.map(({ payload }) => payload);
-      const joined = joiner.join(payloads) ?? expect.fail('the blocks are small');
+      const joined = joiner.merge(payloads) ?? expect.fail('the blocks are small');
       const reader = new BlockReader(joined, realCodec);
       expect(spansOf([joined])).toEqual(spansOf(payloads));
       expect(new Set(reader.fingerprints()).size).toBe([...reader.fingerprints()].length);
@@ -62,7 +62,7 @@ test('are left apart when they do not fit into one frame', () => {
   const text = 'x'.repeat(limits.frameRawBytesTarget * 0.6);
   const span: SpanText = { trace: 1, resource: 'r', scope: 's', text, startNs: 1, endNs: 2 };
   const payloads = blocksOf([[span], [span]]).map(({ payload }) => payload);
-  expect(joiner.join(payloads)).toBeNull();
+  expect(joiner.merge(payloads)).toBeNull();
   expect(payloads.map((payload) => readAllBlockIds(payload).length)).toEqual([1, 1]);
 });
 
@@ -71,5 +71,5 @@ test('are left apart when one of them cannot be read: its builder must not stop 
   const payloads = blocksOf([[span], [span]]).map(({ payload }) => payload);
   const damaged = payloads[1] as Uint8Array;
   damaged[damaged.length - 1] = (damaged.at(-1) as number) ^ 1;
-  expect(joiner.join(payloads)).toBeNull();
+  expect(joiner.merge(payloads)).toBeNull();
 });

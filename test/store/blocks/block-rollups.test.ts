@@ -112,7 +112,7 @@ describe('rows are those of a full scan', () => {
   test('blocks that were joined', () => {
     const random = new SeededRandom(3);
     const requests = exportsOf(random, 3, 20, few);
-    const joined = new BlockMerger(realCodec).join(requests.map((request) => blockOf([request])));
+    const joined = new BlockMerger(realCodec).merge(requests.map((request) => blockOf([request])));
     expect(expectRight(joined ?? new Uint8Array(0), requests)).toEqual([]);
   });
 });

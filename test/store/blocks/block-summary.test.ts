@@ -21,7 +21,7 @@ import {
   type TimeRange,
 } from '../../../src/store/blocks/block-summary.ts';
 import type { Scope } from '../../../src/store/blocks/scope-table.ts';
-import { hashAttribute, hashServiceName, Summarizer } from '../../../src/store/blocks/summarizer.ts';
+import { computeFilterHash, hashServiceName, Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { getFilterShard, filterShards, ValueFilter } from '../../../src/store/blocks/value-filter.ts';
 import {
   encodeCanonicalBool,
@@ -175,7 +175,7 @@ function valuesIn(value: AnyValue): { type: number; encoded: Uint8Array | null }
 
 /** Whether the filter may have the attribute, with this service or, for 0, with any. */
 function mayHave({ filter: { salt, bytes } }: BlockSummary, message: Uint8Array, service: number): boolean {
-  const hash = hashAttribute(message);
+  const hash = computeFilterHash(message);
   const shardBytes = bytes.length / filterShards;
   return new ValueFilter(bytes, shardBytes, salt).mayContain(getFilterShard(hash) * shardBytes, hash, service);
 }

@@ -71,13 +71,13 @@ describe('fingerprint', () => {
 
 describe('bloom filter', () => {
   test('what was added is always there; of what was not, about one in a hundred', () => {
-    const filter = BloomFilter.for(8_192);
+    const filter = BloomFilter.withCapacity(8_192);
     const ofTrace = (number: number): Fingerprint => computeFingerprint(traceIdOf(number));
     for (let number = 0; number < 8_192; number += 1) filter.add(ofTrace(number));
     for (let number = 0; number < 8_192; number += 1)
-      if (!filter.mayHave(ofTrace(number))) throw new Error(`${number} is gone`);
+      if (!filter.mayContain(ofTrace(number))) throw new Error(`${number} is gone`);
     let wrong = 0;
-    for (let number = 10_000; number < 30_000; number += 1) if (filter.mayHave(ofTrace(number))) wrong += 1;
+    for (let number = 10_000; number < 30_000; number += 1) if (filter.mayContain(ofTrace(number))) wrong += 1;
     expect(wrong / 20_000).toBeLessThan(0.015);
   });
 });

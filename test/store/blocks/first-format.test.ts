@@ -45,6 +45,6 @@ test('blocks below level 3 are those of 0.3.1, also joined ones', () => {
   const large = [5, 50, 3_000].map((operations) => blockOf(2_000, operations));
   const small = [blockOf(5, 5), blockOf(5, 5)];
   const hash = createHash('sha256');
-  for (const payload of [...large, ...small, new BlockMerger(simCodec).join(small)]) hash.update(payload ?? '');
+  for (const payload of [...large, ...small, new BlockMerger(simCodec).merge(small)]) hash.update(payload ?? '');
   expect(hash.digest('hex').slice(0, 32)).toBe('ee6760ec0df31fd284bce3ca76d15b48');
 });

@@ -102,6 +102,6 @@ test('a block without any spans left can be read, and keeps the names by which i
   expect(spansOf(empty)).toEqual([]);
   expect(readLocalBlockId(empty)).toEqual(name);
   const joined =
-    new BlockMerger(realCodec).join([own, blockOf([[spanOf(2, 'kept')]])]) ?? expect.fail('they are small');
+    new BlockMerger(realCodec).merge([own, blockOf([[spanOf(2, 'kept')]])]) ?? expect.fail('they are small');
   expect(readAllBlockIds(without(joined, [1, 2]))).toEqual(readAllBlockIds(joined));
 });

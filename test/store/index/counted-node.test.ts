@@ -5,8 +5,8 @@ import { asIndex } from '../../../src/raft/types.ts';
 import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
-import { IndexCheck } from '../../../src/store/index/index-check.ts';
-import { openRecord, rowsKey, sealRecord } from '../../../src/store/index/index-records.ts';
+import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
+import { openRecord, rollupsKey, sealRecord } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { isDeep } from '../../support/depth.ts';
 import { randomExport } from '../blocks/random-spans.ts';
@@ -54,8 +54,8 @@ async function loseRows(node: CountedNode): Promise<void> {
   const { disk } = node.machine.platform;
   await node.machine.tell(async () => {
     const store = await disk.openKeyValue('index');
-    expect(await store.get(rowsKey(0))).toBeDefined();
-    await store.batch([{ type: 'del', key: rowsKey(0) }], { sync: true });
+    expect(await store.get(rollupsKey(0))).toBeDefined();
+    await store.batch([{ type: 'del', key: rollupsKey(0) }], { sync: true });
     await store.close();
   });
   await node.start();
@@ -86,7 +86,7 @@ describe('each of these bugs was put in once, and seen here (issue 35)', () => {
       void node.indexer.maybeFlush();
       await node.machine.events(events);
       await node.crash();
-      expect(node.indexer.searchableAbove(node.base).every(({ hasAllRows }) => hasAllRows)).toBe(true);
+      expect(node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)).toBe(true);
       expect(await node.counted()).toEqual(node.scanned);
     }
   });
@@ -119,7 +119,7 @@ describe('each of these bugs was put in once, and seen here (issue 35)', () => {
       // Windows are numbered from zero again, and begin with other entries.
       await node.trimTo(base);
       // The index seems to lack a trace, so it is made again while the node runs.
-      expect(await node.machine.wait(node.indexer.finds(asIndex(12), [0 as Fingerprint]))).toBe(false);
+      expect(await node.machine.wait(node.indexer.verifyBlock(asIndex(12), [0 as Fingerprint]))).toBe(false);
       await rebuilt(node);
       await flushed(node);
       expect(await node.counted(), `base ${base}`).toEqual(node.scanned);
@@ -144,7 +144,7 @@ describe('blocks of 0.3', () => {
   async function backfilled(node: CountedNode): Promise<void> {
     const { scheduler } = node.machine;
     for (let looks = 0; looks < 100; looks += 1) {
-      if (node.indexer.searchableAbove(node.base).every(({ hasAllRows }) => hasAllRows)) return;
+      if (node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)) return;
       void node.indexer.maybeFlush();
       await scheduler.run({ untilMs: scheduler.nowMs + 100, atRest: () => false });
     }
@@ -155,7 +155,7 @@ describe('blocks of 0.3', () => {
     const node = await started(8, 0);
     for (let at = 0; at < 10; at += 1) await node.take(undefined, old);
     const [first] = node.indexer.searchableAbove(node.base);
-    expect([first?.hasAllRows, await first?.rows(unlimited)]).toEqual([false, null]);
+    expect([first?.hasAllRollups, await first?.rollups(unlimited)]).toEqual([false, null]);
     await flushed(node);
     await node.crash();
     for (let at = 0; at < 3; at += 1) await node.take(undefined, old);
@@ -175,13 +175,13 @@ test('digests of rows are equal however windows are cut, and differ with the spa
     for (let at = 0; at < 14; at += 1) await node.take();
     await flushed(node);
     await node.trimTo(3);
-    digests.add((await node.machine.wait(node.indexer.digest(node.base, asIndex(11)))).rows);
+    digests.add((await node.machine.wait(node.indexer.digest(node.base, asIndex(11)))).rollupDigest);
   }
   expect([...digests]).toEqual([expect.stringMatching(/^1-[0-9a-f]{16}$/)]);
   const other = await started(10, 14);
   await other.trimTo(3);
-  const { rows } = await other.machine.wait(other.indexer.digest(other.base, asIndex(11)));
-  expect(digests).not.toContain(rows);
+  const { rollupDigest } = await other.machine.wait(other.indexer.digest(other.base, asIndex(11)));
+  expect(digests).not.toContain(rollupDigest);
 });
 
 test('verify finds rows that are not those of the blocks', async () => {
@@ -194,15 +194,15 @@ test('verify finds rows that are not those of the blocks', async () => {
       const keyValue = await platform.disk.openKeyValue('index');
       await spoil(keyValue);
       const found: string[] = [];
-      const check = await IndexCheck.open({
+      const check = await IndexVerifier.open({
         keyValue,
         codec: platform.codec,
-        found: ({ where, what }) => found.push(`${where}: ${what}`),
+        onFinding: ({ where, what }) => found.push(`${where}: ${what}`),
       });
       const summarizer = new Summarizer();
       for (let index = asIndex(1); index <= node.log.last.index; index = asIndex(index + 1)) {
         const entry = await node.log.read(index);
-        await check?.take(
+        await check?.addEntry(
           index,
           entry,
           readIndexedBlock(entry, { codec: platform.codec, summarizer, alwaysSummarize: true }),
@@ -213,12 +213,13 @@ test('verify finds rows that are not those of the blocks', async () => {
     });
   expect(await findings(async () => undefined)).toEqual([]);
   const swapped = async (store: KeyValueStore): Promise<void> => {
-    const other = openRecord(rowsKey(1), (await store.get(rowsKey(1))) ?? new Uint8Array(0), 'window 1');
-    await store.batch([{ type: 'put', key: rowsKey(0), value: sealRecord(rowsKey(0), other) }], { sync: true });
+    const other = openRecord(rollupsKey(1), (await store.get(rollupsKey(1))) ?? new Uint8Array(0), 'window 1');
+    await store.batch([{ type: 'put', key: rollupsKey(0), value: sealRecord(rollupsKey(0), other) }], { sync: true });
   };
   expect(await findings(swapped)).toEqual([
     'window 0: its count of spans is not that of its blocks, so statistics are wrong',
   ]);
-  const lost = (store: KeyValueStore): Promise<void> => store.batch([{ type: 'del', key: rowsKey(0) }], { sync: true });
+  const lost = (store: KeyValueStore): Promise<void> =>
+    store.batch([{ type: 'del', key: rollupsKey(0) }], { sync: true });
   expect(await findings(lost)).toEqual(['window 0: its count of spans is missing']);
 });

@@ -117,7 +117,7 @@ export class CountedNode {
       for (const request of some) builder.add(request, walkExportSync(request, limits));
       return builder.seal(this.exports.length, nowMs, format).payload;
     };
-    const payload = isJoined ? new BlockMerger(codec).join(requests.map((one) => blockOf([one]))) : blockOf(requests);
+    const payload = isJoined ? new BlockMerger(codec).merge(requests.map((one) => blockOf([one]))) : blockOf(requests);
     if (payload === null) throw new Error('the blocks are too large to be joined');
     const entry = entryAfter(this.log.last, { payload, timeMs: nowMs + this.everyMs * this.exports.length });
     this.exports.push(requests);
@@ -176,8 +176,8 @@ export class CountedNode {
   /** The same by the index. */
   get repeated(): Record<number, number> {
     const found: Record<number, number> = {};
-    for (const { repeated } of this.indexer.searchableAbove(this.base))
-      for (const { block, spans } of repeated) found[block] = (found[block] ?? 0) + spans;
+    for (const { resentSpans } of this.indexer.searchableAbove(this.base))
+      for (const { block, spans } of resentSpans) found[block] = (found[block] ?? 0) + spans;
     return found;
   }
 
@@ -187,7 +187,7 @@ export class CountedNode {
   }
 
   async countedIn(windows: readonly SearchableWindow[]): Promise<Counted> {
-    const rows = await this.machine.wait(Promise.all(windows.map((window) => window.rows(unlimited))));
+    const rows = await this.machine.wait(Promise.all(windows.map((window) => window.rollups(unlimited))));
     return toldBy(rows.filter((each) => each !== null));
   }
 }

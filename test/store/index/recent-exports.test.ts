@@ -41,7 +41,7 @@ test('whatever is joined, flushed, crashed and trimmed', async () => {
     }
     // Equal logs give equal numbers, whatever was in memory.
     const { repeated } = node;
-    expect(await node.machine.wait(node.indexer.finds(node.log.last.index, [0 as Fingerprint]))).toBe(false);
+    expect(await node.machine.wait(node.indexer.verifyBlock(node.log.last.index, [0 as Fingerprint]))).toBe(false);
     await node.machine.scheduler.run({ atRest: () => !node.indexer.rebuilding });
     expect(node.repeated, `seed ${seed}, rebuilt`).toEqual(repeated);
   }
@@ -117,7 +117,7 @@ test('what comes again after more than ten minutes is new; what a gateway sent t
   const list = (isSecondTry = false): Uint8Array =>
     encodeExports([{ fingerprint: 7 as Fingerprint, spans: 5, isContinuation: false, isSecondTry }]);
   expect(recent.add(asIndex(1), nowMs, list())).toEqual([]);
-  expect(recent.add(asIndex(2), nowMs + 600_000, list())).toEqual([{ block: 2, before: 1, spans: 5 }]);
+  expect(recent.add(asIndex(2), nowMs + 600_000, list())).toEqual([{ block: 2, original: 1, spans: 5 }]);
   expect(recent.add(asIndex(3), nowMs + 1_200_001, list())).toEqual([]);
-  expect(recent.add(asIndex(4), nowMs + 2_000_000, list(true))).toEqual([{ block: 4, before: 4, spans: 5 }]);
+  expect(recent.add(asIndex(4), nowMs + 2_000_000, list(true))).toEqual([{ block: 4, original: 4, spans: 5 }]);
 });

@@ -15,7 +15,7 @@ test('a window that lost its time record still matches spans from a clock that i
 
   const [window] = node.indexer.searchableAbove(node.base);
   const summary = await node.machine.wait(window?.summary(unlimited) ?? Promise.resolve(null));
-  expect(summary?.isWhole).toBe(false);
+  expect(summary?.isComplete).toBe(false);
   const fromNs = BigInt(nowMs + 3_600_000) * 1_000_000n;
   const inAnHour = { fromNs, toNs: fromNs + 1n };
   const bounds = [window?.times, summary?.blocks[0]].map((times) => times && getStartUpperBound(times, inAnHour));

@@ -8,14 +8,14 @@ test('it looks through all windows after a flush, and not each time that it is w
   let flushed = { applied: asIndex(1), hash: zeroHash };
   let hours: object[] = [];
   const updater = {
-    uncounted: null,
-    unsummarised: null,
-    unmarked: null,
-    get unsummed() {
+    nextBlockWithoutRollups: null,
+    nextUnsummarizedWindow: null,
+    nextSignatureGroup: null,
+    get nextHourToRollUp() {
       looks += 1;
       return hours.at(0) ?? null;
     },
-    sumHour: async () => {
+    rollUpHour: async () => {
       hours = [];
       summed += 1;
     },

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { sealRecord, summaryKey, windowOfKey } from '../../../src/store/index/index-records.ts';
+import { sealRecord, summaryKey, parseWindowNumber } from '../../../src/store/index/index-records.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
@@ -47,9 +47,9 @@ function readerOfAll({ keptWindows }: { readonly keptWindows: number }): {
   const asked: number[] = [];
   const reader = new SummaryReader({
     codec: realCodec,
-    keptBytesMax: keptWindows * memoryBytes,
+    maxCacheBytes: keptWindows * memoryBytes,
     get: async ([key = new Uint8Array()]) => {
-      asked.push(windowOfKey(key));
+      asked.push(parseWindowNumber(key));
       return [sealRecord(key, record)];
     },
   });
@@ -77,10 +77,10 @@ test('questions at the same time share a read, even if the summary is not kept',
 test('a summary of 0.3, which ends with counts, is read without them', () => {
   const summary = new WindowSummary();
   summary.addUnknown(asIndex(7), 1_000);
-  const columns = summary.columns();
+  const columns = summary.encodeColumns();
   // One row: minute 5, series 0, and from bucket 3 on one number: 9 spans.
   const old = Buffer.concat([columns.subarray(0, -1), Buffer.from([1, 5, 0, 3, 1, 9])]);
   const head = Buffer.from([1, 0, 0, 0, old.length]);
   const read = WindowSummary.decode(Buffer.concat([head, realCodec.compress(old)]), realCodec);
-  expect(read.columns()).toEqual(columns);
+  expect(read.encodeColumns()).toEqual(columns);
 });

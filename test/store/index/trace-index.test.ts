@@ -6,7 +6,7 @@ import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts';
 import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import type { EntryStats } from '../../../src/store/log/entry.ts';
-import { windowOfKey } from '../../../src/store/index/index-records.ts';
+import { parseWindowNumber } from '../../../src/store/index/index-records.ts';
 import { TraceIndex, type TraceIndexOptions } from '../../../src/store/index/trace-index.ts';
 import { isDeep } from '../../support/depth.ts';
 import { traceIdOf } from '../exports.ts';
@@ -103,7 +103,7 @@ describe('trace index', () => {
               const applied = index.applied;
               machine.crash(step);
               index = await open({ machine, options: optionsOn(machine) });
-              expect(index.damaged).toBeNull();
+              expect(index.corruption).toBeNull();
               expect(index.applied).toBeGreaterThanOrEqual(flushedAtLeast);
               expect(index.applied).toBeLessThanOrEqual(applied);
               if (index.flushed !== null)
@@ -249,7 +249,7 @@ describe('trace index', () => {
     applyTo(index, someBlocks);
     await machine.wait(index.close());
     const other = await open({ machine, options: optionsOn(machine, changes) });
-    expect(other.damaged).toContain('another cluster or another disk');
+    expect(other.corruption).toContain('another cluster or another disk');
     expect(() => other.apply(asIndex(1), hashAt(1), { fingerprints: [], summary: null }, weightAt(1))).toThrow(
       CorruptionError,
     );
@@ -287,7 +287,7 @@ describe('trace index, damaged', () => {
     machine.crash('process');
     const index = await open({ machine, options: optionsOn(machine) });
     let errors = 0;
-    if (index.damaged !== null) return { index, errors };
+    if (index.corruption !== null) return { index, errors };
     for (let trace = 0; trace <= 25; trace += 1) {
       const answer = await machine.wait(index.lookup(traceOf(trace))).catch((error: unknown) => error);
       if (answer instanceof CorruptionError) errors += 1;
@@ -310,7 +310,9 @@ describe('trace index, damaged', () => {
       const key = machine.disk.flipBit('index')?.keys[0] ?? new Uint8Array(0);
       const newest = machine.disk.entries('index').at(-1)?.[0];
       const { index, errors } = await reopen(machine);
-      expect(index.damaged !== null || errors > 0).toBe(isNeeded(key, newest) && (!isSummary(key) || isSpanTimes(key)));
+      expect(index.corruption !== null || errors > 0).toBe(
+        isNeeded(key, newest) && (!isSummary(key) || isSpanTimes(key)),
+      );
     }
   });
 
@@ -319,13 +321,13 @@ describe('trace index, damaged', () => {
       const machine = await flushedIndex(age);
       machine.disk.vanish('index', age);
       const { index } = await reopen(machine);
-      if (age === 0) expect([index.damaged, index.applied]).toEqual([null, 22]);
-      else expect(index.damaged).not.toBeNull();
+      if (age === 0) expect([index.corruption, index.applied]).toEqual([null, 22]);
+      else expect(index.corruption).not.toBeNull();
     }
     const machine = await flushedIndex(9);
     machine.disk.cutLog('index', 2);
     const { index } = await reopen(machine);
-    expect([index.damaged, index.flushed]).toEqual([null, { applied: 16, hash: hashAt(16) }]);
+    expect([index.corruption, index.flushed]).toEqual([null, { applied: 16, hash: hashAt(16) }]);
   });
 
   test('any missing key is an error, never a smaller answer (invariant X3)', async () => {
@@ -336,7 +338,7 @@ describe('trace index, damaged', () => {
       const store = await machine.wait(openAlone(machine));
       await machine.wait(store.batch([{ type: 'del', key }], { sync: true }));
       const { index, errors } = await reopen(machine);
-      expect(index.damaged !== null || errors > 0).toBe(isNeeded(key, keys.at(-1)) && !isSummary(key));
+      expect(index.corruption !== null || errors > 0).toBe(isNeeded(key, keys.at(-1)) && !isSummary(key));
     }
   });
 
@@ -396,7 +398,7 @@ describe('what two indexes of one log say', () => {
     const { index, machine } = await made(someBlocks, 6, 17);
     for (const [at, traces] of someBlocks.entries()) {
       const unfound = (more: readonly number[]): Promise<Fingerprint | null> =>
-        machine.wait(index.scanner.unfound(asIndex(at + 1), [...traces, ...more].map(traceOf)));
+        machine.wait(index.scanner.findUnindexed(asIndex(at + 1), [...traces, ...more].map(traceOf)));
       expect(await unfound([])).toBeNull();
       expect(await unfound([77])).toBe(traceOf(77));
     }
@@ -421,7 +423,7 @@ describe('a trimmed trace index', () => {
 
   /** The windows in the store, whatever its flush record says. */
   const windowsOnDisk = (machine: Machine): number[] => [
-    ...new Set(machine.disk.entries('index').map(([key]) => windowOfKey(key))),
+    ...new Set(machine.disk.entries('index').map(([key]) => parseWindowNumber(key))),
   ];
 
   function expectSound(index: TraceIndex, base: number): void {
@@ -496,7 +498,7 @@ describe('a trimmed trace index', () => {
               break;
             case 'reset':
               machine.disk.heal();
-              await machine.wait(index.whenFlushEnded());
+              await machine.wait(index.waitForFlush());
               await machine.wait(index.reset({ applied: asIndex(base), hash: hashAt(base) }));
               break;
             default: {
@@ -504,7 +506,7 @@ describe('a trimmed trace index', () => {
               const { applied } = index;
               machine.crash(step.do === 'power' ? 'power' : 'process');
               index = await open({ machine, options: optionsHere(machine) });
-              expect(index.damaged).toBeNull();
+              expect(index.corruption).toBeNull();
               expect(index.applied).toBeLessThanOrEqual(applied);
               index.trimTo(asIndex(base));
               if (index.applied < base) await machine.wait(index.reset({ applied: asIndex(base), hash: hashAt(base) }));
@@ -515,7 +517,7 @@ describe('a trimmed trace index', () => {
         machine.disk.heal();
         applyTo(index, blocks);
         await expectAbove(machine, index, blocks, base);
-        await machine.wait(index.whenFlushEnded());
+        await machine.wait(index.waitForFlush());
         await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_001 });
         // What is left over of a full disk may fail one more write of the handle; a later call opens it again.
         await machine.wait(index.flush().catch(() => undefined));
@@ -558,7 +560,7 @@ describe('a trimmed trace index', () => {
     expect(await machine.wait(index.maybeFlush())).toBe(false);
     machine.crash('power');
     const reopened = await open({ machine, options: { ...options, ...optionsOn(machine), expiredWindows: kept } });
-    expect([reopened.damaged, reopened.first, reopened.applied]).toEqual([null, 13, 30]);
+    expect([reopened.corruption, reopened.first, reopened.applied]).toEqual([null, 13, 30]);
   });
 
   test('deletes nothing before the record stands that no longer names it (invariant X10)', async () => {
@@ -569,7 +571,7 @@ describe('a trimmed trace index', () => {
       await machine.events(events);
       machine.crash('power');
       const reopened = await open({ machine, options: optionsHere(machine) });
-      expect([reopened.damaged, reopened.applied]).toEqual([null, 30]);
+      expect([reopened.corruption, reopened.applied]).toEqual([null, 30]);
       // What was left of the others goes after the opening.
       await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 100 });
       expect(windowsOnDisk(machine)).toHaveLength(reopened.windows.length);

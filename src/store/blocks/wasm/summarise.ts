@@ -104,7 +104,7 @@ export function addScope(service: i32, deployment: i32): void {
   }
   const scope = changetype<Scope>(scopes + (<usize>scopesSize << 3));
   scope.service = service;
-  scope.place = deployment;
+  scope.deployment = deployment;
   scopesSize += 1;
   if (service >= servicesCapacity) growServices(service);
 }

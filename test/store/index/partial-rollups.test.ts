@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { CountedLog } from '../../../src/store/index/counted-blocks.ts';
-import { PartialRows } from '../../../src/store/index/partial-rows.ts';
+import type { RollupSource } from '../../../src/store/index/rollup-source.ts';
+import { PartialRollups } from '../../../src/store/index/partial-rollups.ts';
 
 test('an answer does not wait for ever for a block that no other node has', async () => {
   const asked: number[] = [];
@@ -17,9 +17,9 @@ test('an answer does not wait for ever for a block that no other node has', asyn
         return Promise.reject(new QuorateError('unavailable', 'the entry is damaged'));
       },
     },
-  } as unknown as CountedLog;
-  const rows = new PartialRows(log);
-  const between = (): Promise<unknown> => rows.between(asIndex(1), asIndex(2));
+  } as unknown as RollupSource;
+  const rows = new PartialRollups(log);
+  const between = (): Promise<unknown> => rows.getRange(asIndex(1), asIndex(2));
   await expect(between()).rejects.toMatchObject({ code: 'unavailable' });
   await expect(between()).rejects.toMatchObject({ code: 'unavailable' });
   expect(asked).toEqual([1_000 + limits.readDeadlineMs, 1_000 + limits.readDeadlineMs]);

@@ -4,7 +4,7 @@ import { crc32 } from '../../../src/platform/digest.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
 import { getEntryStats } from '../../../src/store/log/entry.ts';
 import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { IndexCheck } from '../../../src/store/index/index-check.ts';
+import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
 import { windowKey } from '../../../src/store/index/index-records.ts';
 import { setUint64, toDataView, writeChecksum } from '../../../src/store/record.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
@@ -48,13 +48,13 @@ async function findings(machine: Machine, first: number): Promise<string[]> {
   const found: string[] = [];
   await machine.tell(async () => {
     const keyValue = await machine.platform.disk.openKeyValue('index');
-    const check = await IndexCheck.open({
+    const check = await IndexVerifier.open({
       keyValue,
       codec: machine.platform.codec,
-      found: ({ where, what }) => found.push(`${where}: ${what}`),
+      onFinding: ({ where, what }) => found.push(`${where}: ${what}`),
     });
     for (const entry of entries.slice(first - 1))
-      await check?.take(entry.index, entry, { fingerprints: tracesOf(entry), summary: null });
+      await check?.addEntry(entry.index, entry, { fingerprints: tracesOf(entry), summary: null });
     await keyValue.close();
   });
   return found;

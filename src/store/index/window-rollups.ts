@@ -1,6 +1,6 @@
 /**
- * The rows of all blocks of an index window, as row-sums.ts has joined them: how many spans started in each minute. They have a
- * record of their own, because searches do not need them.
+ * The rollups of an index window, merged from those of its blocks by `RollupAccumulator`. They are stored in a separate
+ * record, because searches do not need them.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { BlockRollups } from '../blocks/block-rollups.ts';
@@ -16,19 +16,22 @@ import { ByteWriter, VarintReader } from '../varint.ts';
 
 const formatVersion = 1;
 const headBytes = 5;
-const where = 'the rows of an index window';
+const location = 'the rows of an index window';
 const minuteMs = 60_000;
-/** About how much memory the labels of a series take. */
+/** The approximate memory usage of one series' labels. */
 const labelBytes = 300;
 
 export class WindowRollups extends BlockRollups {
-  /** About how much memory they take. */
+  /** The approximate memory usage. */
   get memoryBytes(): number {
     const { bits, series, bucket } = this.columns;
     return this.strings.view.byteLength + labelBytes * bits.length + 24 * series.length + 6 * bucket.length;
   }
 
-  /** Version u8, bytes of the columns u32, and as one frame: a time u64, the texts, and the columns like those of a block. */
+  /**
+   * Record layout: version u8, raw size u32, and one compressed frame with a base time u64, the string table, and the
+   * same columns as in a block.
+   */
   encode(codec: Codec): Uint8Array {
     const raw = new ByteWriter();
     const time = new Uint8Array(8);
@@ -36,9 +39,9 @@ export class WindowRollups extends BlockRollups {
     setUint64(toDataView(time), 0, timeMs);
     raw.put(time);
     raw.stringColumn(this.strings);
-    // Only searches need the other two columns of a block. Zeros take no room.
-    const none = new Uint8Array(this.columns.bits.length);
-    writeRollupColumns(raw, { ...this.columns, longest: none, frames: none }, timeMs);
+    // Only searches need the `longest` and `frames` columns. Zeros compress to almost nothing.
+    const zeros = new Uint8Array(this.columns.bits.length);
+    writeRollupColumns(raw, { ...this.columns, longest: zeros, frames: zeros }, timeMs);
     const frame = codec.compress(raw.bytes);
     const record = new Uint8Array(headBytes + frame.length);
     record[0] = formatVersion;
@@ -47,24 +50,24 @@ export class WindowRollups extends BlockRollups {
     return record;
   }
 
-  /** Throws `DamagedError` or `UnsupportedFormatError`. */
+  /** Throws `CorruptionError` or `UnsupportedFormatError`. */
   static decode(record: Uint8Array, codec: Codec): WindowRollups {
     const [version = 0] = record;
-    if (version > formatVersion) throw new UnsupportedFormatError(where, `format ${version}`);
-    if (record.length <= headBytes) throw new CorruptionError(where, 'they are cut');
+    if (version > formatVersion) throw new UnsupportedFormatError(location, `format ${version}`);
+    if (record.length <= headBytes) throw new CorruptionError(location, 'they are cut');
     let raw: Uint8Array;
     try {
       raw = codec.decompress(record.subarray(headBytes), toDataView(record).getUint32(1));
     } catch (error) {
-      throw new CorruptionError(where, 'they cannot be decompressed', { cause: error });
+      throw new CorruptionError(location, 'they cannot be decompressed', { cause: error });
     }
     const reader = new VarintReader(raw);
     const time = reader.take(8);
     const timeMs = reader.ok ? getUint64(toDataView(time), 0) : 0;
     const texts = reader.stringColumn();
     const columns: RollupColumns = readRollupColumns(reader, timeMs);
-    if (!reader.ok || !reader.atEnd) throw new CorruptionError(where, 'their columns do not fill them');
-    validateRollupColumns(columns, texts.length, where);
+    if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'their columns do not fill them');
+    validateRollupColumns(columns, texts.length, location);
     return new WindowRollups(columns, texts);
   }
 }

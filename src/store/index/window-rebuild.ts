@@ -1,6 +1,7 @@
 /**
- * Makes a window of the index again, after deleted traces were taken out of its entries. A window depends only on its entries, so nothing
- * of these traces is left. Entries that have expired are no longer in the log: there, the index keeps what it knew of all other traces.
+ * Rebuilds an index window after deleted traces have been purged from its entries. A window depends only on its
+ * entries, so nothing of those traces remains. Expired entries cannot be read from the log, so their postings are
+ * carried over from the old window, except those of deleted traces.
  */
 import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -10,49 +11,49 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { Summarizer } from '../blocks/summarizer.ts';
 import { getEntryStats } from '../log/entry.ts';
 import type { LogReader } from '../log/log-reader.ts';
-import { countedBlock } from './counted-blocks.ts';
+import { loadBlockAggregates } from './rollup-source.ts';
 import { IndexWindow } from './index-window.ts';
 import type { Posting } from './postings.ts';
-import type { WindowSeen } from './window-list.ts';
+import type { WindowInfo } from './window-list.ts';
 
-export interface RemakingOptions {
+export interface WindowRebuildOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly entries: Pick<LogReader, 'readRange'>;
   /** All entries up to this one have expired. */
   readonly base: LogIndex;
-  /** What the window says of its traces now. */
+  /** The postings of the existing window. */
   readonly postings: readonly Posting[];
   readonly isDeleted: (fingerprint: Fingerprint) => boolean;
 }
 
-export async function remadeWindow(
-  { first, last, timeMs }: WindowSeen,
-  { platform, entries, base, postings, isDeleted }: RemakingOptions,
+export async function rebuildWindow(
+  { first, last, timeMs }: WindowInfo,
+  { platform, entries, base, postings, isDeleted }: WindowRebuildOptions,
 ): Promise<IndexWindow> {
-  const remade = new IndexWindow(asIndex(first - 1), zeroHash);
-  const summariser = new Summarizer();
-  const expired = tracesByEntry(postings, base, isDeleted);
+  const rebuilt = new IndexWindow(asIndex(first - 1), zeroHash);
+  const summarizer = new Summarizer();
+  const expired = groupExpiredTraces(postings, base, isDeleted);
   for (let index = first; index <= last; index = asIndex(index + 1)) {
     if (index <= base) {
-      remade.add(index, zeroHash, { fingerprints: expired.get(index) ?? [], summary: null }, { bytes: 0, timeMs });
+      rebuilt.add(index, zeroHash, { fingerprints: expired.get(index) ?? [], summary: null }, { bytes: 0, timeMs });
       continue;
     }
-    // A damaged entry may have no other copy. Then this fails, and the node tries again later.
+    // A corrupt entry may have no intact copy anywhere. The read then times out, and the node retries later.
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     const [entry] = await entries.readRange(index, index, 1, deadlineMs);
     if (entry === undefined) throw new Error(`entry ${index} was not read`);
     if (entry.kind === 'block') {
-      const { summary, rows } = await countedBlock(entry, summariser, platform);
+      const { summary, rollups } = await loadBlockAggregates(entry, summarizer, platform);
       const fingerprints = new BlockReader(entry.payload, platform.codec).fingerprints();
-      remade.add(index, entry.hash, { fingerprints, summary }, getEntryStats(entry));
-      remade.addRows(index, rows);
-    } else remade.add(index, entry.hash, { fingerprints: [], summary: null }, getEntryStats(entry));
+      rebuilt.add(index, entry.hash, { fingerprints, summary }, getEntryStats(entry));
+      rebuilt.addRollups(index, rollups);
+    } else rebuilt.add(index, entry.hash, { fingerprints: [], summary: null }, getEntryStats(entry));
     await platform.executor.nextTurn();
   }
-  return remade;
+  return rebuilt;
 }
 
-function tracesByEntry(
+function groupExpiredTraces(
   postings: readonly Posting[],
   base: LogIndex,
   isDeleted: (fingerprint: Fingerprint) => boolean,
@@ -62,9 +63,9 @@ function tracesByEntry(
     if (isDeleted(fingerprint)) continue;
     for (const index of indices) {
       if (index > base) break;
-      const known = traces.get(index);
-      if (known === undefined) traces.set(index, [fingerprint]);
-      else known.push(fingerprint);
+      const existing = traces.get(index);
+      if (existing === undefined) traces.set(index, [fingerprint]);
+      else existing.push(fingerprint);
     }
   }
   return traces;

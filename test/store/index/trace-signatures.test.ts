@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { marksKey } from '../../../src/store/index/index-records.ts';
+import { signaturesKey } from '../../../src/store/index/index-records.ts';
 import { isDeep } from '../../support/depth.ts';
 import { naiveSpans } from '../../query/naive-search.ts';
 import { CountedNode } from './counted-node.ts';
 
 /** Each entry is a window, and no filter may stay in memory. */
-const small = { windowBytes: 1, flushWindows: 1, flushEntries: 1_000, expiredWindows: 0, filterBytesMax: 0 };
+const small = { windowBytes: 1, flushWindows: 1, flushEntries: 1_000, expiredWindows: 0, maxFilterBytes: 0 };
 const windowsTogether = 64;
 
 /** By id: the entries that have spans of the trace, by a full scan. */
@@ -37,7 +37,7 @@ async function expectFound(node: CountedNode, when: string): Promise<void> {
   for (const [block, traces] of first)
     expect(
       await machine.wait(
-        indexer.finds(
+        indexer.verifyBlock(
           asIndex(block),
           traces.map(([id]) => fingerprint(id)),
         ),
@@ -51,7 +51,7 @@ async function markedWindows({ machine }: CountedNode): Promise<number[]> {
   await machine.tell(async () => {
     const store = await machine.platform.disk.openKeyValue('index');
     for (let last = windowsTogether - 1; last < 4 * windowsTogether; last += windowsTogether)
-      if ((await store.get(marksKey(last, 0))) !== undefined) found.push(last);
+      if ((await store.get(signaturesKey(last, 0))) !== undefined) found.push(last);
     await store.close();
   });
   return found;

@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
-import { RollupAccumulator } from '../../../src/store/index/row-sums.ts';
-import { WindowRollups } from '../../../src/store/index/window-rows.ts';
+import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.ts';
+import { WindowRollups } from '../../../src/store/index/window-rollups.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { anySpan, type PlainSpan, rowsOf, scanned, spanOf, toldBy } from './plain-rows.ts';
 
@@ -13,7 +13,7 @@ const anyBlocks = fc.array(fc.array(anySpan, { maxLength: 40 }), { maxLength: 12
 function joined(blocks: readonly (readonly PlainSpan[])[]): WindowRollups {
   const sums = new RollupAccumulator();
   for (const spans of blocks) sums.add(rowsOf(spans));
-  return sums.note()();
+  return sums.snapshot()();
 }
 
 test('joined rows are those of a full scan, in memory and from the disk', () => {
@@ -31,7 +31,7 @@ test('rows of windows can be joined, too', () => {
     fc.property(anyBlocks, anyBlocks, (some, others) => {
       const sums = new RollupAccumulator();
       for (const blocks of [some, others]) sums.add(joined(blocks));
-      expect(toldBy(sums.note()())).toEqual(scanned([...some, ...others].flat()));
+      expect(toldBy(sums.snapshot()())).toEqual(scanned([...some, ...others].flat()));
     }),
     { numRuns: 20 },
   );
@@ -55,10 +55,10 @@ test('what was noted stays, whatever comes later', () => {
     fc.property(anyBlocks, anyBlocks, (before, after) => {
       const sums = new RollupAccumulator();
       for (const spans of before) sums.add(rowsOf(spans));
-      const noted = sums.note();
+      const noted = sums.snapshot();
       for (const spans of after) sums.add(rowsOf(spans));
       expect(toldBy(noted())).toEqual(scanned(before.flat()));
-      expect(toldBy(sums.note()())).toEqual(scanned([...before, ...after].flat()));
+      expect(toldBy(sums.snapshot()())).toEqual(scanned([...before, ...after].flat()));
     }),
     { numRuns: 30 },
   );

@@ -1,7 +1,7 @@
 /** Sums of hours hold what a node can keep in memory, whatever the names of operations are made of. */
 import { expect, test } from 'vitest';
-import { HourRows } from '../../../src/store/index/hour-sums.ts';
-import { RollupAccumulator } from '../../../src/store/index/row-sums.ts';
+import { HourlyDownsampler } from '../../../src/store/index/hourly-rollups.ts';
+import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.ts';
 import { rowsOf, scanned, spanOf, toldBy } from './plain-rows.ts';
 
 const hourMs = 3_600_000;
@@ -14,13 +14,13 @@ test('of names that are made of ids, some are told apart, and the total of each 
       spanOf({ service: 'desk', operation: `offers ${at % 50}`, startMs: fromMs + at * 1_000, kind: 3, status: 2 }),
     ]).flat(),
   );
-  const [sums, hourRows] = [new RollupAccumulator(), new HourRows()];
-  for (const spans of windows) sums.add(hourRows.of(rowsOf(spans)));
+  const [sums, hourRows] = [new RollupAccumulator(), new HourlyDownsampler()];
+  for (const spans of windows) sums.add(hourRows.downsample(rowsOf(spans)));
   const inHour = windows.flat().map((span) => ({ ...span, startMs: fromMs }));
   const due = scanned(
     inHour.map((span, at) => ({ ...span, isOverflow: span.service === 'shop' && Math.floor(at / 2) >= 4_096 })),
   );
-  const sum = sums.note()();
+  const sum = sums.snapshot()();
   expect(toldBy(sum)).toEqual(due);
   // Spans of any labels, and the others of the shop.
   expect(sum.labels).toHaveLength(1 + 4_096 + 1 + 50);

@@ -1,0 +1,112 @@
+/**
+ * Deletes dropped windows from the index store and reclaims their space (rules E2, F2). It works in small unsynced
+ * steps and does not block flushes. After a crash, the remaining keys are garbage that no lookup reads, and are deleted
+ * after the next trim or restart. A window's keys are deleted only when:
+ *
+ * - a synced flush record has a later first window, and
+ * - every lookup that started while the window existed has finished its reads.
+ */
+import { limits } from '../../common/limits.ts';
+import type { Executor } from '../../platform/executor.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
+import { firstKey, windowKey, parseWindowNumber } from './index-records.ts';
+
+export interface GcRequest {
+  readonly store: KeyValueStore;
+  /** The first window to keep. */
+  readonly firstWindow: number;
+  /** Resolves when no lookup is reading an earlier window. */
+  readonly readsDrained: Promise<unknown>;
+}
+
+/** The collection in progress. */
+interface GcJob extends GcRequest {
+  stopped: boolean;
+}
+
+export class IndexGarbageCollector {
+  readonly #executor: Executor;
+  /** Called after a failed write, from which point the store rejects writes. */
+  readonly #onWriteFailure: () => void;
+  /** All windows below this one are deleted. */
+  #collectedBelow = 0;
+  #job: GcJob | null = null;
+  /** The request to run after the current one. */
+  #next: GcRequest | null = null;
+  #running: Promise<void> = Promise.resolve();
+
+  constructor(executor: Executor, onWriteFailure: () => void) {
+    this.#executor = executor;
+    this.#onWriteFailure = onWriteFailure;
+  }
+
+  /** Whether all windows below `firstWindow` are deleted from the store. */
+  hasCollected(firstWindow: number): boolean {
+    return firstWindow <= this.#collectedBelow;
+  }
+
+  /** Starts a collection, or queues it behind the one in progress. */
+  start(request: GcRequest): void {
+    if (request.firstWindow <= this.#collectedBelow) return;
+    if (this.#job !== null) {
+      this.#next = request;
+      return;
+    }
+    const job = { ...request, stopped: false };
+    this.#job = job;
+    void request.readsDrained.then(() => {
+      if (!job.stopped) this.#running = this.#run(job);
+    });
+  }
+
+  async #run(job: GcJob): Promise<void> {
+    try {
+      await this.#collect(job);
+    } catch {
+      this.#onWriteFailure();
+      return;
+    }
+    if (job.stopped) return;
+    this.#collectedBelow = job.firstWindow;
+    this.#job = null;
+    const next = this.#next;
+    this.#next = null;
+    if (next !== null) this.start(next);
+  }
+
+  /** Resolves when the collector no longer uses the store. The next request may be for a different store. */
+  async stop(): Promise<void> {
+    if (this.#job !== null) this.#job.stopped = true;
+    this.#job = null;
+    this.#next = null;
+    this.#collectedBelow = 0;
+    await this.#running;
+  }
+
+  async #collect(job: GcJob): Promise<void> {
+    const { store, firstWindow } = job;
+    for (let from = firstKey; !job.stopped;) {
+      const [key] = await store.keys({ gte: from, lt: windowKey(firstWindow), limit: 1 });
+      if (key === undefined) return;
+      const end = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexCleanWindows));
+      await this.#delete(job, key, end);
+      if (!job.stopped) await store.compact({ gte: key, lt: end });
+      from = end;
+    }
+  }
+
+  async #delete(job: GcJob, first: Uint8Array, end: Uint8Array): Promise<void> {
+    for (let from = first; !job.stopped;) {
+      const keys = await job.store.keys({ gte: from, lt: end, limit: limits.indexCleanKeys });
+      const last = keys.at(-1);
+      if (last === undefined) return;
+      await job.store.batch(
+        keys.map((key) => ({ type: 'del', key })),
+        { sync: false },
+      );
+      // The smallest key after `last`.
+      from = Uint8Array.of(...last, 0);
+      await this.#executor.nextTurn();
+    }
+  }
+}

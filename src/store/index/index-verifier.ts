@@ -1,0 +1,284 @@
+/**
+ * Verifies an index on disk against its log, in both directions: every trace in a block's directory must map to that
+ * block, and no trace may map to a block that does not contain it (rule F2). A window depends only on the entries that
+ * it covers, so the verifier rebuilds each window and compares the two.
+ */
+import { DiskError } from '../../platform/disk-error.ts';
+import type { Codec } from '../../platform/codec.ts';
+import { runToCompletion } from '../../platform/executor.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
+import { asIndex, type Entry, type LogIndex, zeroHash } from '../../raft/types.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { getEntryStats, type EntryStats } from '../log/entry.ts';
+import type { Finding } from '../finding.ts';
+import type { Fingerprint } from '../blocks/fingerprint.ts';
+import {
+  bucketKey,
+  legacyTimesKey,
+  openRecord,
+  decodeFlushRecord,
+  encodeTimes,
+  filterKey,
+  firstKey,
+  type FlushRecord,
+  keysEnd,
+  rollupsKey,
+  StoredWindow,
+  summaryKey,
+  timesKey,
+  windowKey,
+  parseFlushKey,
+} from './index-records.ts';
+import { type IndexedBlock, nonBlockEntry } from '../blocks/indexed-block.ts';
+import { IndexDigest } from './index-digest.ts';
+import { IndexWindow } from './index-window.ts';
+import { filterShards } from '../blocks/value-filter.ts';
+import { WindowRollups } from './window-rollups.ts';
+import { WindowSummary } from './window-summary.ts';
+import { bucketCount, decodePostings, type Posting } from './postings.ts';
+
+export interface IndexVerifierOptions {
+  readonly keyValue: KeyValueStore;
+  readonly codec: Codec;
+  readonly onFinding: (finding: Finding) => void;
+}
+
+const emptyStats: EntryStats = { bytes: 0, timeMs: 0 };
+/** Further differences in a window are only counted. */
+const maxFindingsPerWindow = 3;
+
+export class IndexVerifier {
+  readonly #options: IndexVerifierOptions;
+  /** The newest flush record. */
+  readonly flush: FlushRecord;
+  /** The intact windows, oldest first. */
+  readonly #windows: StoredWindow[];
+  #rebuilt: IndexWindow | null = null;
+  #hasStarted = false;
+  /** Entries of the current window that cannot be compared, because they are trimmed or corrupt. */
+  #skipped = new Set<LogIndex>();
+
+  private constructor(options: IndexVerifierOptions, flush: FlushRecord, windows: StoredWindow[]) {
+    this.#options = options;
+    this.flush = flush;
+    this.#windows = windows;
+  }
+
+  /** Returns null if the index is empty, or too corrupt to compare. */
+  static async open(options: IndexVerifierOptions): Promise<IndexVerifier | null> {
+    const { keyValue, onFinding } = options;
+    const report = (where: string, what: string): void => onFinding({ part: 'index', where, what });
+    try {
+      const keys = await keyValue.keys({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
+      const [key] = keys;
+      if (key === undefined) return null;
+      const lastWindow = parseFlushKey(key);
+      if (lastWindow === null) throw new CorruptionError('the flush record', 'it is not the last record of the index');
+      const record = await keyValue.get(key);
+      if (record === undefined) throw new CorruptionError('the flush record', 'it is missing');
+      const flush = decodeFlushRecord(key, record);
+      return new IndexVerifier(options, flush, await readWindows(options, flush, lastWindow));
+    } catch (error) {
+      if (error instanceof CorruptionError) report(error.location, error.reason);
+      else if (error instanceof DiskError) report('its store', error.message);
+      else throw error;
+      return null;
+    }
+  }
+
+  /**
+   * Processes the next log entry and the index data that is expected for it. Both are null if the entry is unreadable.
+   * Entries must be passed in order.
+   */
+  async addEntry(index: LogIndex, entry: Entry | null, block: IndexedBlock | null): Promise<void> {
+    this.#checkFirstEntry(index);
+    const window = this.#windows.find((candidate) => candidate.first <= index && index <= candidate.last);
+    if (window === undefined) return;
+    if (this.#rebuilt === null || this.#rebuilt.first !== window.first) this.#startWindow(window, index);
+    if (entry === null || block === null) this.#skipped.add(index);
+    this.#rebuilt?.add(
+      index,
+      entry?.hash ?? zeroHash,
+      block ?? nonBlockEntry,
+      entry === null ? emptyStats : getEntryStats(entry),
+    );
+    if (index === window.last && this.#rebuilt !== null) await this.#compare(window, this.#rebuilt);
+  }
+
+  /** A trim drops only fully trimmed windows, so the index must not start later than the log. */
+  #checkFirstEntry(index: LogIndex): void {
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
+    const [first] = this.#windows;
+    if (first === undefined || first.number !== this.flush.firstWindow || first.first <= index) return;
+    const what = `it begins with entry ${first.first}, the log with entry ${index}`;
+    this.#options.onFinding({ part: 'index', where: `window ${first.number}`, what });
+  }
+
+  /** If the log starts inside this window, only the rest of the window is compared. */
+  #startWindow(window: StoredWindow, index: LogIndex): void {
+    this.#rebuilt = new IndexWindow(asIndex(window.first - 1), zeroHash);
+    this.#skipped = new Set();
+    for (let skippedIndex = window.first; skippedIndex < index; skippedIndex = asIndex(skippedIndex + 1)) {
+      this.#skipped.add(skippedIndex);
+      this.#rebuilt.add(skippedIndex, zeroHash, nonBlockEntry, emptyStats);
+    }
+  }
+
+  async #compare(window: StoredWindow, rebuilt: IndexWindow): Promise<void> {
+    const encoding = rebuilt.encode();
+    let step = encoding.next();
+    while (step.done !== true) step = encoding.next();
+    const expectedBuckets = new Map(step.value.buckets.map(({ bucket, postings }) => [bucket, postings]));
+    const differences: string[] = [];
+    for (let bucket = 0; bucket < bucketCount; bucket += 1) {
+      const bytes = expectedBuckets.get(bucket) ?? new Uint8Array(0);
+      const expected = toPairs(decodePostings(bytes, bucket, window.first) ?? [], this.#skipped);
+      const stored = await this.#readStoredPairs(window, bucket);
+      if (stored === null) continue;
+      for (const [pair, { index, fingerprint }] of expected) {
+        if (!stored.has(pair)) differences.push(`block ${index} is not found through trace fingerprint ${fingerprint}`);
+        else if (!window.mayContain(fingerprint))
+          differences.push(`its filter hides trace fingerprint ${fingerprint} of block ${index}`);
+      }
+      for (const [pair, { index, fingerprint }] of stored)
+        if (!expected.has(pair))
+          differences.push(`it names block ${index} for trace fingerprint ${fingerprint}, which is not in it`);
+    }
+    if (this.#skipped.size === 0) {
+      const [{ stats }, { stats: expected }] = [window, rebuilt];
+      if (stats.bytes !== expected.bytes || stats.timeMs !== expected.timeMs)
+        differences.push(
+          `it weighs ${stats.bytes} bytes up to ${stats.timeMs}, its entries ${expected.bytes} up to ${expected.timeMs}`,
+        );
+      if (rebuilt.summary.isComplete) differences.push(...(await this.#checkSummary(window, rebuilt.summary)));
+      if (rebuilt.blocksWithoutRollups.size === 0)
+        differences.push(...(await this.#checkRollups(window, rebuilt.snapshotRollups()())));
+    }
+    const where = `window ${window.number}`;
+    for (const what of differences.slice(0, maxFindingsPerWindow))
+      this.#options.onFinding({ part: 'index', where, what });
+    const omitted = differences.length - maxFindingsPerWindow;
+    if (omitted > 0) this.#options.onFinding({ part: 'index', where, what: `and ${omitted} more like these` });
+  }
+
+  /** Compares the window's rollups with those of its blocks. */
+  async #checkRollups({ number, hasRollups }: StoredWindow, expected: WindowRollups): Promise<string[]> {
+    // The rollups have not been backfilled yet.
+    if (!hasRollups) return [];
+    return this.#checkRecord(rollupsKey(number), 'its count of spans', (record) =>
+      digestRollups(WindowRollups.decode(record, this.#options.codec)) === digestRollups(expected)
+        ? null
+        : 'is not that of its blocks, so statistics are wrong',
+    );
+  }
+
+  /** Returns the problems of a record. `check` describes what is wrong with its contents, or returns null. */
+  async #checkRecord(key: Uint8Array, what: string, check: (record: Uint8Array) => string | null): Promise<string[]> {
+    try {
+      const record = await this.#options.keyValue.get(key);
+      const problem = record === undefined ? 'is missing' : check(openRecord(key, record, what));
+      return problem === null ? [] : [`${what} ${problem}`];
+    } catch (error) {
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
+      return [`${what} cannot be read: ${error instanceof CorruptionError ? error.reason : error.message}`];
+    }
+  }
+
+  /** Compares the window's search summary and filters with those of its blocks. */
+  async #checkSummary({ number, times }: StoredWindow, expected: WindowSummary): Promise<string[]> {
+    const { codec } = this.#options;
+    // The summary has not been backfilled yet.
+    if (times === null) return [];
+    const problems: string[] = [];
+    const differs = 'is not that of its blocks, so searches can miss spans';
+    const compare = async (key: Uint8Array, what: string, bytes: Uint8Array, read = (stored: Uint8Array) => stored) => {
+      const check = (record: Uint8Array): string | null => (Buffer.compare(read(record), bytes) === 0 ? null : differs);
+      problems.push(...(await this.#checkRecord(key, what, check)));
+    };
+    const decodeColumns = (record: Uint8Array): Uint8Array => WindowSummary.decode(record, codec).encodeColumns();
+    if (Buffer.compare(encodeTimes(times), encodeTimes(expected)) !== 0)
+      problems.push(`the time of its spans ${differs}`);
+    await compare(summaryKey(number), 'its search summary', expected.encodeColumns(), decodeColumns);
+    for (let shard = 0; shard < filterShards && expected.blocks.length > 0; shard += 1)
+      await compare(filterKey(number, shard), `part ${shard} of its search filters`, expected.filterShard(shard));
+    return problems;
+  }
+
+  async #readStoredPairs(window: StoredWindow, bucket: number): Promise<Map<string, Pair> | null> {
+    const where = `bucket ${bucket} of window ${window.number}`;
+    try {
+      const key = bucketKey(window.number, bucket);
+      const record = await this.#options.keyValue.get(key);
+      if (record === undefined) {
+        if (window.hasBucket(bucket)) throw new CorruptionError(where, 'it is missing');
+        return new Map();
+      }
+      const postings = decodePostings(openRecord(key, record, where), bucket, window.first);
+      if (postings === null) throw new CorruptionError(where, 'it does not hold whole postings');
+      return toPairs(postings, this.#skipped);
+    } catch (error) {
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
+      this.#options.onFinding({
+        part: 'index',
+        where,
+        what: error instanceof CorruptionError ? error.reason : error.message,
+      });
+      return null;
+    }
+  }
+}
+
+async function readWindows(
+  { keyValue, onFinding }: IndexVerifierOptions,
+  flush: FlushRecord,
+  last: number,
+): Promise<StoredWindow[]> {
+  const windows: StoredWindow[] = [];
+  for (let number = flush.firstWindow; number <= last; number += 1) {
+    try {
+      const keys = [windowKey, timesKey, legacyTimesKey].map((toKey) => toKey(number));
+      const [record, times, legacyTimes] = await keyValue.getMany(keys);
+      if (record === undefined) throw new CorruptionError(`window ${number}`, 'it is missing');
+      const window = StoredWindow.decode(number, record, times, legacyTimes);
+      const previous = windows.at(-1);
+      if (previous?.number === number - 1 && window.first !== previous.last + 1)
+        throw new CorruptionError(`window ${number}`, 'it does not follow the one before');
+      windows.push(window);
+    } catch (error) {
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
+      const what = error instanceof CorruptionError ? error.reason : error.message;
+      onFinding({ part: 'index', where: `window ${number}`, what });
+    }
+  }
+  const lastWindow = windows.at(-1);
+  if (lastWindow?.number === last && lastWindow.last !== flush.applied)
+    onFinding({
+      part: 'index',
+      where: 'the flush record',
+      what: `it says entry ${flush.applied}, its windows end at ${lastWindow.last}`,
+    });
+  return windows;
+}
+
+/** The digest is independent of row order, because backfilled blocks are appended last. */
+function digestRollups(rollups: WindowRollups): string {
+  const digest = new IndexDigest();
+  runToCompletion(digest.addRollups(rollups));
+  const longestUs = rollups.columns.longestUs.reduce((sum, value) => sum + value, 0);
+  return `${digest.rollupDigest} ${longestUs}`;
+}
+
+interface Pair {
+  readonly fingerprint: Fingerprint;
+  readonly index: LogIndex;
+}
+
+/** Returns the (trace, block) pairs in a bucket, except those of the entries in `skipped`. */
+function toPairs(postings: readonly Posting[], skipped: ReadonlySet<LogIndex>): Map<string, Pair> {
+  const pairs = new Map<string, Pair>();
+  for (const { fingerprint, indices } of postings) {
+    for (const index of indices) if (!skipped.has(index)) pairs.set(`${fingerprint} ${index}`, { fingerprint, index });
+  }
+  return pairs;
+}

@@ -1,0 +1,152 @@
+/**
+ * An on-disk signature file that identifies the old windows that may contain a trace. The newest windows keep their
+ * Bloom filters in memory (bloom-filter.ts), but a week at 5,000 spans per second would take 370 MB, so the filters are
+ * limited to `traceFilterBytesMax`. For older windows, a signature of each trace is stored on disk, and a lookup reads
+ * one record per group of 64 windows. Invariant:
+ *
+ *   a window whose filter is not in memory has signatures for all of its traces
+ *
+ * A signature is two bytes of the fingerprint. The false positive rate is about one window in 2,000.
+ */
+import type { KeyValueOperation } from '../../platform/key-value.ts';
+import type { Fingerprint } from '../blocks/fingerprint.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
+import { ByteWriter, VarintReader } from '../varint.ts';
+import { signaturesKey, openRecord, sealRecord, type StoredWindow } from './index-records.ts';
+import { bucketCount, getPostingBucket, type Posting } from './postings.ts';
+
+/** The signatures of a group of windows share their records. */
+const windowsPerGroup = 64;
+
+/** A group's signatures are stored under its last window, and expire with it. */
+export const getLastWindowInGroup = (window: number): number =>
+  window - (window % windowsPerGroup) + windowsPerGroup - 1;
+
+const getSignature = (fingerprint: Fingerprint): number => Math.floor(fingerprint / bucketCount) & 0xffff;
+
+/**
+ * Returns the oldest group of windows that is ready for signatures. Returns null if there is none, or if all filters
+ * fit into `maxBytes`.
+ */
+export function findNextSignatureGroup(
+  windows: readonly StoredWindow[],
+  maxBytes: number,
+): readonly StoredWindow[] | null {
+  const withFilters = windows.filter(({ hasSignatures }) => !hasSignatures);
+  if (withFilters.reduce((sum, { filterBytes }) => sum + filterBytes, 0) <= maxBytes) return null;
+  const from = withFilters.findIndex(({ number }) => number % windowsPerGroup === 0);
+  const group = from < 0 ? [] : withFilters.slice(from, from + windowsPerGroup);
+  // A window's record includes its filter, so the filter can be dropped only if the record will not be rewritten by a
+  // backfill.
+  return group.length === windowsPerGroup && group.every(({ isComplete }) => isComplete) ? group : null;
+}
+
+interface SignatureBucket {
+  /** The number of signatures of each window. */
+  readonly counts: Uint32Array;
+  /** The signatures of all windows, concatenated. */
+  readonly signatures: ByteWriter;
+}
+
+/** Builds the signature records of one group of windows. */
+export class SignatureWriter {
+  readonly #last: number;
+  readonly #buckets: readonly SignatureBucket[] = Array.from({ length: bucketCount }, () => ({
+    counts: new Uint32Array(windowsPerGroup),
+    marks: new ByteWriter(),
+  }));
+
+  constructor([first]: readonly StoredWindow[]) {
+    this.#last = getLastWindowInGroup(first?.number ?? 0);
+  }
+
+  /** Adds all traces in one bucket of a window. Windows must be added in order. */
+  add({ number }: StoredWindow, bucket: number, postings: readonly Posting[]): void {
+    const { counts, signatures } = this.#buckets[bucket] as SignatureBucket;
+    counts[number % windowsPerGroup] = postings.length;
+    for (const { fingerprint } of postings) {
+      const signature = getSignature(fingerprint);
+      signatures.byte(signature >>> 8);
+      signatures.byte(signature & 0xff);
+    }
+  }
+
+  /** Must be written in one batch, because the presence of the first record implies that all exist. */
+  get records(): KeyValueOperation[] {
+    return this.#buckets.map(({ counts, signatures }, bucket) => {
+      const record = new ByteWriter();
+      record.varints(counts);
+      record.put(signatures.bytes);
+      const key = signaturesKey(this.#last, bucket);
+      return { type: 'put', key, value: sealRecord(key, record.bytes) };
+    });
+  }
+}
+
+export class SignatureReader {
+  readonly #get: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>;
+
+  constructor(get: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>) {
+    this.#get = get;
+  }
+
+  /** Returns the windows that may contain the trace. Rejects with `CorruptionError`. */
+  async filterWindows(
+    windows: readonly StoredWindow[],
+    fingerprint: Fingerprint,
+    limiter: Limiter,
+  ): Promise<StoredWindow[]> {
+    const withSignatures = windows.filter(({ hasSignatures }) => hasSignatures);
+    const groups = [...new Set(withSignatures.map(({ number }) => getLastWindowInGroup(number)))];
+    if (groups.length === 0) return [...windows];
+    const keys = groups.map((last) => signaturesKey(last, getPostingBucket(fingerprint)));
+    const records = await limiter(() => this.#get(keys));
+    const matches = new Map(
+      groups.map((last, i) => [last, matchWindows(keys[i] as Uint8Array, records[i], fingerprint)]),
+    );
+    // Keep any window whose group was not read, even if it has gained signatures in the meantime.
+    return windows.filter(
+      ({ number }) => matches.get(getLastWindowInGroup(number))?.[number % windowsPerGroup] ?? true,
+    );
+  }
+
+  /**
+   * Returns the first fingerprint whose signature the window lacks. Returns null if there is none, or if the window
+   * still uses its filter.
+   */
+  async findMissing(
+    window: StoredWindow,
+    byBucket: ReadonlyMap<number, readonly Fingerprint[]>,
+  ): Promise<Fingerprint | null> {
+    if (!window.hasSignatures) return null;
+    const keys = [...byBucket.keys()].map((bucket) => signaturesKey(getLastWindowInGroup(window.number), bucket));
+    const records = await this.#get(keys);
+    for (const [i, fingerprints] of [...byBucket.values()].entries())
+      for (const fingerprint of fingerprints)
+        if (matchWindows(keys[i] as Uint8Array, records[i], fingerprint)[window.number % windowsPerGroup] !== true)
+          return fingerprint;
+    return null;
+  }
+}
+
+/** Returns, for each window in the record, whether it has the trace's signature. */
+function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerprint: Fingerprint): boolean[] {
+  const location = 'the marks of traces in the index';
+  if (record === undefined) throw new CorruptionError(location, 'they are missing');
+  const bytes = openRecord(key, record, location);
+  const reader = new VarintReader(bytes);
+  const counts = reader.uint32s(windowsPerGroup);
+  const signature = getSignature(fingerprint);
+  const [high, low] = [signature >>> 8, signature & 0xff];
+  let { offset } = reader;
+  const matches: boolean[] = [];
+  for (const count of counts) {
+    const end = offset + 2 * count;
+    while (offset < end && (bytes[offset] !== high || bytes[offset + 1] !== low)) offset += 2;
+    matches.push(offset < end);
+    offset = end;
+  }
+  if (offset !== bytes.length) throw new CorruptionError(location, 'they are cut');
+  return matches;
+}

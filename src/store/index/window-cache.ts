@@ -1,0 +1,69 @@
+/**
+ * A cache of decoded per-window records that evicts the oldest window first. Searches scan from the newest window to
+ * the oldest, so with LRU eviction, a scan larger than the cache would evict every window before the next search could
+ * reuse it.
+ */
+import type { Limiter } from '../../platform/semaphore.ts';
+
+interface Sized {
+  /** The approximate memory usage. */
+  readonly memoryBytes: number;
+}
+
+export interface WindowCacheOptions<Value> {
+  /** Loads the value for a window on a cache miss. */
+  readonly read: (number: number, limiter: Limiter) => Promise<Value>;
+  readonly maxBytes: number;
+}
+
+export class WindowCache<Value extends Sized> {
+  readonly #options: WindowCacheOptions<Value>;
+  /** Keyed by window number. */
+  readonly #cached = new Map<number, { readonly value: Value; readonly bytes: number }>();
+  #cachedBytes = 0;
+  /** Reads in progress, keyed by window number. A failed read resolves with null. */
+  readonly #reads = new Map<number, Promise<Value | null>>();
+
+  constructor(options: WindowCacheOptions<Value>) {
+    this.#options = options;
+  }
+
+  /** Rejects like `read`. */
+  async get(number: number, limiter: Limiter): Promise<Value> {
+    const cached = this.#cached.get(number);
+    if (cached !== undefined) return cached.value;
+    // Share concurrent reads: a dashboard sends many queries at once, and all of them need the same windows.
+    const inFlight = this.#reads.get(number);
+    if (inFlight !== undefined) return (await inFlight) ?? this.get(number, limiter);
+    const read = this.#options.read(number, limiter);
+    const shared = read.catch(() => null);
+    this.#reads.set(number, shared);
+    const isCurrent = (): boolean => this.#reads.get(number) === shared;
+    try {
+      const value = await read;
+      if (isCurrent()) this.#insert(number, value);
+      return value;
+    } finally {
+      if (isCurrent()) this.#reads.delete(number);
+    }
+  }
+
+  /** Call this when the window has changed on disk. Reads in progress may still return the old value. */
+  invalidate(number: number): void {
+    this.#reads.delete(number);
+    this.#cachedBytes -= this.#cached.get(number)?.bytes ?? 0;
+    this.#cached.delete(number);
+  }
+
+  #insert(number: number, value: Value): void {
+    if (this.#cached.has(number)) return;
+    const { memoryBytes: bytes } = value;
+    this.#cached.set(number, { value, bytes });
+    this.#cachedBytes += bytes;
+    while (this.#cachedBytes > this.#options.maxBytes && this.#cached.size > 1) {
+      const oldest = Math.min(...this.#cached.keys());
+      this.#cachedBytes -= this.#cached.get(oldest)?.bytes ?? 0;
+      this.#cached.delete(oldest);
+    }
+  }
+}
