@@ -20,7 +20,7 @@ import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
-import { signedLikelihoodRoot } from './likelihood-ratio.ts';
+import { computeSignedLikelihoodRoot } from './likelihood-ratio.ts';
 
 export interface TraceDifference {
   /** The counted traces have a span that meets this condition. Null if they have only `calls` in common. */
@@ -306,7 +306,7 @@ function computeScore(hits: Readonly<Record<Side, number>>, totals: Readonly<Rec
   const share = (hits.inside + hits.outside) / (totals.inside + totals.outside);
   const standardError = Math.sqrt(share * (1 - share) * (1 / totals.inside + 1 / totals.outside));
   const excess = Math.abs(hits.inside / totals.inside - hits.outside / totals.outside) - minZScore * standardError;
-  return Math.abs(signedLikelihoodRoot(hits.inside, totals.inside, hits.outside, totals.outside)) < minZScore
+  return Math.abs(computeSignedLikelihoodRoot(hits.inside, totals.inside, hits.outside, totals.outside)) < minZScore
     ? 0
     : excess;
 }

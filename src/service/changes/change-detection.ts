@@ -8,7 +8,7 @@
  * The thresholds were tuned on simulated traffic of a fictional bank, and test/service/changes/rounds.test.ts guards
  * them.
  */
-import { signedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
+import { computeSignedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import {
   callsBeforeBreakdown,
@@ -103,7 +103,7 @@ export const isSignificant = (
   otherCalls: number,
 ): boolean =>
   matching >= thresholds[kind].minCount &&
-  signedLikelihoodRoot(matching, calls, otherMatching, otherCalls) > thresholds[kind].minScore;
+  computeSignedLikelihoodRoot(matching, calls, otherMatching, otherCalls) > thresholds[kind].minScore;
 
 /** The minutes and services of the table to analyze. */
 export interface DetectionScope extends MinuteRange {
@@ -205,13 +205,15 @@ class OperationChangeDetector {
     const dispersionScale = kind === 'failed' ? 1 : this.#dispersionScale;
     // Overdispersion affects all attribute values alike, so only the total row is scaled here.
     const score =
-      signedLikelihoodRoot(matching, calls, baselineMatching, baselineCalls) / (isTotalRow ? dispersionScale : 1);
+      computeSignedLikelihoodRoot(matching, calls, baselineMatching, baselineCalls) /
+      (isTotalRow ? dispersionScale : 1);
     if (score <= threshold.minScore || score <= bestScore) return 0;
     if (kind === 'slow' && !this.#isSubstantiallySlower(sums, range)) return 0;
     const historicalCalls = (sums.calls[last] as number) - calls;
     if (
       historicalCalls >= minComparisonCalls &&
-      signedLikelihoodRoot(matching, calls, (rowCounts[last] as number) - matching, historicalCalls) / dispersionScale <
+      computeSignedLikelihoodRoot(matching, calls, (rowCounts[last] as number) - matching, historicalCalls) /
+        dispersionScale <
         minScoreVsHistory
     )
       return 0;
@@ -221,7 +223,8 @@ class OperationChangeDetector {
     const isLikeOtherValues =
       !isTotalRow &&
       otherValueCalls >= minComparisonCalls &&
-      signedLikelihoodRoot(matching, calls, otherValueMatching, otherValueCalls) < threshold.minScoreVsOtherValues;
+      computeSignedLikelihoodRoot(matching, calls, otherValueMatching, otherValueCalls) <
+        threshold.minScoreVsOtherValues;
     return isLikeOtherValues ? 0 : score;
   }
 
@@ -261,7 +264,7 @@ class OperationChangeDetector {
       from < Math.min(end, start + changePointRadiusMinutes);
       from += 1
     ) {
-      const candidateScore = signedLikelihoodRoot(
+      const candidateScore = computeSignedLikelihoodRoot(
         sumRange(rowCounts, from, end),
         sumRange(sums.calls, from, end),
         ...getBaselineCounts(from),
