@@ -39,20 +39,20 @@ export interface RunningNode {
  */
 export async function startNode(config: NodeConfig, logger: Logger, signal?: AbortSignal): Promise<RunningNode> {
   const platform = await openRealPlatform({ dataDir: config.data });
-  const record = await CrashLoopDetector.recordStart(config.data, platform.clock.nowMs());
+  const crashDetector = await CrashLoopDetector.recordStart(config.data, platform.clock.nowMs());
   try {
-    if (record.isCrashLoop) await verifyTablesAfterCrashLoop(record, { config, platform, logger });
+    if (crashDetector.isCrashLoop) await verifyTablesAfterCrashLoop(crashDetector, { config, platform, logger });
     const node = await startOnPlatform(platform, { config, logger, signal });
     return {
       ...node,
       stop: async () => {
         await node.stop();
-        await record.recordCleanExit();
+        await crashDetector.recordCleanExit();
       },
     };
   } catch (error) {
     // A startup failure that is reported as an error does not count as a crash.
-    await record.recordCleanExit();
+    await crashDetector.recordCleanExit();
     throw error;
   }
 }
@@ -62,15 +62,15 @@ export async function startNode(config: NodeConfig, logger: Logger, signal?: Abo
  * corrupt index is deleted and rebuilt. A corrupt log prevents startup.
  */
 async function verifyTablesAfterCrashLoop(
-  record: CrashLoopDetector,
+  crashDetector: CrashLoopDetector,
   { config, platform, logger }: { config: NodeConfig; platform: Platform; logger: Logger },
 ): Promise<void> {
   logger.warn(
-    { ends: record.recentCrashes },
+    { ends: crashDetector.recentCrashes },
     'this node crashed several times in the last ten minutes, so it checks all its files before it opens them',
   );
   for (const index of ['index', localStores.index] as const) {
-    const [indexDamage] = await record.findCorruptTables(index);
+    const [indexDamage] = await crashDetector.findCorruptTables(index);
     if (indexDamage === undefined) continue;
     logger.warn(
       {},
@@ -78,13 +78,13 @@ async function verifyTablesAfterCrashLoop(
     );
     await platform.disk.destroyKeyValue(index);
   }
-  const [logDamage] = await record.findCorruptTables('log');
+  const [logDamage] = await crashDetector.findCorruptTables('log');
   if (logDamage !== undefined)
     throw new Error(
       `the log in ${config.data} is damaged (${logDamage.what} in file ${logDamage.file}), and this node crashes when it reads it. ` +
         'If the other nodes run, start this node with an empty --data: they send it all spans. `quorate verify --data DIR` shows the damage.',
     );
-  const [localLogDamage] = await record.findCorruptTables(localStores.log);
+  const [localLogDamage] = await crashDetector.findCorruptTables(localStores.log);
   if (localLogDamage !== undefined)
     throw new Error(
       `the log of spans that only this node may have is damaged (${localLogDamage.what} in file ${localLogDamage.file}), and this node crashes when it reads it. ` +

@@ -71,14 +71,14 @@ async function* findCandidates(
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
       const readableFiles = batchFiles.filter(({ name }) => !skipped.has(spansKey(name)));
-      const proposal = await reader.findCandidates({
+      const result = await reader.findCandidates({
         files: readableFiles,
         where: buildSpanSql(spans, { fromNs, toNs }),
         limit,
         signal,
       });
-      for (const error of proposal.skipped) skipped.set(error.name, error);
-      const candidates = proposal.traces;
+      for (const error of result.skipped) skipped.set(error.name, error);
+      const candidates = result.traces;
       const resumeNs: bigint | null = candidates.length < limit ? null : (candidates.at(-1)?.newestNs ?? null);
       if (resumeNs !== null && resumeNs >= toNs) {
         // All candidates have their newest span in the same microsecond, so the time cursor cannot advance.

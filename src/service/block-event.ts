@@ -122,7 +122,8 @@ export function* readBlockEvent(
   identity: EventIdentity,
 ): Generator<void, BlockEvent | null, void> {
   if (block.header.spanCount === 0) return null;
-  const totals = (yield* readSummaryTotals(block)) ?? computeTotals(yield* readTraceCounts(entry, block), unfiltered);
+  const totals =
+    (yield* readSummaryTotals(block)) ?? computeTotals(yield* readTraceCounts(entry, block), allEventsFilter);
   return formatEvent(entry, totals, identity);
 }
 
@@ -152,7 +153,7 @@ function* readSummaryTotals(block: BlockReader): Generator<void, EventTotals | n
   return { spans: block.header.spanCount, errors, services: [...services], traceIds: [...traceIds] };
 }
 
-export const unfiltered: VisibleEventFilter = { visibility: Visibility.all, onlyErrors: false };
+export const allEventsFilter: VisibleEventFilter = { visibility: Visibility.all, onlyErrors: false };
 
 export interface EventIdentity {
   readonly id: string;

@@ -196,7 +196,7 @@ export class Events {
    * Returns the predecessors of this cluster from a restore or `quorate recover`: the epoch of each, mapped to the last
    * index that both logs share. A predecessor is omitted once that index has expired. Rejects like `read`.
    */
-  async ancestors(): Promise<ReadonlyMap<string, LogIndex>> {
+  async listAncestors(): Promise<ReadonlyMap<string, LogIndex>> {
     const { shown, platform } = this.#node.parts;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     const lastSharedIndexes = new Map<string, LogIndex>();

@@ -92,25 +92,25 @@ export class Ingest {
   readonly #queue: PendingExport[] = [];
   #builder: BlockBuilder;
   /** The builder of a sealed block, kept for reuse. */
-  #spare: BlockBuilder | null = null;
+  #spareBuilder: BlockBuilder | null = null;
   /** The exports that have spans in the open block. */
   #blockExports = new Set<PendingExport>();
   #inFlight = 0;
   /** Tracks the clients of the most recently completed block, which are likely to send again soon. */
-  readonly #clients: BatchDelayEstimator;
+  readonly #batchDelay: BatchDelayEstimator;
   #cancelWait: (() => void) | null = null;
   #blockCounter = 0;
   #isRunning = false;
 
   constructor(options: IngestOptions) {
     this.#options = options;
-    this.#clients = new BatchDelayEstimator(options.clock);
+    this.#batchDelay = new BatchDelayEstimator(options.clock);
     this.#builder = this.#acquireBuilder();
   }
 
   #acquireBuilder(): BlockBuilder {
-    const spare = this.#spare;
-    this.#spare = null;
+    const spare = this.#spareBuilder;
+    this.#spareBuilder = null;
     if (spare !== null) return spare;
     const { codec, bootId, limits: blockLimits } = this.#options;
     return new BlockBuilder({ codec, bootId, blockRawBytesTarget: blockLimits.blockRawBytesTarget });
@@ -161,7 +161,7 @@ export class Ingest {
       );
     const tombstones = this.#options.getTombstones();
     if (tombstones === null || tombstones.newest === knownDeletionIndex) return;
-    if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((at) => tombstones.has(request, at)))
+    if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((offset) => tombstones.has(request, offset)))
       throw new QuorateError(
         'unavailable',
         'a trace in this export was deleted while the export was being stored: send it again to learn which spans are rejected',
@@ -209,7 +209,7 @@ export class Ingest {
         },
       };
       this.#queue.push(pending);
-      this.#clients.recordArrival();
+      this.#batchDelay.recordArrival();
       void this.#run();
     });
   }
@@ -250,7 +250,7 @@ export class Ingest {
 
   /** True while the block is small and more exports are expected. Schedules another `#run` for the end of the wait. */
   #shouldWaitForClients(): boolean {
-    const { waitMs } = this.#clients;
+    const { waitMs } = this.#batchDelay;
     if (waitMs === 0 || this.#builder.isEmpty || this.#builder.rawBytes >= limits.sharedBytesTarget) return false;
     this.#cancelWait ??= this.#options.clock.after(waitMs, () => {
       this.#cancelWait = null;
@@ -285,7 +285,7 @@ export class Ingest {
     void this.#propose(builder).then((outcome) => {
       this.#inFlight -= 1;
       for (const pending of exports) this.#recordOutcome(pending, outcome);
-      this.#clients.recordAcknowledged(exports.size);
+      this.#batchDelay.recordAcknowledged(exports.size);
       void this.#run();
     });
   }
@@ -301,7 +301,7 @@ export class Ingest {
       builder.rawBytes <= maxSyncSealBytes
         ? builder.seal(counter, timeMs, format)
         : await executor.run(builder.sealIncrementally(counter, timeMs, format));
-    if (builder.tryReset()) this.#spare = builder;
+    if (builder.tryReset()) this.#spareBuilder = builder;
     return propose(id, payload);
   }
 

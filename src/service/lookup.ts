@@ -222,7 +222,8 @@ class Lookup {
       while (trace === null) trace = await this.#run(this.#processBatch(await this.#readBatch()));
       const { request } = this.#plan;
       const last = this.#lastBlock;
-      const next = last === null || (await this.#hasNoMore()) ? null : { origin: last.origin, index: last.index };
+      const next =
+        last === null || (await this.#hasNoMoreVisibleSpans()) ? null : { origin: last.origin, index: last.index };
       const isNotFound = trace.length === 0 && next === null && request.after === null;
       return { trace: isNotFound ? null : trace, next, release: () => this.#releasePermit?.() };
     } catch (error) {
@@ -242,7 +243,7 @@ class Lookup {
   }
 
   /** Whether the remaining blocks have no span that the client may read. */
-  async #hasNoMore(): Promise<boolean> {
+  async #hasNoMoreVisibleSpans(): Promise<boolean> {
     const { request, options } = this.#plan;
     if (!request.visibility.isRestricted) return this.#isAtEnd;
     while (!this.#isAtEnd)
@@ -298,10 +299,10 @@ class Lookup {
   *#collectSpans(payload: Uint8Array): Generator<void, boolean, void> {
     const { request, options } = this.#plan;
     const collected = this.#collected;
-    const previousBase = collected.length;
+    const countBefore = collected.length;
     const block = new BlockReader(payload, options.codec);
     yield* visitTraceSpans(block, request, ({ scope, bytes, fields }) => collected.addCopy(scope, bytes, fields));
-    return collected.length > previousBase;
+    return collected.length > countBefore;
   }
 
   /** Runs `job` on the executor. Once the lookup becomes large, it waits for a permit before continuing. */

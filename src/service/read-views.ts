@@ -26,9 +26,9 @@ export class ReadResources {
   readonly throttle: QueryThrottle;
   /** Each deletion discards these caches. */
   readonly caches: () => {
-    readonly names: CalleeResolver;
-    readonly calls: CallGraphSampler;
-    readonly recounted: RebuiltWindowCache;
+    readonly calleeResolver: CalleeResolver;
+    readonly callGraphSampler: CallGraphSampler;
+    readonly rebuiltWindows: RebuiltWindowCache;
   };
 
   /** `countLookups` returns the number of lookups that the node has started. */
@@ -52,9 +52,9 @@ export class ReadResources {
       otherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
     });
     this.caches = shown.keeping(() => ({
-      names: new CalleeResolver(clock),
-      calls: new CallGraphSampler(),
-      recounted: new RebuiltWindowCache(platform),
+      calleeResolver: new CalleeResolver(clock),
+      callGraphSampler: new CallGraphSampler(),
+      rebuiltWindows: new RebuiltWindowCache(platform),
     }));
   }
 }
@@ -136,7 +136,7 @@ export class ReadViews {
         visibility,
         logs: [...local, covered],
         limiter,
-        rebuiltWindows: resources.caches().recounted,
+        rebuiltWindows: resources.caches().rebuiltWindows,
         isDeleted: (traceId) => shown.erased?.has(Buffer.from(traceId, 'hex')) === true,
       });
       return { view, covered, limiter, release };
@@ -151,9 +151,9 @@ export const createNodeBehindError = (): QuorateError =>
   new QuorateError('not-ready', 'this node is behind the one that answered before: ask another node, or retry');
 
 /** The blocks that still hold deleted traces on disk. */
-type Unpurged = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
+type UnpurgedBlocks = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
 
-async function listUnpurged({ unclean, uncleanOwn }: LogGroup): Promise<Unpurged> {
+async function listUnpurged({ unclean, uncleanOwn }: LogGroup): Promise<UnpurgedBlocks> {
   const [raft, local] = await Promise.all([unclean.known(), uncleanOwn.known()]);
   return { raft, local };
 }
@@ -161,7 +161,7 @@ async function listUnpurged({ unclean, uncleanOwn }: LogGroup): Promise<Unpurged
 interface PinOptions {
   readonly limiter: Limiter;
   /** If null, the blocks are listed on demand. */
-  readonly unpurged: Unpurged | null;
+  readonly unpurged: UnpurgedBlocks | null;
   /** Collects the functions that release the pins. */
   readonly releases: (() => void)[];
 }

@@ -165,8 +165,8 @@ export class Searches {
   /**
    * Finds what distinguishes the traces that match `inside` from those that match `outside`, using a sample of each.
    */
-  differences(compared: TraceComparisonRequest, consistency: Consistency | null): Promise<TraceComparison & Freshness> {
-    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(compared, options));
+  differences(request: TraceComparisonRequest, consistency: Consistency | null): Promise<TraceComparison & Freshness> {
+    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(request, options));
   }
 
   /**
@@ -224,11 +224,9 @@ export class Searches {
   ): Promise<Result & Freshness> {
     if (archive === undefined) return readWithConsistency(this.#views.node, consistency, read, onLateResult);
     if (this.#archiveDeps.archive === null) throw createNoArchiveError();
-    const { fresh: context, ...freshness } = await readWithConsistency(
-      this.#views.node,
-      consistency,
-      async (readContext) => ({ fresh: readContext }),
-    );
+    const { context, ...freshness } = await readWithConsistency(this.#views.node, consistency, async (readContext) => ({
+      context: readContext,
+    }));
     const deadlineMs = this.#views.node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
     return { ...(await read({ ...context, deadlineMs })), ...freshness };
   }
@@ -311,13 +309,13 @@ export async function sampleHistogram(
 ): Promise<SampledHistogram> {
   const stepsPerSlice = Math.ceil(count / sampleSliceCount);
   const steps = { fromMs, stepMs: stepMs * stepsPerSlice, count: Math.ceil(count / stepsPerSlice), time };
-  const sum = new HistogramAggregator(steps);
-  const counter = new TraceSpanFeeder(query, time, sum);
+  const aggregator = new HistogramAggregator(steps);
+  const feeder = new TraceSpanFeeder(query, time, aggregator);
   const sample = await sampleTraces(
-    { traces: query, time, maxTraces: limits.sampleTracesMax, visit: (spans) => counter.add(spans) },
+    { traces: query, time, maxTraces: limits.sampleTracesMax, visit: (spans) => feeder.add(spans) },
     options,
   );
-  return { steps, counted: sum.result(1), sample };
+  return { steps, counted: aggregator.result(1), sample };
 }
 
 const createNoArchiveError = (): QuorateError =>
@@ -369,27 +367,27 @@ export function encodePageToken(
 export function decodePageToken({ query, after }: Pick<SearchRequest, 'query' | 'after'>): Continuation | null {
   if (after === null) return null;
   const text = Buffer.from(after, 'base64url').toString('latin1');
-  const [, hash, upTo, from, to, rank, traceId = '', driverTo, choices = ''] =
+  const [, hash, upTo, from, to, rank, traceId = '', scanTo, operands = ''] =
     /^1 (\d{1,10}) (\d{1,15}) (\d{1,20}) (\d{1,20}) (\d{1,20}) ([\da-f]{32})? (\d{1,20}) ((?:\d{1,4}(?:\.\d{1,4})*)?)$/.exec(
       text,
     ) ?? [];
-  if (hash === undefined || from === undefined || to === undefined || rank === undefined || driverTo === undefined)
+  if (hash === undefined || from === undefined || to === undefined || rank === undefined || scanTo === undefined)
     throw createInvalidTokenError();
   if (Number(hash) !== hashQuery(query))
     throw new QuorateError(
       'bad-request',
       'after belongs to another query: ask without it, or with the query of the page before',
     );
-  const choiceIndexes = choices === '' ? [] : choices.split('.').map(Number);
-  if (!areOperandIndexesValid(ensureRanked(query.traces), choiceIndexes)) throw createInvalidTokenError();
+  const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
+  if (!areOperandIndexesValid(ensureRanked(query.traces), operandIndexes)) throw createInvalidTokenError();
   return {
     upTo: asIndex(Number(upTo)),
     time: { fromNs: BigInt(from), toNs: BigInt(to) },
     position: {
       rankNs: BigInt(rank),
       traceId,
-      scanToNs: BigInt(driverTo),
-      operandIndexes: choiceIndexes,
+      scanToNs: BigInt(scanTo),
+      operandIndexes,
     },
   };
 }

@@ -33,7 +33,7 @@ interface MapSources {
     ): Promise<AggregationResult<SampledCallGraph>>;
   };
   readonly searches: Pick<Searches, 'withSearchView'>;
-  readonly names: Pick<CalleeResolver, 'getCached' | 'resolve'>;
+  readonly calleeResolver: Pick<CalleeResolver, 'getCached' | 'resolve'>;
   readonly visibility: Visibility;
 }
 
@@ -44,7 +44,7 @@ export async function readServiceMap(
   sources: MapSources,
   consistency: Consistency | null,
   time: TimeRangeNs,
-  around: Neighborhood,
+  neighborhood: Neighborhood,
 ): Promise<AggregationResult<ServiceMapResult>> {
   const hours = toHourlySteps(time);
   const { statistics } = sources;
@@ -53,8 +53,8 @@ export async function readServiceMap(
     statistics.findUnaddressedCalls(consistency, time),
   ]);
   const { sample, firstMs, ...unaddressed } = result;
-  const { named, isTruncated } = await resolveCallees(findDependencies(rates.series), hours, sources, consistency);
-  const { hasMore, ...map } = buildServiceMap(rates.series, named, unaddressed, around);
+  const { resolved, isTruncated } = await resolveCallees(findDependencies(rates.series), hours, sources, consistency);
+  const { hasMore, ...map } = buildServiceMap(rates.series, resolved, unaddressed, neighborhood);
   const more = hasMore || isTruncated || rates.more === true ? { more: true as const } : {};
   return { result: { ...map, sample, firstMs, summarisedFrom: rates.summarisedFrom, ...more }, ...freshness };
 }
@@ -64,30 +64,31 @@ export async function readServiceMap(
  * cached.
  */
 async function resolveCallees(
-  lines: readonly MapDependency[],
+  dependencies: readonly MapDependency[],
   steps: TimeSteps,
-  { searches, names, visibility }: MapSources,
+  { searches, calleeResolver, visibility }: MapSources,
   consistency: Consistency | null,
-): Promise<{ readonly named: readonly ResolvedDependency[]; readonly isTruncated: boolean }> {
-  const entries = lines.map((line) => {
-    const spans = buildDependencyCondition(line);
-    const hours = listActiveRanges(line, steps);
+): Promise<{ readonly resolved: readonly ResolvedDependency[]; readonly isTruncated: boolean }> {
+  const entries = dependencies.map((dependency) => {
+    const spans = buildDependencyCondition(dependency);
+    const hours = listActiveRanges(dependency, steps);
     const name = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
-    return { line, name, calls: { spans, hours }, callees: names.getCached(name, hours, visibility) };
+    return { dependency, name, calls: { spans, hours }, callees: calleeResolver.getCached(name, hours, visibility) };
   });
-  const getResolved = (): ResolvedDependency[] => entries.map(({ line, callees = [] }) => ({ ...line, callees }));
+  const getResolved = (): ResolvedDependency[] =>
+    entries.map(({ dependency, callees = [] }) => ({ ...dependency, callees }));
   const unresolved = entries.filter(({ callees }) => callees === undefined);
-  if (unresolved.length === 0) return { named: getResolved(), isTruncated: false };
+  if (unresolved.length === 0) return { resolved: getResolved(), isTruncated: false };
   const { isTruncated } = await searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
     for (let index = 0; index < unresolved.length; index += searchConcurrency)
       await Promise.all(
         unresolved.slice(index, index + searchConcurrency).map(async (entry) => {
-          entry.callees = await names.resolve(entry.name, entry.calls, options);
+          entry.callees = await calleeResolver.resolve(entry.name, entry.calls, options);
         }),
       );
     return { isTruncated: options.clock.monotonicMs() >= options.deadlineMs };
   });
-  return { named: getResolved(), isTruncated };
+  return { resolved: getResolved(), isTruncated };
 }
 
 /** Returns steps of one hour, or of several hours for a long range. Only the spans within `time` are counted. */

@@ -111,11 +111,16 @@ export class Statistics {
   serviceMap(
     consistency: Consistency | null,
     time: TimeRangeNs,
-    around: Neighborhood,
+    neighborhood: Neighborhood,
   ): Promise<AggregationResult<ServiceMapResult>> {
     const { resources, visibility } = this.#views;
-    const sources = { statistics: this, searches: this.#searches, names: resources.caches().names, visibility };
-    return readServiceMap(sources, consistency, time, around);
+    const sources = {
+      statistics: this,
+      searches: this.#searches,
+      calleeResolver: resources.caches().calleeResolver,
+      visibility,
+    };
+    return readServiceMap(sources, consistency, time, neighborhood);
   }
 
   /**
@@ -130,7 +135,7 @@ export class Statistics {
     return this.#read(consistency, (view) => {
       // Half of the time is reserved for weighting the sample.
       const isLate = (): boolean => view.clock.monotonicMs() >= view.deadlineMs - node.parts.limits.readDeadlineMs / 2;
-      return resources.caches().calls.sample(view, time, isLate);
+      return resources.caches().callGraphSampler.sample(view, time, isLate);
     });
   }
 
@@ -155,14 +160,14 @@ export class Statistics {
 
   groups(
     consistency: Consistency | null,
-    grouped: GroupRequest,
+    request: GroupRequest,
     query: TraceCondition,
   ): Promise<AggregationResult<SpanGroupsResult>> {
     return this.#read(consistency, async (view) => {
       const { counted, uncounted, groups, others, without, hasMore } = await groupSpans(
         this.#throttle(view),
         query,
-        grouped,
+        request,
       );
       return {
         groups,

@@ -157,7 +157,7 @@ export class TraceStore {
     return store;
   }
 
-  /** Whether this node, by its own information, can serve clients with the guarantees of the current mode. */
+  /** Whether this node can serve clients with the guarantees of the current mode, based on its local state. */
   get ready(): boolean {
     return this.#node.waiting === null;
   }

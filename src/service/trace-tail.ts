@@ -36,14 +36,16 @@ const maxBlocksPerTrace = 64;
 export class TraceTail {
   readonly #views: ReadViews;
   /** Matches at least one new span of every trace that may have started to match. */
-  readonly #matcher: SpanMatcher;
-  readonly #checker: TraceMatcher;
+  readonly #spanMatcher: SpanMatcher;
+  readonly #traceMatcher: TraceMatcher;
 
   /** Throws `bad-request` if the query has an invalid pattern. */
   constructor({ traces }: Query, views: ReadViews) {
     this.#views = views;
-    this.#matcher = compileSpanCondition(hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan);
-    this.#checker = new TraceMatcher(ensureRanked(traces), allTime);
+    this.#spanMatcher = compileSpanCondition(
+      hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan,
+    );
+    this.#traceMatcher = new TraceMatcher(ensureRanked(traces), allTime);
   }
 
   /**
@@ -92,7 +94,7 @@ export class TraceTail {
   #collectCandidates(block: BlockReader, ids: Set<string>): Generator<void, void, void> {
     const matchers = new Map<Scope, ScopeMatcher>();
     return visitBlockSpans(block, this.#views.visibility, ({ bytes, fields, scope }) => {
-      const matcher = matchers.get(scope) ?? this.#matcher.forScope(scope);
+      const matcher = matchers.get(scope) ?? this.#spanMatcher.forScope(scope);
       matchers.set(scope, matcher);
       if (!matcher.matches(bytes, fields)) return;
       const { traceIdOffset: offset } = fields;
@@ -116,9 +118,9 @@ export class TraceTail {
     traceId: Buffer,
     spans: Generator<void, SpanSlice[], void>,
   ): Generator<void, TraceSummary | null, void> {
-    const checker = this.#checker;
-    yield* checker.evaluate(yield* spans);
-    return checker.rank === null ? null : checker.summarize(traceId.toString('hex'));
+    const traceMatcher = this.#traceMatcher;
+    yield* traceMatcher.evaluate(yield* spans);
+    return traceMatcher.rank === null ? null : traceMatcher.summarize(traceId.toString('hex'));
   }
 }
 

@@ -6,7 +6,7 @@ import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import {
-  unfiltered,
+  allEventsFilter,
   type BlockEvent,
   createFilteredEvent,
   readBlockEvent,
@@ -55,5 +55,5 @@ test('the event of a large block, made from its summary, says what its spans say
   const event = dataOf(step.value);
   expect(event.errors).toBeGreaterThan(0);
   expect(event).toMatchObject({ spans: 1_536 });
-  expect(event).toEqual(dataOf(createFilteredEvent(finish(readTraceCounts(entry, block)), unfiltered, name)));
+  expect(event).toEqual(dataOf(createFilteredEvent(finish(readTraceCounts(entry, block)), allEventsFilter, name)));
 });

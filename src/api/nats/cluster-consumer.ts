@@ -21,7 +21,7 @@ const idleThresholdMs = 3_000;
 const pollIntervalMs = 250;
 
 interface EnsureConsumerOptions {
-  readonly events: Pick<Events, 'ancestors'>;
+  readonly events: Pick<Events, 'listAncestors'>;
   readonly clock: Clock;
   /**
    * Consumers that this node has seen in use. It never deletes them later, for example while their cluster is
@@ -49,7 +49,7 @@ export async function ensureConsumer(
   if (others.length === 0 && conflict === null) return;
   const { retention } = (await manager.streams.info(stream)).config;
   if (retention === 'limits') return;
-  const ancestorConsumers = new Set([...(await events.ancestors()).keys()].map(getConsumerName));
+  const ancestorConsumers = new Set([...(await events.listAncestors()).keys()].map(getConsumerName));
   for (const { name } of others.filter((consumer) => ancestorConsumers.has(consumer.name))) {
     if (!activeConsumers.has(name) && (await isIdle(manager, stream, name, clock))) {
       await manager.consumers.delete(stream, name).catch(ignoreApiError);

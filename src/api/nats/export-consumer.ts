@@ -11,7 +11,7 @@ import { NatsBroker, type NatsBrokerOptions, findStream } from './broker.ts';
 import { ensureConsumer, getConsumerName } from './cluster-consumer.ts';
 
 export interface ConsumerOptions extends NatsBrokerOptions {
-  readonly events: Pick<Events, 'ancestors' | 'epoch'>;
+  readonly events: Pick<Events, 'listAncestors' | 'epoch'>;
   readonly intake: Pick<Intake, 'ingest'>;
   readonly subject: string;
 }

@@ -24,7 +24,7 @@ interface StreamEnd {
 }
 
 interface SubjectReaderOptions {
-  readonly events: Pick<Events, 'ancestors' | 'findIndexBefore' | 'parseId'>;
+  readonly events: Pick<Events, 'listAncestors' | 'findIndexBefore' | 'parseId'>;
   readonly subject: string;
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly scheduler: Pick<TurnScheduler, 'isOurTurn'>;
@@ -79,7 +79,7 @@ export class SubjectReader {
     const others = newest.header.get(othersHeader);
     const position = events.parseId(id);
     if (position !== null) return { ...base, others: others || noOthers, position };
-    const ancestors = await events.ancestors();
+    const ancestors = await events.listAncestors();
     const cluster = /"source":"\/clusters\/([^"]+)"/.exec(newest.string())?.[1] ?? id;
     const isAncestor = ancestors.has(parseEpoch(id) ?? '');
     if (!scheduler.isOurTurn({ sequence: newest.seq, cluster, isLegacy: others === '', isAncestor })) return null;

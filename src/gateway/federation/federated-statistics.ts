@@ -103,11 +103,16 @@ export function createFederatedStatistics(
       read(consistency, (cells) => mergeServiceCalls(cells, consistency, time)),
     serviceMap: (consistency, time, focus) => {
       const clientKey = getClientCacheKey(options.client);
-      const names: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
+      const calleeResolver: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
         getCached: (name, ...rest) => options.names.getCached(`${clientKey} ${name}`, ...rest),
         resolve: (name, ...rest) => options.names.resolve(`${clientKey} ${name}`, ...rest),
       };
-      return readServiceMap({ statistics, searches, names, visibility: options.visibility }, consistency, time, focus);
+      return readServiceMap(
+        { statistics, searches, calleeResolver, visibility: options.visibility },
+        consistency,
+        time,
+        focus,
+      );
     },
     histogram: (consistency, steps, query) =>
       read(consistency, async (cells) => {

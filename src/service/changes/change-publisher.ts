@@ -11,7 +11,7 @@ import type { DetectedChange } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
-import { unfiltered, type BlockEvent } from '../block-event.ts';
+import { allEventsFilter, type BlockEvent } from '../block-event.ts';
 import type { Events } from '../events.ts';
 import { createChangeEvent, encodeChange } from './change-event.ts';
 import { isSameChange } from './same-change.ts';
@@ -54,7 +54,7 @@ export class ChangePublisher {
       // Another leader has overwritten the entry.
       if (entry.term !== term) return;
       published.push(change);
-      const event = createChangeEvent(change, unfiltered, {
+      const event = createChangeEvent(change, allEventsFilter, {
         id: this.#events.formatId(index),
         source: this.#events.source,
       });

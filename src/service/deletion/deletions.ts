@@ -34,12 +34,14 @@ export interface DeletionCommand {
   readonly traceIds: Uint8Array;
   /** The total number of spans in these traces when they were counted. */
   readonly spans: number;
-  /** The operator's reference for the reason. */
+  /** The ticket that records why the operator deleted the traces. */
   readonly ticket: string | null;
+  /** The user who requested the deletion. */
   readonly by: string | null;
 }
 
 export interface Deletion {
+  /** The sequence number of the deletion, starting at 1. */
   readonly deletion: number;
   /** The index of its last tombstone entry, at which it took effect. */
   readonly index: LogIndex;

@@ -290,7 +290,7 @@ describe('as an answer', () => {
         trace: large.slice(),
         applied: asIndex(1),
         next: null,
-        unsettled: [],
+        undrainedMembers: [],
         release: () => (released += 1),
       }),
     };

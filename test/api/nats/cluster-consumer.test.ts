@@ -38,7 +38,7 @@ async function join(retention: 'workqueue' | 'interest' | 'limits', others: read
       delete: async (_: string, name: string) => consumers.delete(name),
     },
   } as unknown as JetStreamManager;
-  const events = { ancestors: async () => new Map([['before', asIndex(5)]]) };
+  const events = { listAncestors: async () => new Map([['before', asIndex(5)]]) };
   let isOver = false;
   const joining = ensureConsumer(
     manager,

@@ -52,7 +52,7 @@ function reading(messages: readonly Message[], config: object = {}) {
   } as unknown as JetStreamManager;
   const events = {
     parseId: (id: string) => (id.startsWith(own) ? asIndex(Number(id.split('-')[1])) : null),
-    ancestors: async () => new Map([[before, asIndex(50)]]),
+    listAncestors: async () => new Map([[before, asIndex(50)]]),
     findIndexBefore: async (timeMs: number) => {
       asked.push(timeMs);
       return asIndex(beginning);

@@ -81,7 +81,7 @@ describe('a cluster of which one disk is left', () => {
       await cluster.until(() => node.opened.ready);
       expect(await tracesOf(cluster, node)).toEqual(all);
       // Consumers of events go on there.
-      const ancestors = await cluster.scheduler.complete(node.opened.events.ancestors());
+      const ancestors = await cluster.scheduler.complete(node.opened.events.listAncestors());
       expect([...ancestors.values()]).toEqual([lastRetained.index]);
     }
 

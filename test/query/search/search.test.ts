@@ -193,7 +193,7 @@ async function searchAll(
     const { next, searchedToNs, isTruncated } = page.end;
     expect(page.traces.length).toBeLessThanOrEqual(limit);
     if (next === null) {
-      expect({ searchedToNs, isCut: isTruncated }).toEqual({ searchedToNs: null, isCut: false });
+      expect({ searchedToNs, isTruncated }).toEqual({ searchedToNs: null, isTruncated: false });
       return all;
     }
     // A page that is not full says so, and how far it got.

@@ -21,7 +21,7 @@ const busyNode = (reachMs: number, asked: number[]): ChangeCountDeps =>
           return Math.max(0, 60 - missingMs / 1_000);
         });
         const searchedTo = completeMs <= steps.fromMs ? null : `${completeMs}000000`;
-        return Promise.resolve({ answer: { fromMs: steps.fromMs, counts, counted: 'all', searchedTo } });
+        return Promise.resolve({ result: { fromMs: steps.fromMs, counts, counted: 'all', searchedTo } });
       },
     },
   }) as unknown as ChangeCountDeps;
