@@ -1,4 +1,7 @@
-/** Unused files, exports and dependencies. The entries are what people, make and tests start. */
+/**
+ * Configures the check for unused files, exports and dependencies. The entries are the files that users, make and tests
+ * execute.
+ */
 import type { KnipConfig } from 'knip';
 
 const config: KnipConfig = {
@@ -30,7 +33,7 @@ const config: KnipConfig = {
     // Loaded by --import.
     'test/model/preload.ts',
     'test/system/fake-node.ts',
-    // Forked.
+    // Run as a child process.
     'test/sim/worker.ts',
   ],
   project: [
@@ -44,7 +47,7 @@ const config: KnipConfig = {
     'test/**/*.ts',
   ],
   ignoreExportsUsedInFile: { interface: true, type: true },
-  // It brings Node.js (bin/pinned-node).
+  // Provides the Node.js binary (bin/pinned-node).
   ignoreDependencies: ['pinned-node'],
   ignoreBinaries: [
     'docker-compose',

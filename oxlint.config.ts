@@ -1,7 +1,10 @@
-/** The lint rules, all of them errors. Rules of our own are in test/tooling/lint-rules.ts; lint.test.ts proves each. */
+/**
+ * The lint rules, all of which are errors. Custom rules are in test/tooling/lint-rules.ts, and lint.test.ts tests each
+ * of them.
+ */
 import { defineConfig } from 'oxlint';
 
-/** Time and chance come through src/platform where the simulator runs the same code (rule I1). */
+/** Code that also runs in the simulator must get time and randomness from src/platform (rule I1). */
 const impureGlobals = [
   'setTimeout',
   'setInterval',
@@ -19,7 +22,7 @@ const impureGlobals = [
 export default defineConfig({
   plugins: ['typescript', 'unicorn', 'oxc', 'import', 'node', 'promise', 'vitest'],
   jsPlugins: ['./test/tooling/lint-rules.ts'],
-  // AssemblyScript has types that TypeScript does not know. Its compiler checks them.
+  // AssemblyScript has types that TypeScript lacks, and its own compiler checks them.
   ignorePatterns: ['src/store/blocks/wasm/**'],
   options: { typeAware: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
   categories: { correctness: 'error', suspicious: 'error' },
@@ -43,23 +46,23 @@ export default defineConfig({
     'typescript/consistent-type-imports': 'error',
     'typescript/no-import-type-side-effects': 'error',
     'typescript/ban-ts-comment': 'error',
-    // Branded numbers and strings are made by assertion, in the one file that declares them.
+    // Branded numbers and strings are created by assertion, in the one file that declares them.
     'typescript/no-unsafe-type-assertion': 'off',
     'typescript/restrict-plus-operands': 'error',
     'typescript/use-unknown-in-catch-callback-variable': 'error',
 
-    // Spans, ids and hex are not prose; fc.property reads better than a bare property.
+    // Spreading IDs and hex strings into characters is safe, and `fc.property` is clearer than a bare `property`.
     'typescript/no-misused-spread': 'off',
     'import/no-named-as-default-member': 'off',
     'unicorn/consistent-function-scoping': 'off',
     'no-control-regex': 'off',
     'no-new': 'off',
-    // Changed by what runs during an await.
+    // Loop conditions may be changed by code that runs during an await.
     'no-unmodified-loop-condition': 'off',
-    // A copy made to sort it, or to iterate while the original changes.
+    // Arrays are copied on purpose, to sort them or to iterate while the original changes.
     'unicorn/no-array-sort': 'off',
     'unicorn/no-useless-spread': 'off',
-    // Tests made from tables.
+    // These rules conflict with table-driven tests.
     'vitest/no-conditional-tests': 'off',
     'vitest/no-conditional-expect': 'off',
     'vitest/valid-title': 'off',
@@ -97,25 +100,25 @@ export default defineConfig({
       plugins: ['typescript', 'unicorn', 'oxc', 'import', 'promise', 'react', 'jsx-a11y'],
       rules: {
         'import/no-cycle': ['error', { ignoreTypes: false }],
-        // JSX is compiled for Preact, which needs no name in scope.
+        // JSX is compiled for Preact's automatic runtime, which needs no import.
         'react/react-in-jsx-scope': 'off',
-        // These are for React's compiler. Preact has signals and refs that are written.
+        // These rules serve the React compiler. Preact's signals and refs are meant to be mutated.
         'react/immutability': 'off',
         'react/purity': 'off',
         'react-hooks/exhaustive-deps': 'off',
         'import/no-unassigned-import': ['error', { allow: ['**/*.css'] }],
         'jsx-a11y/prefer-tag-over-role': 'off',
-        // Vite exports the address of a worker. Workers have no other origin to name.
+        // Vite generates the default export of a worker import, and a worker's postMessage takes no target origin.
         'import/default': 'off',
         'unicorn/require-post-message-target-origin': 'off',
       },
     },
-    // These also run in browsers. Of read-trace.ts they have only types.
+    // These files also run in browsers, and import only types from read-trace.ts.
     {
       files: ['src/otlp/agents/**', 'src/otlp/span-outcome.ts', 'src/otlp/format-value.ts'],
       rules: { 'no-restricted-globals': ['error', ...impureGlobals, 'Buffer'] },
     },
-    // Matchers inside an expectation are typed any.
+    // Asymmetric matchers are typed as any.
     { files: ['test/**'], rules: { 'typescript/no-unsafe-assignment': 'off', 'typescript/unbound-method': 'off' } },
     { files: ['src/raft/**'], rules: { 'quorate/pure-core': 'error' } },
     {

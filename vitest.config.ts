@@ -25,9 +25,9 @@ process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
 
 export default defineConfig({
   test: {
-    // One for each core, also on a machine with two; vitest would leave one idle.
+    // One worker per core. By default, vitest leaves one core idle, even on a two-core machine.
     maxWorkers: '100%',
-    // A report has the first line of a failure alone, so that has to say what was there instead.
+    // Reports show only the first line of a failure, so that line must include the actual value.
     chaiConfig: { truncateThreshold: 400 },
     projects: [
       {
@@ -76,9 +76,10 @@ export default defineConfig({
           experimental: nativeImports,
           env: compileCache,
           ...timeouts,
-          // One more than two cores can run: each waits for an election or a deadline now and then.
+          // One more worker than there are cores on a two-core machine, because stories often wait for an election or a
+          // deadline.
           maxWorkers: 3,
-          // After all others: what starves them looks like a fault.
+          // Run after the other projects, because CPU starvation would look like a failure.
           sequence: { groupOrder: 1 },
         },
       },
@@ -107,7 +108,7 @@ export default defineConfig({
         test: {
           name: 'interop',
           include: ['test/interop/**/*.test.ts'],
-          // The peers are installed first.
+          // Includes the time to install the third-party programs.
           testTimeout: 1_500_000,
           hookTimeout: 120_000,
           maxWorkers: 1,
@@ -118,7 +119,8 @@ export default defineConfig({
         test: {
           name: 'containers',
           include: ['test/containers/**/*.test.ts'],
-          // The image of the container that would remove the others cannot be fetched here. The tests do it.
+          // The image of Ryuk, the cleanup container, cannot be pulled offline, so the tests remove their own
+          // containers.
           env: { TESTCONTAINERS_RYUK_DISABLED: 'true' },
           testTimeout: 600_000,
           hookTimeout: 600_000,

@@ -1,8 +1,8 @@
 /**
- * `cluster/bootstrap`: runs three to five nodes as local processes until Ctrl-C (run-nodes.ts). It prints a table of their
- * addresses, and every log line with the id of its node. When a node ends by itself, that is reported and the others go on.
- * `QUORATE_*` variables are settings for every node, for example QUORATE_RETENTION=7d, except those that must differ
- * between nodes.
+ * `cluster/bootstrap`: runs three to five nodes as local processes until Ctrl-C (run-nodes.ts). It prints a table of
+ * their addresses, and prefixes each log line with its node's ID. If a node exits unexpectedly, that is reported and
+ * the others keep running. `QUORATE_*` variables, such as QUORATE_RETENTION=7d, apply to every node, except for
+ * settings that must differ between nodes.
  */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -11,56 +11,72 @@ import yargs from 'yargs';
 import { createCertificates } from '../src/cli/commands/auth/certificates-create.ts';
 import { CommandError } from '../src/cli/command.ts';
 import { modes } from '../src/raft/types.ts';
-import { LocalCells, portsOfCells } from './cells.ts';
+import { LocalCells, listCellPorts } from './cells.ts';
 import { runContainers } from './containers.ts';
-import { firstIds } from './local-cluster.ts';
+import { createNodeIds } from './local-cluster.ts';
 import { isPortTaken } from './local-ports.ts';
-import { askedToStop, findNodes, membersOf, printLine, runNodes, settingsForAll } from './run-nodes.ts';
-import { nextSteps, nodeTable, trustAdvice } from './start-advice.ts';
+import {
+  waitForStopRequest,
+  resolveClusterLayout,
+  readMembers,
+  printLine,
+  runNodes,
+  readSharedSettings,
+} from './run-nodes.ts';
+import { formatQuickStart, formatNodeTable, formatTrustAdvice } from './start-advice.ts';
 
-function integer(name: string, text: string, least: number, most: number): number {
+function parseIntegerFlag(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
-  if (text !== '' && Number.isInteger(value) && value >= least && value <= most) return value;
+  if (text !== '' && Number.isInteger(value) && value >= min && value <= max) return value;
   throw new CommandError(
-    `--${name}: ${JSON.stringify(text)} is not allowed. Use a whole number from ${least} to ${most}.`,
+    `--${name}: ${JSON.stringify(text)} is not allowed. Use a whole number from ${min} to ${max}.`,
   );
 }
 
-/** The directory with the certificates of these nodes. They are made anew at each start, so that none expires. */
-async function certificatesFor(ids: readonly string[], data: string): Promise<string> {
+/**
+ * Creates the nodes' certificates, and returns their directory. They are reissued at every start, so that they never
+ * expire.
+ */
+async function createNodeCertificates(ids: readonly string[], data: string): Promise<string> {
   const ca = join(data, 'certificates');
   await createCertificates({ ca, nodes: new Map(ids.map((id) => [id, []])), clients: [] });
-  // This process asks the nodes whether they are ready.
+  // This process must trust the CA, because it polls the nodes for readiness.
   setDefaultCACertificates([...getCACertificates(), readFileSync(join(ca, 'ca.crt'), 'utf8')]);
   return ca;
 }
 
-/** Several clusters behind a gateway. */
+/** Runs several clusters behind a gateway. */
 async function runCells(
   count: number,
   flags: { data: string; nodes: string | undefined; 'base-port': string },
 ): Promise<void> {
-  const size = flags.nodes === undefined ? null : integer('nodes', flags.nodes, 1, 5);
-  const basePort = integer('base-port', flags['base-port'], 1, 65_535 - 100 * (count + 1));
+  const size = flags.nodes === undefined ? null : parseIntegerFlag('nodes', flags.nodes, 1, 5);
+  const basePort = parseIntegerFlag('base-port', flags['base-port'], 1, 65_535 - 100 * (count + 1));
   const data = resolve(flags.data);
   const nodes = await Promise.all(
-    Array.from({ length: count }, async (_, at) => {
-      const members = await membersOf(join(data, `c${at + 1}`), size);
-      return members?.ids ?? firstIds(size ?? 3);
+    Array.from({ length: count }, async (_, index) => {
+      const members = await readMembers(join(data, `c${index + 1}`), size);
+      return members?.ids ?? createNodeIds(size ?? 3);
     }),
   );
-  for (const port of portsOfCells(basePort, nodes))
+  for (const port of listCellPorts(basePort, nodes))
     if (await isPortTaken(port))
       throw new CommandError(
         `Port ${port} is in use by another program. Stop that program, or choose another --base-port.`,
       );
-  const cells = await LocalCells.prepare({ data, nodes, basePort, environment: settingsForAll(), onLine: printLine });
-  const asked = askedToStop(() => cells.abandon());
+  const cells = await LocalCells.prepare({
+    data,
+    nodes,
+    basePort,
+    environment: readSharedSettings(),
+    onLine: printLine,
+  });
+  const stopRequested = waitForStopRequest(() => cells.killWithoutWaiting());
   try {
-    const outcome = await Promise.race([cells.start().then(() => 'serving' as const), asked]);
+    const outcome = await Promise.race([cells.start().then(() => 'serving' as const), stopRequested]);
     if (outcome === 'serving') {
       process.stdout.write(`\n${cells.description}\n\nAll cells are ready. Ctrl-C stops them and keeps the data.\n\n`);
-      await asked;
+      await stopRequested;
     }
   } finally {
     await cells.stop();
@@ -130,28 +146,28 @@ async function main(): Promise<void> {
   if (flags.cells !== undefined) {
     if (flags.tls === true || flags.mode !== undefined)
       throw new CommandError('--cells does not work with --tls and --mode. Leave them out.');
-    return runCells(integer('cells', flags.cells, 2, 5), flags);
+    return runCells(parseIntegerFlag('cells', flags.cells, 2, 5), flags);
   }
-  const size = flags.nodes === undefined ? null : integer('nodes', flags.nodes, 3, 5);
-  const basePort = integer('base-port', flags['base-port'], 1, 65_535 - 10 * (size ?? 3));
+  const size = flags.nodes === undefined ? null : parseIntegerFlag('nodes', flags.nodes, 3, 5);
+  const basePort = parseIntegerFlag('base-port', flags['base-port'], 1, 65_535 - 10 * (size ?? 3));
   const data = resolve(flags.data);
-  const found = await findNodes(data, size, basePort);
-  const certificates = flags.tls === true ? await certificatesFor(found.ids, data) : null;
-  const access = certificates === null ? '' : ` --ca-file ${join(certificates, 'ca.crt')}`;
+  const layout = await resolveClusterLayout(data, size, basePort);
+  const certificates = flags.tls === true ? await createNodeCertificates(layout.ids, data) : null;
+  const accessFlags = certificates === null ? '' : ` --ca-file ${join(certificates, 'ca.crt')}`;
   return runNodes({
-    ...found,
+    ...layout,
     environment: (id) => ({
-      ...settingsForAll(),
+      ...readSharedSettings(),
       ...(flags.mode === undefined ? {} : { QUORATE_MODE: flags.mode }),
       ...(certificates === null
         ? {}
         : { QUORATE_TLS: join(certificates, id), QUORATE_PEER_TLS: join(certificates, id) }),
     }),
-    describe: async (cluster) => `${nodeTable(cluster.nodes)}
+    describe: async (cluster) => `${formatNodeTable(cluster.nodes)}
 
 The cluster is ready. Ctrl-C stops it and keeps the data.
 
-${await nextSteps(cluster, access)}${trustAdvice(certificates, cluster)}`,
+${await formatQuickStart(cluster, accessFlags)}${formatTrustAdvice(certificates, cluster)}`,
   });
 }
 

@@ -1,25 +1,25 @@
 /**
- * `cluster/bootstrap --cells 3`: several clusters behind one gateway, as local processes (docs/cells.md). Cell c1 keeps its data
- * in DATA/c1, and so on. DATA/cells.json names the cells to the gateway, and may be changed while it runs.
+ * `cluster/bootstrap --cells 3`: runs several clusters behind one gateway, as local processes (docs/cells.md). Cell c1
+ * keeps its data in DATA/c1, and so on. DATA/cells.json lists the cells for the gateway, and may be edited while it
+ * runs.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatTable } from '../src/cli/output/table.ts';
-import { LocalCluster, type LocalClusterOptions, portsAbove } from './local-cluster.ts';
+import { LocalCluster, type LocalClusterOptions, assignPorts } from './local-cluster.ts';
 import { LocalGateway } from './local-gateway.ts';
 
 export interface LocalCellsOptions extends Pick<LocalClusterOptions, 'environment'> {
   readonly data: string;
-  /** The ids of the nodes of each cell. */
+  /** The node IDs of each cell. */
   readonly nodes: readonly (readonly string[])[];
-  /** The gateway has gRPC there, and HTTP one port above. */
+  /** The gateway's gRPC port. Its HTTP port is the next one. */
   readonly basePort: number;
-  /** `id`: `c1 n2`, or `gateway`. */
+  /** Receives each output line. `id` is, for example, `c1 n2` or `gateway`. */
   readonly onLine: (id: string, line: string) => void;
 }
 
-/** The first port of each cell. */
-export const portOfCell = (basePort: number, at: number): number => basePort + 100 * (at + 1);
+export const getCellBasePort = (basePort: number, index: number): number => basePort + 100 * (index + 1);
 
 export class LocalCells {
   readonly clusters: readonly LocalCluster[];
@@ -32,39 +32,39 @@ export class LocalCells {
     this.#file = file;
   }
 
-  /** Starts nothing yet. */
+  /** Creates the clusters and the gateway, without starting them. */
   static async prepare({ data, nodes, basePort, environment = {}, onLine }: LocalCellsOptions): Promise<LocalCells> {
-    const died = (id: string, end: string): void =>
-      void process.stdout.write(`${id} stopped by itself (${end}). All others go on.\n`);
+    const reportExit = (id: string, exitStatus: string): void =>
+      void process.stdout.write(`${id} stopped by itself (${exitStatus}). All others go on.\n`);
     const clusters = await Promise.all(
-      nodes.map((ids, at) =>
+      nodes.map((ids, index) =>
         LocalCluster.prepare({
           environment,
           nodes: ids,
-          data: join(data, `c${at + 1}`),
-          basePort: portOfCell(basePort, at),
-          onLine: (id, line) => onLine(`c${at + 1} ${id}`, line),
-          onDeath: ({ id }, end) => died(`c${at + 1} ${id}`, end),
+          data: join(data, `c${index + 1}`),
+          basePort: getCellBasePort(basePort, index),
+          onLine: (id, line) => onLine(`c${index + 1} ${id}`, line),
+          onDeath: ({ id }, exitStatus) => reportExit(`c${index + 1} ${id}`, exitStatus),
         }),
       ),
     );
     const file = join(data, 'cells.json');
     const gateway = new LocalGateway({
       id: 'gateway',
-      behind: ['--cells', file],
+      backendFlags: ['--cells', file],
       grpc: `localhost:${basePort}`,
       http: `localhost:${basePort + 1}`,
       environment: { QUORATE_LOG_LEVEL: 'warn' },
       onLine,
-      onDeath: ({ id }, end) => died(id, end),
+      onDeath: ({ id }, exitStatus) => reportExit(id, exitStatus),
     });
     return new LocalCells(clusters, gateway, file);
   }
 
-  /** One cell after the other: many nodes that start at once would keep one another from an election. */
+  /** Starts the cells sequentially, because many nodes starting at once would delay each other's elections. */
   async start(): Promise<void> {
-    const cells = this.clusters.map(({ nodes }, at) => ({
-      name: `c${at + 1}`,
+    const cells = this.clusters.map(({ nodes }, index) => ({
+      name: `c${index + 1}`,
       state: 'write',
       urls: nodes.map(({ http }) => http),
     }));
@@ -74,10 +74,10 @@ export class LocalCells {
     await this.gateway.start();
   }
 
-  /** Ends all processes at once. */
-  abandon(): void {
-    for (const { nodes } of this.clusters) for (const node of nodes) node.abandon();
-    this.gateway.abandon();
+  /** Kills all processes. */
+  killWithoutWaiting(): void {
+    for (const { nodes } of this.clusters) for (const node of nodes) node.killWithoutWaiting();
+    this.gateway.killWithoutWaiting();
   }
 
   async stop(): Promise<void> {
@@ -85,22 +85,22 @@ export class LocalCells {
     await Promise.all(this.clusters.map((cluster) => cluster.stop()));
   }
 
-  /** What people need to know to use them. */
+  /** A table of the nodes, followed by usage instructions. */
   get description(): string {
-    const rows = this.clusters.flatMap(({ nodes }, at) =>
-      nodes.map(({ id, http, data, process: one }) => [`c${at + 1}`, id, http, String(one?.pid ?? ''), data]),
+    const rows = this.clusters.flatMap(({ nodes }, index) =>
+      nodes.map(({ id, http, data, process: child }) => [`c${index + 1}`, id, http, String(child?.pid ?? ''), data]),
     );
     const { http, grpc } = this.gateway;
     return `${formatTable(['CELL', 'ID', 'API', 'PROCESS', 'DATA'], rows)}
 
 The gateway makes them look like one: send to ${http}/v1/traces or http://${grpc}, and open ${http}/
-To kill cell c1 whole: kill -9 ${(this.clusters[0]?.nodes ?? []).map(({ process: one }) => one?.pid).join(' ')}
+To kill cell c1 whole: kill -9 ${(this.clusters[0]?.nodes ?? []).map(({ process: child }) => child?.pid).join(' ')}
 To let c1 take no more exports, give it the state "read" in ${this.#file}`;
   }
 }
 
-/** All ports that the gateway and these nodes need. */
-export function portsOfCells(basePort: number, nodes: readonly (readonly string[])[]): number[] {
-  const cells = nodes.flatMap((ids, at) => portsAbove(portOfCell(basePort, at), ids));
+/** Returns all ports that the gateway and these nodes need. */
+export function listCellPorts(basePort: number, nodes: readonly (readonly string[])[]): number[] {
+  const cells = nodes.flatMap((ids, index) => assignPorts(getCellBasePort(basePort, index), ids));
   return [basePort, basePort + 1, ...cells.flatMap(({ grpc, http, peer }) => [grpc, http, peer])];
 }

@@ -1,15 +1,15 @@
-/** `cluster/bootstrap --docker`: the nodes of compose.yaml in containers, in the foreground until Ctrl-C. */
+/** `cluster/bootstrap --docker`: runs the containers of compose.yaml in the foreground until Ctrl-C. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { CommandError } from '../src/cli/command.ts';
 
-const works = (command: string, ...words: readonly string[]): boolean => spawnSync(command, words).status === 0;
+const commandSucceeds = (command: string, ...args: readonly string[]): boolean => spawnSync(command, args).status === 0;
 
-/** Compose is a plugin of Docker, or a command of its own, as on Debian. */
-function composeCommand(): [string, ...string[]] {
-  if (works('docker', 'compose', 'version')) return ['docker', 'compose'];
-  if (works('docker-compose', 'version')) return ['docker-compose'];
+/** Compose is either a Docker plugin or, as on Debian, a standalone command. */
+function findComposeCommand(): [string, ...string[]] {
+  if (commandSucceeds('docker', 'compose', 'version')) return ['docker', 'compose'];
+  if (commandSucceeds('docker-compose', 'version')) return ['docker-compose'];
   throw new CommandError(
     '--docker needs Docker Compose. Install it (on Debian: docker-compose), or leave out --docker to run the nodes as processes.',
   );
@@ -17,28 +17,28 @@ function composeCommand(): [string, ...string[]] {
 
 /** Resolves when all containers have stopped. Throws CommandError. */
 export async function runContainers(): Promise<void> {
-  if (!works('docker', 'info'))
+  if (!commandSucceeds('docker', 'info'))
     throw new CommandError(
       'No Docker engine answers. Start Docker (`docker info` says what is wrong), or leave out --docker to run the nodes as processes.',
     );
   const image = process.env['QUORATE_IMAGE'] ?? 'quorate';
-  if (!works('docker', 'image', 'inspect', image))
+  if (!commandSucceeds('docker', 'image', 'inspect', image))
     throw new CommandError(`There is no image ${image}. Run \`make image\` first.`);
-  const [command, ...words] = composeCommand();
+  const [command, ...args] = findComposeCommand();
   process.stdout.write(
     'Soon, the web UI is at http://127.0.0.1:4318/, and Prometheus at http://127.0.0.1:9090/. Ctrl-C stops all, and keeps the data.\n',
   );
-  const compose = spawn(command, [...words, '--file', join(import.meta.dirname, 'compose.yaml'), 'up'], {
+  const compose = spawn(command, [...args, '--file', join(import.meta.dirname, 'compose.yaml'), 'up'], {
     stdio: 'inherit',
-    // Ctrl-C would reach it twice otherwise, and a second signal kills the containers.
+    // Otherwise Compose would receive Ctrl-C twice, and a second signal kills the containers.
     detached: true,
   });
-  let asked = false;
+  let isStopRequested = false;
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.on(signal, () => {
-      asked = true;
+      isStopRequested = true;
       compose.kill('SIGINT');
     });
   const [code] = (await once(compose, 'exit')) as [number | null];
-  if (code !== 0 && !asked) throw new CommandError('Docker Compose failed. Its last lines say why.');
+  if (code !== 0 && !isStopRequested) throw new CommandError('Docker Compose failed. Its last lines say why.');
 }

@@ -1,28 +1,32 @@
-/** What `quorate dev` runs: a cluster of local processes, and traces to look at. */
+/** Implements `quorate dev`: runs a cluster of local processes, optionally with sample traces. */
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { CommandError } from '../src/cli/command.ts';
 import type { DevConfig } from '../src/config/dev-flags.ts';
 import type { LocalCluster } from './local-cluster.ts';
-import { findNodes, runNodes, settingsForAll } from './run-nodes.ts';
-import { sendSteadily } from './sample/sample-load.ts';
-import { sampleTraces } from './sample/sample-traces.ts';
+import { resolveClusterLayout, runNodes, readSharedSettings } from './run-nodes.ts';
+import { runSteadyLoad } from './sample/sample-load.ts';
+import { createSampleShop } from './sample/sample-traces.ts';
 import { SeededRandom } from './sample/seeded-random.ts';
 import { SupportAgent } from './sample/support-agent.ts';
-import { nextSteps } from './start-advice.ts';
+import { formatQuickStart } from './start-advice.ts';
 
-const numbers: Readonly<Record<number, string>> = { 1: 'One node is', 3: 'Three nodes are', 5: 'Five nodes are' };
+const nodeCountPhrases: Readonly<Record<number, string>> = {
+  1: 'One node is',
+  3: 'Three nodes are',
+  5: 'Five nodes are',
+};
 const tracesPerSecond = 10;
 
-/** Sends traces until the program ends. A node that restarts misses none: the next one gets them. */
-function sendSample({ nodes }: LocalCluster): void {
+/** Sends traces until the program exits. If a node is down, its exports go to the next one. */
+function startSampleLoad({ nodes }: LocalCluster): void {
   const urls = nodes.map(({ http }) => http);
   const random = new SeededRandom(Date.now());
-  const shop = sampleTraces(random);
+  const shop = createSampleShop(random);
   const agent = new SupportAgent(shop, random);
-  void sendSteadily(shop, random, { urls, tracesPerSecond, agent, onFailure: () => undefined });
+  void runSteadyLoad(shop, random, { urls, tracesPerSecond, agent, onFailure: () => undefined });
 }
 
-/** Runs the nodes until Ctrl-C, and ends the process. */
+/** Runs the nodes until Ctrl-C, and then exits the process. */
 export async function runDev({ sample, nodes, mode, data, basePort, host }: DevConfig): Promise<never> {
   try {
     mkdirSync(data, { recursive: true });
@@ -32,17 +36,21 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
       `${data} cannot be used for data (${(error as Error).message}). Choose another folder with --data.`,
     );
   }
-  const found = await findNodes(data, nodes, basePort);
-  const { length: count } = found.ids;
+  const layout = await resolveClusterLayout(data, nodes, basePort);
+  const { length: count } = layout.ids;
   return runNodes({
-    ...found,
+    ...layout,
     listenHost: host,
-    environment: { QUORATE_RETENTION_BYTES: '1GB', ...settingsForAll(), ...(mode !== null && { QUORATE_MODE: mode }) },
-    revives: true,
+    environment: {
+      QUORATE_RETENTION_BYTES: '1GB',
+      ...readSharedSettings(),
+      ...(mode !== null && { QUORATE_MODE: mode }),
+    },
+    restartsKilledNodes: true,
     describe: async (cluster) =>
-      `${numbers[count] ?? `${count} nodes are`} running. Press Ctrl-C to stop. The traces stay in ${data}.
+      `${nodeCountPhrases[count] ?? `${count} nodes are`} running. Press Ctrl-C to stop. The traces stay in ${data}.
 
-${await nextSteps(cluster)}`,
-    ...(sample && { beside: sendSample }),
+${await formatQuickStart(cluster)}`,
+    ...(sample && { onReady: startSampleLoad }),
   });
 }

@@ -1,6 +1,6 @@
 /**
- * `import { startCluster } from 'quorate'`: real nodes for the tests of other projects. All that is exported here is public and
- * stays as it is.
+ * `import { startCluster } from 'quorate'`: runs real nodes for the tests of other projects. Everything that this file
+ * exports is public, stable API.
  */
 import { rmSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
@@ -9,42 +9,45 @@ import { join } from 'node:path';
 import { LocalCluster } from './local-cluster.ts';
 
 export interface ClusterOptions {
-  /** How many nodes; 1 by default. Take 3 to test what happens when one of them dies. */
+  /** The number of nodes, 1 by default. Use 3 to test the failure of a node. */
   readonly nodes?: 1 | 3 | 5;
-  /** Settings of every node, by the names of their variables: `{ QUORATE_RETENTION: '1h' }`. */
+  /** Settings for every node, as environment variables: `{ QUORATE_RETENTION: '1h' }`. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** A folder that keeps the data. Without it, the data is deleted when the cluster stops. */
+  /** A directory in which to keep the data. By default, the data is deleted when the cluster stops. */
   readonly data?: string;
 }
 
 export interface ClusterNode {
   readonly id: string;
-  /** The HTTP address: OTLP at `/v1/traces`, lookups at `/api/v1/traces/ID`, the web UI at `/ui/`. */
+  /** The base URL: OTLP is at `/v1/traces`, lookups are at `/api/v1/traces/ID`, and the web UI is at `/ui/`. */
   readonly url: string;
-  /** `HOST:PORT` of OTLP over gRPC. */
+  /** The `HOST:PORT` address for OTLP/gRPC. */
   readonly grpc: string;
-  /** Ends the node at once, like `kill -9`. */
+  /** Kills the node immediately, like `kill -9`. */
   kill(): Promise<void>;
-  /** Starts a node that does not run, on its own data, and waits until it serves. */
+  /** Restarts a stopped node with its existing data, and waits until it is ready. */
   start(): Promise<void>;
 }
 
 export interface Cluster extends AsyncDisposable {
-  /** The HTTP address of the first node. */
+  /** The base URL of the first node. */
   readonly url: string;
   readonly nodes: readonly ClusterNode[];
-  /** Variables that make any OpenTelemetry SDK send its traces to the first node, ten times a second, and nothing else. */
+  /**
+   * Variables that make any OpenTelemetry SDK export its traces to the first node every 100 ms, and disable its metrics
+   * and logs.
+   */
   readonly environment: Readonly<Record<string, string>>;
-  /** Stops all nodes. `await using` does it, too, and so does the end of the process. */
+  /** Stops all nodes. This also happens at the end of an `await using` scope, and when the process exits. */
   stop(): Promise<void>;
 }
 
-/** Starts nodes on free ports of 127.0.0.1. Resolves when all of them serve. */
+/** Starts nodes on free ports of 127.0.0.1. Resolves when all of them are ready. */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
   const data = options.data ?? (await mkdtemp(join(tmpdir(), 'quorate-')));
   const removeData = (): void => {
     process.off('exit', removeData);
-    // A node that was killed a moment ago may still write.
+    // Retry, because a node that was just killed may still be writing.
     if (options.data === undefined) rmSync(data, { recursive: true, force: true, maxRetries: 5 });
   };
   const cluster = await LocalCluster.start({
@@ -56,14 +59,15 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     removeData();
     throw error;
   });
-  // The cluster has registered its own listener, which kills the nodes. A forgotten `stop` must not keep a test run from ending.
+  // This runs after the cluster's own exit listener, which kills the nodes. The nodes are unreferenced, so that a
+  // missing `stop` does not keep a test run alive.
   process.on('exit', removeData);
-  for (const node of cluster.nodes) node.hold(false);
+  for (const node of cluster.nodes) node.setReferenced(false);
   const nodes = cluster.nodes.map((node): ClusterNode => {
     const { id, http: url, grpc } = node;
     const start = async (): Promise<void> => {
       await (node.process === null ? node.start() : node.waitUntilReady());
-      node.hold(false);
+      node.setReferenced(false);
     };
     return { id, url, grpc, kill: async () => node.kill(), start };
   });
@@ -79,7 +83,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `${url}/v1/traces`,
       OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: 'http/protobuf',
       OTEL_BSP_SCHEDULE_DELAY: '100',
-      // Otherwise the SDK sends them to port 4318, and waits at its end until somebody answers there.
+      // Otherwise the SDK exports metrics and logs to port 4318, and blocks on that port at shutdown.
       OTEL_METRICS_EXPORTER: 'none',
       OTEL_LOGS_EXPORTER: 'none',
     },

@@ -1,8 +1,8 @@
-/** A cluster of local processes, for `quorate dev`, tests of other projects, the demo, the benchmarks and the system tests. */
+/** A cluster of local processes, used by `quorate dev`, the library, the demo, the benchmarks and the system tests. */
 import { join } from 'node:path';
 import { LocalNode } from './local-node.ts';
 import type { LocalNodeOptions } from './local-node.ts';
-import { freePorts, type NodePorts } from './local-ports.ts';
+import { allocateNodePorts, type NodePorts } from './local-ports.ts';
 
 const host = '127.0.0.1';
 
@@ -12,28 +12,37 @@ export interface LocalClusterOptions extends Pick<
 > {
   /** Added to the environment of each node. */
   readonly environment?: LocalNodeOptions['environment'] | ((id: string) => LocalNodeOptions['environment']);
-  /** Node n<i> keeps its data in DIR/n<i>, or where the function says. */
+  /**
+   * A parent directory in which each node uses a subdirectory named after its ID, or a function that returns a node's
+   * directory.
+   */
   readonly data: string | ((id: string) => string);
-  /** Number of nodes, or their ids; 3 by default. */
+  /** The number of nodes, or their IDs. Defaults to 3. */
   readonly nodes?: number | readonly string[];
-  /** Node n<i> has gRPC at base + 10(i-1), HTTP one port above, peers two above. Otherwise free ports are chosen. */
+  /**
+   * Node n<i> uses port base + 10(i-1) for gRPC, the next for HTTP, and the one after that for peers. By default, free
+   * ports are chosen.
+   */
   readonly basePort?: number;
   readonly wrapper?: (id: string) => readonly string[];
   /**
-   * The address at which node `from` is told to reach node `to`, which really listens at `address`. What a node is told
-   * about itself, it tells the others, and they try that address first.
+   * Returns the address that node `from` should use for node `to`, which listens on `address`, for example that of a
+   * proxy. A node advertises the address that it is given for itself, and its peers try that address first.
    */
-  readonly reach?: (from: string, to: string, address: string) => Promise<string>;
+  readonly mapPeerAddress?: (from: string, to: string, address: string) => Promise<string>;
 }
 
-/** Options for every node, also for those that join later. */
-type NodeDefaults = Omit<LocalClusterOptions, 'nodes' | 'basePort' | 'reach'>;
+/** Options shared by all nodes, including those that join later. */
+type NodeDefaults = Omit<LocalClusterOptions, 'nodes' | 'basePort' | 'mapPeerAddress'>;
 
-/** `n1`, `n2`, ... */
-export const firstIds = (size: number): string[] => Array.from({ length: size }, (_, index) => `n${index + 1}`);
+/** Returns `n1`, `n2`, and so on. */
+export const createNodeIds = (size: number): string[] => Array.from({ length: size }, (_, index) => `n${index + 1}`);
 
-/** The ports of each node above a base port. n<i> always gets the same ones; nodes with other names follow. */
-export function portsAbove(basePort: number, ids: readonly string[]): NodePorts[] {
+/**
+ * Assigns ports above `basePort`. Node n<i> always gets the same ports, and nodes with other names get the following
+ * ones.
+ */
+export function assignPorts(basePort: number, ids: readonly string[]): NodePorts[] {
   const numbers = ids.map((id) => Number(/^n([1-9]\d?)$/.exec(id)?.[1] ?? 0));
   let highest = Math.max(...numbers);
   return numbers.map((number) => {
@@ -46,46 +55,56 @@ export class LocalCluster {
   readonly #nodes: LocalNode[];
   readonly #options: NodeDefaults;
   readonly #onExit = (): void => {
-    for (const node of this.nodes) node.abandon();
+    for (const node of this.nodes) node.killWithoutWaiting();
   };
 
   private constructor(nodes: readonly LocalNode[], options: NodeDefaults) {
     this.#nodes = [...nodes];
     this.#options = options;
-    // The process that started the nodes may crash. The nodes must not outlive it.
+    // The nodes must not outlive this process, even if it crashes.
     process.on('exit', this.#onExit);
   }
 
-  /** Prepares the nodes of a cluster. Does not start them. */
+  /** Creates the nodes, without starting them. */
   static async prepare(options: LocalClusterOptions): Promise<LocalCluster> {
-    const { nodes: wanted = 3, basePort, reach = async (_from, _to, address) => address, ...others } = options;
-    const ids = typeof wanted === 'number' ? firstIds(wanted) : wanted;
-    const ports = basePort === undefined ? await freePorts(ids.length) : portsAbove(basePort, ids);
-    // With a fixed base port, people use the addresses, and their clients say localhost.
+    const {
+      nodes: sizeOrIds = 3,
+      basePort,
+      mapPeerAddress = async (_from, _to, address) => address,
+      ...defaults
+    } = options;
+    const ids = typeof sizeOrIds === 'number' ? createNodeIds(sizeOrIds) : sizeOrIds;
+    const ports = basePort === undefined ? await allocateNodePorts(ids.length) : assignPorts(basePort, ids);
+    // A fixed base port implies interactive use, where clients connect to `localhost`.
     const clientHost = basePort === undefined ? host : 'localhost';
-    const named = ports.map((of, index) => ({ id: ids[index] ?? '', ...addressesAt(of, clientHost) }));
-    const nodes = named.map(async (node) => {
-      const told = named.map(async ({ id, peer }) => `${id}=${await reach(node.id, id, peer)}`);
-      return nodeOf({ ...node, members: { cluster: (await Promise.all(told)).join(',') } }, others);
+    const endpoints = ports.map((nodePorts, index) => ({
+      id: ids[index] ?? '',
+      ...formatAddresses(nodePorts, clientHost),
+    }));
+    const nodes = endpoints.map(async (node) => {
+      const memberEntries = endpoints.map(async ({ id, peer }) => `${id}=${await mapPeerAddress(node.id, id, peer)}`);
+      return createNode({ ...node, members: { cluster: (await Promise.all(memberEntries)).join(',') } }, defaults);
     });
-    return new LocalCluster(await Promise.all(nodes), others);
+    return new LocalCluster(await Promise.all(nodes), defaults);
   }
 
   get nodes(): readonly LocalNode[] {
     return this.#nodes;
   }
 
-  /** Adds a node that joins the cluster through its first node. Does not start it. */
-  async newcomer(id: string): Promise<LocalNode> {
-    const [ports] = await freePorts(1);
+  /** Adds a node that will join the cluster through its first node, without starting it. */
+  async addJoiningNode(id: string): Promise<LocalNode> {
+    const [ports] = await allocateNodePorts(1);
     const [first] = this.#nodes;
     if (ports === undefined || first === undefined) throw new Error('there is no cluster to join');
-    const node = nodeOf({ id, ...addressesAt(ports), members: { join: first.peer } }, this.#options);
+    const node = createNode({ id, ...formatAddresses(ports), members: { join: first.peer } }, this.#options);
     this.#nodes.push(node);
     return node;
   }
 
-  /** Starts all nodes at once, and resolves when all of them serve. If one does not, stops them all and rejects. */
+  /**
+   * Starts all nodes concurrently, and resolves when all are ready. If one fails to start, stops them all and rejects.
+   */
   static async start(options: LocalClusterOptions): Promise<LocalCluster> {
     const cluster = await LocalCluster.prepare(options);
     try {
@@ -97,40 +116,40 @@ export class LocalCluster {
     }
   }
 
-  /** The node called `id`. Throws when there is none. */
+  /** Throws if there is no node with this ID. */
   node(id: string): LocalNode {
-    const found = this.nodes.find((node) => node.id === id);
-    if (found === undefined) throw new Error(`there is no node ${id}`);
-    return found;
+    const match = this.nodes.find((node) => node.id === id);
+    if (match === undefined) throw new Error(`there is no node ${id}`);
+    return match;
   }
 
-  /** Starts every node that is not running and resolves when all serve. */
+  /** Starts every node that is not running, and resolves when all are ready. */
   async startAll(): Promise<void> {
     for (const node of this.nodes) if (node.process === null) node.spawn();
     await Promise.all(this.nodes.map((node) => node.waitUntilReady()));
   }
 
-  /** Stops every node. Resolves with how each one ended, by id. */
+  /** Stops every node, and returns the exit statuses by node ID. */
   async stop(): Promise<Map<string, string>> {
-    const ends = await Promise.all(this.nodes.map(async (node) => [node.id, await node.stop()] as const));
+    const exitStatuses = await Promise.all(this.nodes.map(async (node) => [node.id, await node.stop()] as const));
     process.off('exit', this.#onExit);
-    return new Map(ends);
+    return new Map(exitStatuses);
   }
 }
 
-type Named = Pick<LocalNodeOptions, 'id' | 'grpc' | 'http' | 'peer' | 'members'>;
+type NodeEndpoints = Pick<LocalNodeOptions, 'id' | 'grpc' | 'http' | 'peer' | 'members'>;
 
-function nodeOf(named: Named, { data, wrapper, environment, ...others }: NodeDefaults): LocalNode {
+function createNode(endpoints: NodeEndpoints, { data, wrapper, environment, ...defaults }: NodeDefaults): LocalNode {
   return new LocalNode({
-    ...others,
-    ...named,
-    wrapper: wrapper?.(named.id),
-    environment: (typeof environment === 'function' ? environment(named.id) : environment) ?? {},
-    data: typeof data === 'string' ? join(data, named.id) : data(named.id),
+    ...defaults,
+    ...endpoints,
+    wrapper: wrapper?.(endpoints.id),
+    environment: (typeof environment === 'function' ? environment(endpoints.id) : environment) ?? {},
+    data: typeof data === 'string' ? join(data, endpoints.id) : data(endpoints.id),
   });
 }
 
-const addressesAt = (
+const formatAddresses = (
   { grpc, http, peer }: NodePorts,
   clientHost = host,
 ): { grpc: string; http: string; peer: string } => ({

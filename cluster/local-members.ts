@@ -1,7 +1,7 @@
 /**
- * Finds the members of a local cluster in the data directories that are left. Nodes may have been added or removed
- * since the cluster was founded, and directories may be missing. A node without its directory starts empty and gets its
- * data back from the others, but only if a majority of the voters still has its data.
+ * Derives the members of a local cluster from its remaining data directories. Nodes may have been added or removed
+ * since bootstrap, and directories may be missing. A node without a directory starts empty and recovers its data from
+ * the others, but only if a majority of the voters still have theirs.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,67 +13,65 @@ import { asNodeId, type IndexedConfiguration, toNodeId, type ReplicaId, toReplic
 import { decodeBaseRecord } from '../src/store/log/base-record.ts';
 import { baseKey } from '../src/store/log/log-keys.ts';
 
-/** What one data directory says. */
-export interface LocalData {
+export interface DataDirectoryInfo {
   readonly id: string;
-  /** The replica whose data this is. After a directory was emptied, its replica is a new one, and not the member. */
+  /** The replica that owns this data. A directory that was wiped belongs to a new replica, which is not a member. */
   readonly replica: ReplicaId | null;
-  /** The newest configuration that the directory knows to be committed; null when it never belonged to a cluster. */
+  /** The newest committed configuration in the directory, or null if it never belonged to a cluster. */
   readonly newest: IndexedConfiguration | null;
 }
 
 export interface LocalMembers {
   /** All members, including those without data. */
   readonly ids: readonly string[];
-  /** Members whose data is here. */
-  readonly kept: readonly string[];
-  readonly lost: readonly string[];
-  /** Whether the kept members can go on, and give the lost ones their data back. */
+  readonly withData: readonly string[];
+  readonly withoutData: readonly string[];
+  /** Whether the members with data form a quorum, and can therefore restore the others. */
   readonly hasMajority: boolean;
 }
 
-/** The members of the cluster that these directories belong to; null when they belong to none. */
-export function membersIn(found: readonly LocalData[]): LocalMembers | null {
-  const known = found.flatMap(({ newest }) => newest ?? []);
-  const [newest] = known.toSorted((left, right) => right.index - left.index);
+/** Returns the members of the cluster that these directories belong to, or null if they belong to none. */
+export function deriveMembers(directories: readonly DataDirectoryInfo[]): LocalMembers | null {
+  const configurations = directories.flatMap(({ newest }) => newest ?? []);
+  const [newest] = configurations.toSorted((a, b) => b.index - a.index);
   if (newest === undefined) return null;
   const { configuration } = newest;
-  const here = new Set(found.map(({ replica }) => replica));
+  const present = new Set(directories.map(({ replica }) => replica));
   const replicas = listReplicas(configuration);
-  const idsOf = (some: readonly ReplicaId[]): string[] => [...new Set(some.map(toNodeId))].toSorted();
-  const kept = idsOf(replicas.filter((replica) => here.has(replica)));
-  const ids = idsOf(replicas);
+  const toNodeIds = (subset: readonly ReplicaId[]): string[] => [...new Set(subset.map(toNodeId))].toSorted();
+  const withData = toNodeIds(replicas.filter((replica) => present.has(replica)));
+  const ids = toNodeIds(replicas);
   return {
     ids,
-    kept,
-    lost: ids.filter((id) => !kept.includes(id)),
+    withData,
+    withoutData: ids.filter((id) => !withData.includes(id)),
     hasMajority: getVoterSets(configuration).every(
-      (half) => half.filter((voter) => here.has(voter)).length >= getQuorumSize(half.length),
+      (voters) => voters.filter((voter) => present.has(voter)).length >= getQuorumSize(voters.length),
     ),
   };
 }
 
-/** Reads every data directory in `data`. Rejects with a sentence when a node is running on one. */
-export async function readLocalData(data: string): Promise<LocalData[]> {
+/** Reads every data directory in `data`. Rejects if a node is running on one. */
+export async function readDataDirectories(data: string): Promise<DataDirectoryInfo[]> {
   const names = existsSync(data) ? readdirSync(data) : [];
   const ids = names.filter((id) => existsSync(join(data, id, 'hard-state')) && existsSync(join(data, id, 'log')));
-  return Promise.all(ids.map((id) => readData(id, join(data, id))));
+  return Promise.all(ids.map((id) => readDataDirectory(id, join(data, id))));
 }
 
-async function readData(id: string, dataDir: string): Promise<LocalData> {
+async function readDataDirectory(id: string, dataDir: string): Promise<DataDirectoryInfo> {
   const { disk } = await openRealPlatform({ dataDir });
-  // The log is opened first, because its lock tells whether a node is running.
+  // Open the log first, because its lock detects a running node.
   const log = await disk.openKeyValue('log');
   try {
     const state = await readStoredHardState(disk);
     const record = await log.get(baseKey);
     const base = record === undefined ? null : decodeBaseRecord(record);
-    const founding = base && { index: base.configurationIndex, configuration: base.configuration };
-    const changed = state?.configuration ?? null;
+    const inBase = base && { index: base.configurationIndex, configuration: base.configuration };
+    const inHardState = state?.configuration ?? null;
     return {
       id,
       replica: state && toReplicaId(asNodeId(id), state.incarnation),
-      newest: changed !== null && changed.index > (founding?.index ?? 0) ? changed : founding,
+      newest: inHardState !== null && inHardState.index > (inBase?.index ?? 0) ? inHardState : inBase,
     };
   } finally {
     await log.close();

@@ -1,17 +1,17 @@
-/** One node of a local cluster as a child process. */
+/** Runs one node of a local cluster as a child process. */
 import { LocalProcess, type LocalProcessOptions } from './local-process.ts';
 
 export interface LocalNodeOptions extends LocalProcessOptions {
-  /** Data directory of this node. */
+  /** The node's data directory. */
   readonly data: string;
-  /** `HOST:PORT` for the other nodes. */
+  /** The `HOST:PORT` address for peer connections. */
   readonly peer: string;
-  /** Where the ports for clients listen, if not at the host of `grpc` and `http`: 0.0.0.0 in a container. */
+  /** Overrides the host on which the `grpc` and `http` ports listen, for example with 0.0.0.0 in a container. */
   readonly listenHost?: string;
-  /** The value of --cluster, or that of --join for a node that joins a running cluster. */
+  /** The value of `--cluster`, or that of `--join` for a node that joins a running cluster. */
   readonly members: { readonly cluster: string } | { readonly join: string };
-  /** Called when the process ends without having been told to. */
-  readonly onDeath?: (node: LocalNode, end: string) => void;
+  /** Called when the process exits unexpectedly. */
+  readonly onDeath?: (node: LocalNode, exitStatus: string) => void;
 }
 
 export class LocalNode extends LocalProcess<LocalNodeOptions> {
@@ -19,21 +19,34 @@ export class LocalNode extends LocalProcess<LocalNodeOptions> {
     return this.options.data;
   }
 
-  /** `HOST:PORT` for the other nodes. */
+  /** The `HOST:PORT` address for peer connections. */
   get peer(): string {
     return this.options.peer;
   }
 
-  protected override get words(): readonly string[] {
+  protected override get args(): readonly string[] {
     const { id, data, peer, members, listenHost } = this.options;
     const [grpc, http] = [this.options.grpc, this.options.http].map((address) =>
       listenHost === undefined ? address : address.replace(/^[^:]*/, listenHost),
     );
-    const others = 'join' in members ? ['--join', members.join] : ['--cluster', members.cluster];
-    return ['start', '--id', id, '--data', data, ...others, '--grpc', grpc ?? '', '--http', http ?? '', '--peer', peer];
+    const memberFlags = 'join' in members ? ['--join', members.join] : ['--cluster', members.cluster];
+    return [
+      'start',
+      '--id',
+      id,
+      '--data',
+      data,
+      ...memberFlags,
+      '--grpc',
+      grpc ?? '',
+      '--http',
+      http ?? '',
+      '--peer',
+      peer,
+    ];
   }
 
-  protected override died(end: string): void {
-    this.options.onDeath?.(this, end);
+  protected override onUnexpectedExit(exitStatus: string): void {
+    this.options.onDeath?.(this, exitStatus);
   }
 }

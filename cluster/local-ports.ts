@@ -1,6 +1,7 @@
 /**
- * Ports for local processes. Each program has a range of its own, and listens at its first port for as long as it runs. So no other
- * program takes the port of a node that is about to start, or that is down for a while.
+ * Allocates ports for local processes. Each program reserves a range by listening on its first port for as long as it
+ * runs. Other programs that use this module therefore never take the port of a node that is about to start, or that is
+ * temporarily down.
  */
 import { createServer } from 'node:net';
 
@@ -13,55 +14,55 @@ export interface NodePorts {
 }
 
 /**
- * The system gives outgoing connections ports from 32768 on. So those below are still free when a node starts again.
- * `fetch` refuses port 10080.
+ * The ranges lie below the ephemeral ports, which start at 32768, so a port is still free when its node restarts. They
+ * lie above 10080, which `fetch` blocks.
  */
 const ranges = { first: 10_100, size: 300, count: 72 } as const;
 
-/** The first port of the range that this program holds. */
-let held: Promise<number> | undefined;
-let given = 0;
+/** The first port of the range that this program has reserved. */
+let reservedRange: Promise<number> | undefined;
+let lastOffset = 0;
 
-async function holdRange(): Promise<number> {
+async function reserveRange(): Promise<number> {
   const start = Math.floor(Math.random() * ranges.count);
-  for (let tried = 0; tried < ranges.count; tried += 1) {
-    const first = ranges.first + ranges.size * ((start + tried) % ranges.count);
-    if (await listens(first, true)) return first;
+  for (let attempt = 0; attempt < ranges.count; attempt += 1) {
+    const first = ranges.first + ranges.size * ((start + attempt) % ranges.count);
+    if (await tryListen(first, true)) return first;
   }
   throw new Error(`Other programs hold all ports from ${ranges.first} on. Stop some of them.`);
 }
 
-/** Whether this program could listen at a port. It goes on listening if `keep` says so, until it ends. */
-function listens(port: number, keep = false): Promise<boolean> {
+/** Whether listening on the port succeeds. With `keepListening`, the port stays bound until this program exits. */
+function tryListen(port: number, keepListening = false): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
     server.once('error', () => resolve(false));
     server.listen({ host, port, exclusive: true }, () => {
-      if (keep) resolve(server.unref().listening);
+      if (keepListening) resolve(server.unref().listening);
       else server.close(() => resolve(true));
     });
   });
 }
 
-/** Whether something listens on a local port. */
-export const isPortTaken = async (port: number): Promise<boolean> => !(await listens(port));
+export const isPortTaken = async (port: number): Promise<boolean> => !(await tryListen(port));
 
-/** A local port that nobody listens at. This program gets it again only after all others of its range. */
-export async function freePort(): Promise<number> {
-  const first = await (held ??= holdRange());
-  for (let tried = 1; tried < ranges.size; tried += 1) {
-    given = (given % (ranges.size - 1)) + 1;
-    const port = first + given;
-    if (await listens(port)) return port;
+/**
+ * Returns an unused local port. Ports are allocated round-robin, so one is reused only after all others in the range.
+ */
+export async function allocatePort(): Promise<number> {
+  const first = await (reservedRange ??= reserveRange());
+  for (let attempt = 1; attempt < ranges.size; attempt += 1) {
+    lastOffset = (lastOffset % (ranges.size - 1)) + 1;
+    const port = first + lastOffset;
+    if (await tryListen(port)) return port;
   }
   throw new Error(`All local ports from ${first} to ${first + ranges.size - 1} are taken.`);
 }
 
-/** Free ports for some nodes. */
-export async function freePorts(nodes: number): Promise<NodePorts[]> {
+export async function allocateNodePorts(nodeCount: number): Promise<NodePorts[]> {
   return Promise.all(
-    Array.from({ length: nodes }, async () => {
-      const [grpc, http, peer] = await Promise.all([freePort(), freePort(), freePort()]);
+    Array.from({ length: nodeCount }, async () => {
+      const [grpc, http, peer] = await Promise.all([allocatePort(), allocatePort(), allocatePort()]);
       return { grpc, http, peer };
     }),
   );

@@ -1,4 +1,7 @@
-/** A node or a gateway as a child process: start, wait until it serves, signal, stop, and its last lines. */
+/**
+ * Runs a node or a gateway as a child process: starts it, waits for readiness, signals and stops it, and keeps its
+ * recent output.
+ */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import type { Socket } from 'node:net';
@@ -7,19 +10,19 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** The `quorate` command of this checkout or package. */
-export const thisVersion = join(import.meta.dirname, '../bin/quorate');
-const lastLinesMax = 20;
-const readyPollMs = 50;
-const stopPatienceMs = 10_000;
+export const currentProgram = join(import.meta.dirname, '../bin/quorate');
+const maxLastLines = 20;
+const readyPollIntervalMs = 50;
+const stopTimeoutMs = 10_000;
 
 export interface LocalProcessOptions {
   readonly id: string;
-  /** `HOST:PORT` of its OTLP/gRPC, and of its HTTP API. */
+  /** The `HOST:PORT` addresses for OTLP/gRPC and for the HTTP API. */
   readonly grpc: string;
   readonly http: string;
   /** Added to the environment of the process. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** A command to run it under, for example `['strace', '-f', '-o', FILE]`. */
+  /** A command to run the process under, for example `['strace', '-f', '-o', FILE]`. */
   readonly wrapper?: readonly string[] | undefined;
   /** Called with every line that the process writes to stdout or stderr. */
   readonly onLine?: (id: string, line: string) => void;
@@ -29,16 +32,16 @@ export interface LocalProcessOptions {
 
 export abstract class LocalProcess<Options extends LocalProcessOptions = LocalProcessOptions> {
   readonly id: string;
-  /** `HOST:PORT` of its OTLP/gRPC. */
+  /** The `HOST:PORT` address for OTLP/gRPC. */
   readonly grpc: string;
   readonly options: Options;
-  /** The command for the next start. */
-  program = thisVersion;
-  /** Settings for the next start, beside its addresses. */
+  /** The executable for the next start. */
+  program = currentProgram;
+  /** Additional environment variables for the next start. */
   environment: Readonly<Record<string, string>>;
   #process: ChildProcess | null = null;
-  #ended: Promise<string> = Promise.resolve('not started');
-  #stopping = false;
+  #exited: Promise<string> = Promise.resolve('not started');
+  #isStopping = false;
   #lastLines: string[] = [];
   readonly #lineWaiters = new Set<(line: string) => void>();
 
@@ -49,84 +52,87 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
     this.environment = options.environment ?? {};
   }
 
-  /** The command of `quorate`, with its flags. */
-  protected abstract get words(): readonly string[];
+  /** The subcommand of `quorate`, and its flags. */
+  protected abstract get args(): readonly string[];
 
-  /** Called when the process ends without having been told to. */
-  protected abstract died(end: string): void;
+  protected abstract onUnexpectedExit(exitStatus: string): void;
 
-  /** Base URL of its HTTP API. */
+  /** The base URL of the HTTP API. */
   get http(): string {
     return `${this.environment['QUORATE_TLS'] === undefined ? 'http' : 'https'}://${this.options.http}`;
   }
 
-  /** The running process, or null. With a `wrapper` it is the process of the wrapper. */
+  /** The running process, or null. With a `wrapper`, this is the wrapper's process. */
   get process(): ChildProcess | null {
     return this.#process;
   }
 
-  /** Resolves with how the process ended: `exit code 0`, or the name of a signal. */
-  get ended(): Promise<string> {
-    return this.#ended;
+  /** Resolves with the exit status, such as `exit code 0` or the name of a signal. */
+  get exited(): Promise<string> {
+    return this.#exited;
   }
 
-  /** The last lines that it wrote, oldest first. */
+  /** The most recent output lines, oldest first. */
   get lastLines(): readonly string[] {
     return this.#lastLines;
   }
 
-  /** Starts the process and waits until it serves, unless `ready` is false. Rejects with its last lines. */
+  /**
+   * Starts the process, and waits until it is ready unless `ready` is false. On failure, the error includes its last
+   * output lines.
+   */
   async start(options: { readonly ready?: boolean } = {}): Promise<void> {
     this.spawn();
     if (options.ready !== false) await this.waitUntilReady();
   }
 
-  /** Starts the process and does not wait. */
+  /** Starts the process without waiting for readiness. */
   spawn(): void {
     if (this.#process !== null) throw new Error(`${this.id} is running already.`);
-    const [command = '', ...rest] = [...(this.options.wrapper ?? []), this.program, ...this.words];
-    // The process gets its own process group, so that Ctrl-C in a terminal reaches only the program that started it.
-    const child = spawn(command, rest, {
-      // The channel closes when this program ends, also by `kill -9`, and the process then stops (src/cli/quorate.ts).
+    const [command = '', ...commandArgs] = [...(this.options.wrapper ?? []), this.program, ...this.args];
+    // Use a separate process group, so that Ctrl-C in a terminal reaches only the parent.
+    const child = spawn(command, commandArgs, {
+      // The IPC channel closes when the parent exits, even after `kill -9`, and the child then stops
+      // (src/cli/quorate.ts).
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
-      env: { ...inheritedEnvironment(), ...this.environment },
+      env: { ...getInheritedEnvironment(), ...this.environment },
     });
     this.#process = child;
-    this.#stopping = false;
+    this.#isStopping = false;
     this.#lastLines = [];
     for (const stream of [child.stdout, child.stderr])
       if (stream !== null) createInterface({ input: stream }).on('line', (line) => this.#onLine(line));
-    this.#ended = new Promise((resolve) => {
+    this.#exited = new Promise((resolve) => {
       let failure: string | undefined;
       child.on('error', (error) => (failure ??= error.message));
-      // `close` comes after the last lines have been read, unlike `exit`. It also comes when the process could not
-      // start.
+      // Unlike `exit`, `close` fires after all output has been read. It also fires if the process could not be spawned.
       child.on('close', (code, signal) => {
         this.#process = null;
-        const end = failure ?? (signal === null ? `exit code ${code}` : signal);
-        resolve(end);
-        if (!this.#stopping) this.died(end);
+        const exitStatus = failure ?? (signal === null ? `exit code ${code}` : signal);
+        resolve(exitStatus);
+        if (!this.#isStopping) this.onUnexpectedExit(exitStatus);
       });
     });
   }
 
-  /** Resolves once GET /readyz answers 200. Rejects when the process ends first, or at the deadline. */
+  /** Resolves once GET /readyz returns 200. Rejects on timeout, or if the process exits first. */
   async waitUntilReady(timeoutMs = this.options.readyTimeoutMs ?? 60_000): Promise<void> {
-    const deadline = performance.now() + timeoutMs;
-    let ended: string | undefined;
-    void this.#ended.then((end) => (ended = end));
+    const deadlineMs = performance.now() + timeoutMs;
+    let exited: string | undefined;
+    void this.#exited.then((exitStatus) => (exited = exitStatus));
     for (;;) {
       if (await this.isReady(Math.min(2_000, timeoutMs))) return;
-      if (ended !== undefined) throw new Error(this.#describe(`${this.id} stopped before it was ready (${ended})`));
-      if (performance.now() > deadline) {
-        throw new Error(this.#describe(`${this.id} was not ready after ${timeoutMs / 1_000} s`));
+      if (exited !== undefined)
+        throw new Error(this.#appendLastLines(`${this.id} stopped before it was ready (${exited})`));
+      if (performance.now() > deadlineMs) {
+        throw new Error(this.#appendLastLines(`${this.id} was not ready after ${timeoutMs / 1_000} s`));
       }
-      await delay(readyPollMs);
+      await delay(readyPollIntervalMs);
     }
   }
 
-  /** Whether GET /readyz answers 200 within `timeoutMs`. */
+  /** Whether GET /readyz returns 200 within `timeoutMs`. */
   async isReady(timeoutMs = 2_000): Promise<boolean> {
     try {
       const response = await fetch(`${this.http}/readyz`, { signal: AbortSignal.timeout(timeoutMs) });
@@ -137,10 +143,10 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
     }
   }
 
-  /** Resolves with the first line that contains `text`, old or new. Rejects when the process ends first. */
+  /** Resolves with the first recent or future line that contains `text`. Rejects if the process exits first. */
   async waitForLine(text: string): Promise<string> {
-    const written = this.#lastLines.find((line) => line.includes(text));
-    if (written !== undefined) return written;
+    const existing = this.#lastLines.find((line) => line.includes(text));
+    if (existing !== undefined) return existing;
     return new Promise((resolve, reject) => {
       const waiter = (line: string): void => {
         if (!line.includes(text)) return;
@@ -148,49 +154,54 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
         resolve(line);
       };
       this.#lineWaiters.add(waiter);
-      void this.#ended.then((end) => reject(new Error(this.#describe(`${this.id} ended (${end}) without "${text}"`))));
+      void this.#exited.then((exitStatus) =>
+        reject(new Error(this.#appendLastLines(`${this.id} ended (${exitStatus}) without "${text}"`))),
+      );
     });
   }
 
-  /** Whether this program waits for the process before it ends by itself. It does, unless this says otherwise. */
-  hold(isHeld: boolean): void {
+  /** Sets whether the child keeps this program's event loop alive, which it does by default. */
+  setReferenced(isReferenced: boolean): void {
     const child = this.#process;
     const pipes = [child?.stdout, child?.stderr] as (Socket | null | undefined)[];
     for (const handle of [child, child?.channel, ...pipes]) {
-      if (isHeld) handle?.ref();
+      if (isReferenced) handle?.ref();
       else handle?.unref();
     }
   }
 
-  /** Sends a signal. With SIGKILL, resolves when the process has ended. Does nothing when the node is not running. */
+  /** Sends a signal. For SIGKILL, resolves when the process has exited. Does nothing if the process is not running. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     if (this.#process === null) return;
-    if (!['SIGSTOP', 'SIGCONT', 'SIGHUP'].includes(signal)) this.#stopping = true;
+    if (!['SIGSTOP', 'SIGCONT', 'SIGHUP'].includes(signal)) this.#isStopping = true;
     this.#signal(signal);
     if (signal !== 'SIGKILL') return;
-    this.hold(true);
-    await this.#ended;
+    this.setReferenced(true);
+    await this.#exited;
   }
 
-  /** Sends SIGTERM, and SIGKILL after 10 s. Resolves with how the process ended: `exit code 0` when all is well. */
+  /**
+   * Sends SIGTERM, and SIGKILL after 10 s. Resolves with the exit status, which is `exit code 0` after a clean
+   * shutdown.
+   */
   async stop(): Promise<string> {
-    if (this.#process === null) return this.#ended;
-    this.#stopping = true;
-    this.hold(true);
+    if (this.#process === null) return this.#exited;
+    this.#isStopping = true;
+    this.setReferenced(true);
     this.#signal('SIGTERM');
     // A paused process would not react to SIGTERM.
     this.#signal('SIGCONT');
-    const patience = setTimeout(() => this.#signal('SIGKILL'), stopPatienceMs);
+    const killTimer = setTimeout(() => this.#signal('SIGKILL'), stopTimeoutMs);
     try {
-      return await this.#ended;
+      return await this.#exited;
     } finally {
-      clearTimeout(patience);
+      clearTimeout(killTimer);
     }
   }
 
-  /** Kills the process without waiting, for use in an exit handler. */
-  abandon(): void {
-    this.#stopping = true;
+  /** For use in an exit handler, which cannot wait. */
+  killWithoutWaiting(): void {
+    this.#isStopping = true;
     this.#signal('SIGKILL');
   }
 
@@ -201,29 +212,33 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
     try {
       process.kill(-pid, signal);
     } catch (error) {
-      // The process ended between the check and the signal.
+      // ESRCH means that the process exited between the check and the signal.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
     }
   }
 
   #onLine(line: string): void {
     this.#lastLines.push(line);
-    if (this.#lastLines.length > lastLinesMax) this.#lastLines.shift();
+    if (this.#lastLines.length > maxLastLines) this.#lastLines.shift();
     for (const waiter of this.#lineWaiters) waiter(line);
     this.options.onLine?.(this.id, line);
   }
 
-  #describe(message: string): string {
+  #appendLastLines(message: string): string {
     if (this.#lastLines.length === 0) return `${message}; it wrote nothing.`;
     return `${message}; its last lines:\n${this.#lastLines.map((line) => `  ${line}`).join('\n')}`;
   }
 }
 
 /**
- * The environment of this process without `QUORATE_*`: a local cluster gets its settings from its options alone. A package may
- * have no Node.js of its own, and then takes the one that runs this program, whichever the PATH had first.
+ * Returns this process's environment without `QUORATE_*`, because a local cluster is configured only by its options.
+ * The running Node.js goes first on the PATH, for packages that do not bundle their own.
  */
-function inheritedEnvironment(): NodeJS.ProcessEnv {
-  const own = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
-  return { ...own, STOPS_WITH_PARENT: 'yes', PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter) };
+function getInheritedEnvironment(): NodeJS.ProcessEnv {
+  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
+  return {
+    ...inherited,
+    STOPS_WITH_PARENT: 'yes',
+    PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter),
+  };
 }

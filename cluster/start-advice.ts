@@ -1,4 +1,7 @@
-/** What people read once a local cluster runs: where it is, what to copy, and what to do when data is missing. */
+/**
+ * The text that is printed once a local cluster runs: its addresses, commands to copy, and what to do if data is
+ * missing.
+ */
 import { join } from 'node:path';
 import { formatTable } from '../src/cli/output/table.ts';
 import { manualPage, programName } from '../src/common/program-files.ts';
@@ -6,7 +9,7 @@ import type { LocalCluster } from './local-cluster.ts';
 import type { LocalMembers } from './local-members.ts';
 import type { LocalNode } from './local-node.ts';
 
-export function nodeTable(nodes: readonly LocalNode[]): string {
+export function formatNodeTable(nodes: readonly LocalNode[]): string {
   const rows = nodes.map(({ id, grpc, http, peer, data }) => [
     id,
     `${new URL(http).protocol}//${grpc}`,
@@ -18,47 +21,52 @@ export function nodeTable(nodes: readonly LocalNode[]): string {
   return formatTable(['ID', 'OTLP/GRPC', 'OTLP/HTTP', 'API', 'PEER', 'DATA'], rows);
 }
 
-/** The node that leads; null if nobody says. With --auth, a node tells this only to clients that it knows. */
-async function leaderOf({ nodes }: LocalCluster): Promise<LocalNode | null> {
+/** Returns the leader, or null if no node reports one. With `--auth`, nodes reject this unauthenticated request. */
+async function findLeader({ nodes }: LocalCluster): Promise<LocalNode | null> {
   for (const { http } of nodes) {
     try {
       const response = await fetch(`${http}/api/v1/cluster`, { signal: AbortSignal.timeout(2_000) });
-      const view = (await response.json()) as { readonly leader?: string | null };
-      const leader = nodes.find(({ id }) => id === view.leader);
+      const status = (await response.json()) as { readonly leader?: string | null };
+      const leader = nodes.find(({ id }) => id === status.leader);
       if (leader !== undefined) return leader;
     } catch {
-      // Another node may know.
+      // Try the next node.
     }
   }
   return null;
 }
 
-/** The command that kills the leader. A container has no `kill`, and a single node has nobody who goes on. */
-export async function killingLeader(cluster: LocalCluster): Promise<string | null> {
+/**
+ * Returns a command that kills the leader. Returns null in a container, which has no `kill`, and for a single node,
+ * which has no successor.
+ */
+export async function getKillLeaderCommand(cluster: LocalCluster): Promise<string | null> {
   if (process.pid === 1 || cluster.nodes.length === 1) return null;
-  const leader = await leaderOf(cluster);
+  const leader = await findLeader(cluster);
   return leader === null ? null : `kill -9 ${leader.process?.pid}`;
 }
 
-/** The web UI, and lines to copy. `access` has the flags without which no command reaches the nodes. */
-export async function nextSteps(cluster: LocalCluster, access = ''): Promise<string> {
+/** Lists the web UI and commands to copy. `accessFlags` are the flags that a command needs to reach the nodes. */
+export async function formatQuickStart(cluster: LocalCluster, accessFlags = ''): Promise<string> {
   const [first] = cluster.nodes;
   const http = first?.http;
   const url = http === 'http://localhost:4318' ? '' : ` --url ${http}`;
-  const killing = await killingLeader(cluster);
+  const killCommand = await getKillLeaderCommand(cluster);
   const lines = [
     ['Web UI', `${http}/`],
     ['Send', `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${http}/v1/traces`],
     ['', `export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf   # gRPC is at ${first?.grpc}`],
     ['', 'export OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
-    ['Find', `${programName} trace search${url}${access}`],
-    ...(killing === null ? [] : [['Break it', `${killing}   # the leader. Nothing that was acknowledged is lost`]]),
+    ['Find', `${programName} trace search${url}${accessFlags}`],
+    ...(killCommand === null
+      ? []
+      : [['Break it', `${killCommand}   # the leader. Nothing that was acknowledged is lost`]]),
   ];
   return lines.map(([name = '', text = '']) => `  ${name.padEnd(10)}${text}`).join('\n');
 }
 
-/** How clients come to trust the nodes. */
-export function trustAdvice(certificates: string | null, { nodes }: LocalCluster): string {
+/** Explains how to make clients trust the nodes' CA. */
+export function formatTrustAdvice(certificates: string | null, { nodes }: LocalCluster): string {
   if (certificates === null) return '';
   const ca = join(certificates, 'ca.crt');
   return `
@@ -69,13 +77,13 @@ Clients must trust ${ca}, for example:
 }
 
 /**
- * The advice when a majority of the data directories is missing. The data that is left can be read, but only the
- * operator can decide to go on with it.
+ * The advice for when a majority of the data directories is missing. The remaining data can be read, but only the
+ * operator can decide to recover from it.
  */
-export function adviceFor({ kept, lost }: LocalMembers, cluster: LocalCluster): string {
-  const nodes = kept.map((id) => cluster.node(id));
+export function formatLostQuorumAdvice({ withData, withoutData }: LocalMembers, cluster: LocalCluster): string {
+  const nodes = withData.map((id) => cluster.node(id));
   const addresses = cluster.nodes.map(({ id, peer }) => `${id}=${peer}`).join(',');
-  return `The cluster cannot take spans: the data of ${lost.join(' and ')} is missing, and ${kept.join(' and ')} alone cannot decide.
+  return `The cluster cannot take spans: the data of ${withoutData.join(' and ')} is missing, and ${withData.join(' and ')} alone cannot decide.
 
 - If the missing directories can be found, press Ctrl-C, put them back, and run this command again.
 - If they are lost for good, press Ctrl-C, and go on with the data that is left (${manualPage('recover')}):

@@ -40,7 +40,7 @@ await runDemo(async (prepare) => {
   const links = new LinkProxies();
   const cluster = await prepare({
     environment: { QUORATE_MODE: 'ap' },
-    reach: async (from, to, address) => (from === to ? unreachableAddress : links.open(from, to, address)),
+    mapPeerAddress: async (from, to, address) => (from === to ? unreachableAddress : links.open(from, to, address)),
   });
   await cluster.startAll();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));

@@ -6,8 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import { LocalCluster, type LocalClusterOptions } from '../cluster/local-cluster.ts';
 import type { LocalNode } from '../cluster/local-node.ts';
-import { sendSteadily } from '../cluster/sample/sample-load.ts';
-import { sampleTraces } from '../cluster/sample/sample-traces.ts';
+import { runSteadyLoad } from '../cluster/sample/sample-load.ts';
+import { createSampleShop } from '../cluster/sample/sample-traces.ts';
 import { SupportAgent } from '../cluster/sample/support-agent.ts';
 import { agreedLeader, QuorateClient } from '../test/support/quorate-client.ts';
 import { SeededRandom } from '../test/support/seeded-random.ts';
@@ -143,9 +143,9 @@ Ctrl-C ends everything.
 `);
   const random = new SeededRandom(Date.now() % 1_000_000);
   const urls = nodes.map(({ http }) => http);
-  const shop = sampleTraces(random);
+  const shop = createSampleShop(random);
   const agent = new SupportAgent(shop, random);
-  return sendSteadily(shop, random, { urls, tracesPerSecond, agent, onFailure: () => undefined });
+  return runSteadyLoad(shop, random, { urls, tracesPerSecond, agent, onFailure: () => undefined });
 }
 
 /** Restarts a node that the user killed, unless the demo is shutting down. */

@@ -1,19 +1,20 @@
 /**
- * Builds lib/: the program as plain JavaScript with its libraries, and everything that it reads at run time. All packages
- * hold this folder. The code is not minified, and the source file of each part stands above it, so that stack traces can be read.
+ * Builds lib/, which every package contains: the program and its dependencies as plain JavaScript, and all files that
+ * it reads at run time. To keep stack traces readable, the code is not minified, and each module is labeled with its
+ * source file.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Plugin, rolldown } from 'rolldown';
-import { billOfMaterials, librariesOf, licencesOf } from './third-party.ts';
+import { createBillOfMaterials, collectLibraries, formatLicenses } from './third-party.ts';
 
 const root = join(import.meta.dirname, '..');
 const lib = join(root, 'lib');
 const classicLevel = join(root, 'node_modules/classic-level');
 
-/** LevelDB for each platform, by the names that the loader below asks for. */
-const levelFiles = {
+/** The LevelDB binary for each platform, keyed by the name that the loader below computes. */
+const levelBinaries = {
   'linux-x64': 'linux-x64/classic-level.node',
   'linux-x64-musl': 'linux-x64/classic-level.musl.node',
   'linux-arm64': 'linux-arm64/classic-level.armv8.node',
@@ -21,8 +22,11 @@ const levelFiles = {
   'darwin-arm64': 'darwin-x64+arm64/classic-level.node',
 };
 
-/** classic-level looks for its file in node_modules. Here it is in lib/native. Node.js reports the version of glibc, and none for musl. */
-const levelLoader: Plugin = {
+/**
+ * Loads the LevelDB binary from lib/native instead of node_modules. It detects musl by the absence of a glibc version
+ * in the process report.
+ */
+const levelLoaderPlugin: Plugin = {
   name: 'level-loader',
   load: {
     filter: { id: /classic-level\/binding\.js$/ },
@@ -37,14 +41,15 @@ const levelLoader: Plugin = {
 };
 
 /**
- * An import of node:http reads all that it exports, also WebSocket. Node.js then loads its own undici, which is a tenth of the CPU
- * time of a start. So the program takes only what it needs. The build fails if that is more.
+ * Importing node:http evaluates all of its exports, including WebSocket. Node.js then loads its bundled undici, which
+ * costs a tenth of the startup CPU time. This plugin exposes only the exports in use, so the build fails if the code
+ * imports another.
  */
-const httpParts: Plugin = {
+const minimalHttpPlugin: Plugin = {
   name: 'http-parts',
   resolveId: {
     filter: { id: /^node:http$/ },
-    // The AWS credential providers need more, but are loaded only on demand.
+    // The AWS credential providers need more exports, but are loaded only on demand.
     handler: (id, importer, { kind }) =>
       kind === 'import-statement' && !/@smithy|@aws-sdk/.test(importer ?? '') ? `\0${id}` : null,
   },
@@ -56,7 +61,7 @@ const httpParts: Plugin = {
 
 rmSync(lib, { recursive: true, force: true });
 const bundle = await rolldown({
-  // The names of files in the code begin here, so the same commit gives the same bytes in any folder.
+  // File names in the output are relative to this directory, so that the build is reproducible in any location.
   cwd: root,
   input: {
     quorate: 'src/cli/quorate.ts',
@@ -72,15 +77,15 @@ const bundle = await rolldown({
     index: 'cluster/library.ts',
   },
   platform: 'node',
-  plugins: [levelLoader, httpParts],
-  // Their users go on without them. The first one saves nothing in an export.
+  plugins: [levelLoaderPlugin, minimalHttpPlugin],
+  // Optional native accelerators that their packages work without. The first one does not speed up exports.
   external: ['msgpackr-extract', 'bufferutil', 'utf-8-validate'],
   logLevel: 'warn',
 });
 const { output } = await bundle.write({
   dir: lib,
   format: 'esm',
-  // One character beyond Latin-1 would make V8 keep a whole file with two bytes for each.
+  // A single character outside Latin-1 would make V8 store the whole file at two bytes per character.
   charset: 'ascii',
   comments: { legal: true, annotation: false, jsdoc: false },
   minify: 'dce-only',
@@ -93,20 +98,20 @@ cpSync(join(root, 'src/store/blocks/wasm/summarise.wasm'), join(lib, 'summarise.
 cpSync(join(root, 'node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm'), join(lib, 'parquet.wasm'));
 cpSync(join(root, 'ui/dist'), join(lib, 'ui'), { recursive: true });
 mkdirSync(join(lib, 'native'));
-for (const [name, file] of Object.entries(levelFiles))
+for (const [name, file] of Object.entries(levelBinaries))
   cpSync(join(classicLevel, 'prebuilds', file), join(lib, 'native', `${name}.node`));
 
 const modules = output.flatMap((part) => (part.type === 'chunk' ? part.moduleIds : []));
-const libraries = librariesOf(root, modules);
-writeFileSync(join(lib, 'THIRD-PARTY.txt'), licencesOf(libraries));
-writeFileSync(join(lib, 'sbom.cdx.json'), `${JSON.stringify(billOfMaterials(root, libraries), null, 2)}\n`);
+const libraries = collectLibraries(root, modules);
+writeFileSync(join(lib, 'THIRD-PARTY.txt'), formatLicenses(libraries));
+writeFileSync(join(lib, 'sbom.cdx.json'), `${JSON.stringify(createBillOfMaterials(root, libraries), null, 2)}\n`);
 
-// The types of the library name nothing but their own file.
-const types = spawnSync(
+// The library's type declarations import no other file, so only library.d.ts is shipped.
+const declarationBuild = spawnSync(
   join(root, 'node_modules/.bin/tsc'),
   ['--project', 'packaging/types.json', '--outDir', join(lib, 'types')],
   { cwd: root, stdio: 'inherit' },
 );
-if (types.status !== 0) process.exit(1);
+if (declarationBuild.status !== 0) process.exit(1);
 cpSync(join(lib, 'types/cluster/library.d.ts'), join(lib, 'index.d.ts'));
 rmSync(join(lib, 'types'), { recursive: true });

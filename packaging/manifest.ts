@@ -1,22 +1,23 @@
 /**
- * `manifest.ts FOLDER` makes the package.json in an unpacked npm package that of a package: without the scripts and tools of a checkout,
- * of which npm would warn. `manifest.ts FOLDER NODE_VERSION DUCKDB_VERSION` adds both to its bill of materials.
+ * `manifest.ts FOLDER` removes the development fields, which npm would warn about, from the package.json of an unpacked
+ * npm package. `manifest.ts FOLDER NODE_VERSION DUCKDB_VERSION` adds Node.js and DuckDB to its software bill of
+ * materials.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const [folder = '.', nodeVersion, duckDbVersion] = process.argv.slice(2);
-const ofCheckout = ['scripts', 'devDependencies', 'overrides', 'private'];
+const developmentFields = ['scripts', 'devDependencies', 'overrides', 'private'];
 
-function change(name: string, how: (content: Record<string, unknown>) => object): void {
+function editJsonFile(name: string, transform: (content: Record<string, unknown>) => object): void {
   const path = join(folder, name);
   const content = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
-  writeFileSync(path, `${JSON.stringify(how(content), null, 2)}\n`);
+  writeFileSync(path, `${JSON.stringify(transform(content), null, 2)}\n`);
 }
 
 if (nodeVersion === undefined) {
-  change('package.json', (fields) =>
-    Object.fromEntries(Object.entries(fields).filter(([name]) => !ofCheckout.includes(name))),
+  editJsonFile('package.json', (fields) =>
+    Object.fromEntries(Object.entries(fields).filter(([name]) => !developmentFields.includes(name))),
   );
 } else {
   const node = {
@@ -36,5 +37,8 @@ if (nodeVersion === undefined) {
     licenses: [{ license: { id: 'MIT' } }],
     purl: `pkg:npm/%40duckdb/node-bindings@${duckDbVersion}`,
   };
-  change('lib/sbom.cdx.json', (bill) => ({ ...bill, components: [...(bill['components'] as object[]), node, duckDb] }));
+  editJsonFile('lib/sbom.cdx.json', (sbom) => ({
+    ...sbom,
+    components: [...(sbom['components'] as object[]), node, duckDb],
+  }));
 }

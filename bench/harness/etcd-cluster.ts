@@ -11,7 +11,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePorts } from '../../cluster/local-ports.ts';
+import { allocateNodePorts } from '../../cluster/local-ports.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import { type LoadSpec, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
 import { exitWithUsageError } from './command-line.ts';
@@ -66,7 +66,7 @@ export class EtcdCluster implements SystemUnderTest {
 
   /** Starts the members in an empty `directory` and waits for a leader. Stops them if startup fails. */
   static async start(directory: string, size = 3): Promise<EtcdCluster> {
-    const ports = await freePorts(size);
+    const ports = await allocateNodePorts(size);
     mkdirSync(directory, { recursive: true });
     const members = ports.map(({ grpc, peer }, n) => {
       const id = `e${n + 1}`;

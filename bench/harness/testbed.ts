@@ -1,9 +1,9 @@
 /** Owns the processes and the data directory of a benchmark run, and cleans them up however the run ends. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { firstIds, LocalCluster, type LocalClusterOptions } from '../../cluster/local-cluster.ts';
+import { createNodeIds, LocalCluster, type LocalClusterOptions } from '../../cluster/local-cluster.ts';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import type { Credentials } from '../load/load-messages.ts';
 import { exitWithUsageError } from './command-line.ts';
 import { QuorateUnderTest } from './system-under-test.ts';
@@ -37,7 +37,7 @@ export class Testbed {
     }
     // A last resort at exit, because a benchmark may restart nodes while they are being stopped.
     process.once('exit', () => {
-      for (const { nodes } of this.#clusters) for (const node of nodes) node.abandon();
+      for (const { nodes } of this.#clusters) for (const node of nodes) node.killWithoutWaiting();
       rmSync(this.directory, { recursive: true, force: true });
     });
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
@@ -62,7 +62,7 @@ export class Testbed {
 
   /** The node IDs, which are the same in every cluster. */
   get ids(): readonly string[] {
-    return firstIds(this.#options.nodes);
+    return createNodeIds(this.#options.nodes);
   }
 
   /** Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. */
@@ -115,12 +115,12 @@ export class Testbed {
 export async function startGateway(upstreamFlags: readonly string[]): Promise<LocalGateway> {
   const gateway = new LocalGateway({
     id: 'gateway',
-    behind: upstreamFlags,
-    http: `127.0.0.1:${await freePort()}`,
-    grpc: `127.0.0.1:${await freePort()}`,
+    backendFlags: upstreamFlags,
+    http: `127.0.0.1:${await allocatePort()}`,
+    grpc: `127.0.0.1:${await allocatePort()}`,
     environment: { QUORATE_LOG_LEVEL: 'warn' },
   });
-  process.once('exit', () => gateway.abandon());
+  process.once('exit', () => gateway.killWithoutWaiting());
   await gateway.start();
   return gateway;
 }

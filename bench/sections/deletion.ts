@@ -6,14 +6,14 @@ import { execFile } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { thisVersion } from '../../cluster/local-process.ts';
+import { currentProgram } from '../../cluster/local-process.ts';
 import type { DeletionPreview, Deletion } from '../../src/common/api-types.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 import { smallExport } from '../../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { attribute } from '../../test/support/shop-model.ts';
+import { encodeAttribute } from '../../test/support/shop-model.ts';
 import { logProgress } from '../harness/command-line.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { readMemoryMiB } from '../harness/measure.ts';
@@ -56,7 +56,7 @@ export async function measureDeletion(testbed: Testbed, traces: number): Promise
   const startedMs = Date.now();
   const args = ['trace', 'delete', '--where', userFilter, '--confirm', `${traces}`, '--url', client.url];
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
-  await promisify(execFile)(thisVersion, args, { env });
+  await promisify(execFile)(currentProgram, args, { env });
   const hiddenMs = Date.now();
   logProgress('waiting until all disks are clean');
   const fetchDeletion = async (): Promise<Deletion> =>
@@ -89,7 +89,7 @@ async function storeTraces(
 ): Promise<{ targeted: string[]; unrelated: string[] }> {
   const random = new SeededRandom(40);
   const [targeted, unrelated]: [string[], string[]] = [[], []];
-  const resource = messageField(1, [attribute(1, 'service.name', 'shop')]);
+  const resource = messageField(1, [encodeAttribute(1, 'service.name', 'shop')]);
   for (let sent = 0; sent < 2 * traces; sent += tracesPerExport) {
     const ids = Array.from({ length: Math.min(tracesPerExport, 2 * traces - sent) }, () => random.bytes(16));
     const nowNs = BigInt(Date.now()) * nsPerMs;
@@ -97,7 +97,7 @@ async function storeTraces(
       messageField(2, [
         ...[bytesField(1, id), bytesField(2, random.bytes(8)), bytesField(5, 'checkout')],
         ...[fixed64Field(7, nowNs - BigInt(1_000_000 + index)), fixed64Field(8, nowNs)],
-        attribute(9, 'user.id', index % 2 === 0 ? '4711' : `u${random.below(10_000)}`),
+        encodeAttribute(9, 'user.id', index % 2 === 0 ? '4711' : `u${random.below(10_000)}`),
       ]),
     );
     const body = messageField(1, [resource, messageField(2, spans)]);

@@ -7,7 +7,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { logProgress } from '../harness/command-line.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { readCpuUs } from '../harness/measure.ts';
@@ -64,7 +64,7 @@ export async function measureSmallExports(
     servers.push(createServer('Quorate', nodeUrls, pids));
     servers.push(createServer('gateway', [gateway.http], () => [...pids(), gateway.process?.pid ?? 0]));
     if (spawnSync('otelcol', ['--version']).error === undefined) {
-      const port = await freePort();
+      const port = await allocatePort();
       collector = await startCollector(port);
       servers.push(createServer('Collector', [`http://${host}:${port}`], () => [collector?.pid ?? 0]));
     } else

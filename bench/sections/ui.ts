@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { type Browser, type CDPSession, chromium, type Page } from 'playwright-core';
 import { sendLargeTrace } from '../../cluster/sample/sample-load.ts';
-import { sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { readMemoryMiB } from '../harness/measure.ts';
@@ -30,7 +30,7 @@ export interface UiResult {
 export const isBrowserMissing = (): boolean => !existsSync(executablePath);
 
 export async function measureUi(url: string, rounds: number): Promise<UiResult> {
-  const traceId = await sendLargeTrace(url, sampleTraces(new SeededRandom(7)), spans);
+  const traceId = await sendLargeTrace(url, createSampleShop(new SeededRandom(7)), spans);
   logProgress(`stored a trace of ${spans.toLocaleString('en')} spans`);
   const samples: UiSample[] = [];
   for (let round = 1; round <= rounds; round += 1) {

@@ -1,62 +1,62 @@
-/** Traces of a small shop, and large ones, to look at in the UI and to test it with. */
+/** Generates the traces of a small web shop, and very large traces, for demonstrating and testing the UI. */
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from './protobuf-writer.ts';
 import type { SeededRandom } from './seeded-random.ts';
-import { attribute, kinds } from './span-fields.ts';
+import { encodeAttribute, spanKindCodes } from './span-fields.ts';
 
 export interface Call {
   readonly service: string;
   readonly name: string;
   readonly kind: number;
-  /** ms, without the calls that it makes. */
-  readonly ownMs: number;
+  /** The self time, which excludes child calls. */
+  readonly selfMs: number;
   readonly calls?: readonly Call[];
   readonly attributes?: Readonly<Record<string, string | number | boolean>>;
-  /** Why it failed. */
+  /** The error message, if the call failed. */
   readonly failure?: string;
 }
 
-/** Spans by service, as parts of an export. */
+/** Encoded spans, by service. */
 export type SampleSpans = Map<string, Encoded[]>;
 
-export interface Sample {
-  /** An order: some are slow, because of many small queries, and some fail. */
+export interface SampleShop {
+  /** Generates an order. Some orders are slow, with many small queries, and some fail. */
   readonly checkout: (isDeclined?: boolean) => Call;
   readonly product: () => Call;
-  /** A tree of `spans` calls between twelve services. */
+  /** Generates a tree of `spans` calls among twelve services. */
   readonly large: (spans: number) => Call;
   /** Adds the spans of a trace that ends at `endMs`, and returns its id. */
-  readonly encode: (root: Call, endMs: number, spansOf: SampleSpans) => string;
+  readonly encode: (root: Call, endMs: number, spansByService: SampleSpans) => string;
 }
 
-export function sampleTraces(random: SeededRandom): Sample {
-  const sql = (statement: string, ownMs: number, pool = 'main'): Call => ({
+export function createSampleShop(random: SeededRandom): SampleShop {
+  const sqlCall = (statement: string, ownMs: number, pool = 'main'): Call => ({
     service: 'postgres',
     name: statement,
-    kind: kinds.server,
-    ownMs: random.logNormal(ownMs, 0.4),
+    kind: spanKindCodes.server,
+    selfMs: random.logNormal(ownMs, 0.4),
     attributes: { 'db.system': 'postgresql', 'db.statement': `${statement} WHERE id = $1`, 'db.pool': pool },
   });
-  const times = (count: number, make: () => Call): Call[] => Array.from({ length: count }, make);
+  const repeat = (count: number, make: () => Call): Call[] => Array.from({ length: count }, make);
 
   function checkout(isDeclined = random.below(12) === 0): Call {
     const isSlow = random.below(10) === 0;
     const failed = isDeclined ? { failure: 'card declined' } : {};
-    // Nearly all slow orders have this in common.
+    // Correlate the pool with slowness, so that nearly all slow orders share this attribute.
     const pool = isSlow === random.below(12) > 0 ? 'orders' : 'main';
     const user = `u${random.below(4_000)}`;
     const payment: Call = {
       service: 'payment',
       name: 'Charge',
-      kind: kinds.server,
-      ownMs: random.logNormal(isSlow ? 400 : 60, 0.4),
+      kind: spanKindCodes.server,
+      selfMs: random.logNormal(isSlow ? 400 : 60, 0.4),
       attributes: { 'payment.provider': random.pick(['acme', 'zeta']), 'payment.cents': random.below(90_000) },
       ...failed,
     };
     return {
       service: 'frontend',
       name: 'POST /checkout',
-      kind: kinds.server,
-      ownMs: random.logNormal(8, 0.3),
+      kind: spanKindCodes.server,
+      selfMs: random.logNormal(8, 0.3),
       attributes: {
         'http.method': 'POST',
         'http.route': '/checkout',
@@ -65,20 +65,29 @@ export function sampleTraces(random: SeededRandom): Sample {
       },
       ...failed,
       calls: [
-        { service: 'cart', name: 'GetCart', kind: kinds.server, ownMs: 3, calls: [sql('SELECT cart_items', 2)] },
+        {
+          service: 'cart',
+          name: 'GetCart',
+          kind: spanKindCodes.server,
+          selfMs: 3,
+          calls: [sqlCall('SELECT cart_items', 2)],
+        },
         {
           service: 'checkout',
           name: 'PlaceOrder',
-          kind: kinds.server,
-          ownMs: random.logNormal(12, 0.3),
+          kind: spanKindCodes.server,
+          selfMs: random.logNormal(12, 0.3),
           attributes: { 'order.items': 1 + random.below(9), 'user.id': user },
           ...failed,
           calls: [
-            ...times(isSlow ? 40 + random.below(80) : 2 + random.below(8), () => sql('SELECT orders', 3, pool)),
+            ...repeat(isSlow ? 40 + random.below(80) : 2 + random.below(8), () => sqlCall('SELECT orders', 3, pool)),
             payment,
             ...(isDeclined
               ? []
-              : [sql('INSERT orders', 5), { service: 'email', name: 'Send', kind: kinds.producer, ownMs: 2 }]),
+              : [
+                  sqlCall('INSERT orders', 5),
+                  { service: 'email', name: 'Send', kind: spanKindCodes.producer, selfMs: 2 },
+                ]),
           ],
         },
       ],
@@ -89,12 +98,18 @@ export function sampleTraces(random: SeededRandom): Sample {
     return {
       service: 'frontend',
       name: 'GET /products/{id}',
-      kind: kinds.server,
-      ownMs: random.logNormal(5, 0.4),
+      kind: spanKindCodes.server,
+      selfMs: random.logNormal(5, 0.4),
       attributes: { 'http.method': 'GET', 'http.route': '/products/{id}', 'http.status_code': 200 },
       calls: [
-        { service: 'catalog', name: 'GetProduct', kind: kinds.server, ownMs: 2, calls: [sql('SELECT products', 2)] },
-        { service: 'recommend', name: 'List', kind: kinds.server, ownMs: random.logNormal(14, 0.8) },
+        {
+          service: 'catalog',
+          name: 'GetProduct',
+          kind: spanKindCodes.server,
+          selfMs: 2,
+          calls: [sqlCall('SELECT products', 2)],
+        },
+        { service: 'recommend', name: 'List', kind: spanKindCodes.server, selfMs: random.logNormal(14, 0.8) },
       ],
     };
   }
@@ -114,12 +129,12 @@ export function sampleTraces(random: SeededRandom): Sample {
       'SELECT orders',
       'Render',
     ];
-    let left = spans - 1;
+    let remaining = spans - 1;
     const grow = (depth: number, service: string): Call => {
-      const count = depth > 10 ? 0 : Math.min(left, depth === 0 ? spans : random.below(depth < 4 ? 22 : 5));
+      const count = depth > 10 ? 0 : Math.min(remaining, depth === 0 ? spans : random.below(depth < 4 ? 22 : 5));
       const calls: Call[] = [];
-      for (let index = 0; index < count && left > 0; index += 1) {
-        left -= 1;
+      for (let index = 0; index < count && remaining > 0; index += 1) {
+        remaining -= 1;
         calls.push(grow(depth + 1, random.below(4) === 0 ? service : random.pickSkewed(services)));
       }
       const failed = random.below(300) === 0 ? { failure: 'deadline exceeded' } : {};
@@ -134,7 +149,7 @@ export function sampleTraces(random: SeededRandom): Sample {
         service,
         name,
         kind: random.pick([1, 2, 3]),
-        ownMs: random.logNormal(0.05, 1),
+        selfMs: random.logNormal(0.05, 1),
         calls,
         attributes,
         ...failed,
@@ -143,22 +158,22 @@ export function sampleTraces(random: SeededRandom): Sample {
     return { ...grow(0, 'frontend'), name: 'POST /orders' };
   }
 
-  function encode(root: Call, endMs: number, spansOf: SampleSpans): string {
+  function encode(root: Call, endMs: number, spansByService: SampleSpans): string {
     const traceId = random.bytes(16);
-    const ns = (ms: number): bigint => BigInt(Math.round(ms * 1e3)) * 1_000n;
-    const lengthOf = (call: Call): number =>
-      call.ownMs + (call.calls ?? []).reduce((sum, one) => sum + lengthOf(one), 0);
+    const toNs = (ms: number): bigint => BigInt(Math.round(ms * 1e3)) * 1_000n;
+    const getDurationMs = (call: Call): number =>
+      call.selfMs + (call.calls ?? []).reduce((sum, child) => sum + getDurationMs(child), 0);
     const write = (call: Call, parent: Uint8Array | null, startMs: number): number => {
       const id = random.bytes(8);
       const { calls = [], attributes = {}, failure } = call;
-      let atMs = startMs + call.ownMs / 2;
-      for (const one of calls) atMs = write(one, id, atMs);
-      const doneMs = atMs + call.ownMs / 2;
+      let cursorMs = startMs + call.selfMs / 2;
+      for (const child of calls) cursorMs = write(child, id, cursorMs);
+      const doneMs = cursorMs + call.selfMs / 2;
       const event = messageField(11, [
-        fixed64Field(1, ns(doneMs)),
+        fixed64Field(1, toNs(doneMs)),
         bytesField(2, 'exception'),
-        attribute(3, 'exception.message', failure ?? ''),
-        attribute(3, 'exception.type', 'UpstreamError'),
+        encodeAttribute(3, 'exception.message', failure ?? ''),
+        encodeAttribute(3, 'exception.type', 'UpstreamError'),
       ]);
       const span = messageField(2, [
         bytesField(1, traceId),
@@ -166,17 +181,17 @@ export function sampleTraces(random: SeededRandom): Sample {
         ...(parent === null ? [] : [bytesField(4, parent)]),
         bytesField(5, call.name),
         varintField(6, call.kind),
-        fixed64Field(7, ns(startMs)),
-        fixed64Field(8, ns(doneMs)),
-        ...Object.entries(attributes).map(([key, value]) => attribute(9, key, value)),
+        fixed64Field(7, toNs(startMs)),
+        fixed64Field(8, toNs(doneMs)),
+        ...Object.entries(attributes).map(([key, value]) => encodeAttribute(9, key, value)),
         ...(failure === undefined ? [] : [event, messageField(15, [bytesField(2, failure), varintField(3, 2)])]),
       ]);
-      const spans = spansOf.get(call.service) ?? [];
-      spansOf.set(call.service, spans);
+      const spans = spansByService.get(call.service) ?? [];
+      spansByService.set(call.service, spans);
       spans.push(span);
       return doneMs;
     };
-    write(root, null, endMs - lengthOf(root));
+    write(root, null, endMs - getDurationMs(root));
     return traceId.toString('hex');
   }
 
@@ -184,23 +199,23 @@ export function sampleTraces(random: SeededRandom): Sample {
 }
 
 const resources = new Map<string, Encoded>();
-function resourceOf(service: string): Encoded {
+function encodeResource(service: string): Encoded {
   const encoded =
     resources.get(service) ??
     messageField(1, [
-      attribute(1, 'service.name', service),
-      attribute(1, 'service.version', '2.4.1'),
-      attribute(1, 'host.name', `${service}-7c9f`),
+      encodeAttribute(1, 'service.name', service),
+      encodeAttribute(1, 'service.version', '2.4.1'),
+      encodeAttribute(1, 'host.name', `${service}-7c9f`),
     ]);
   resources.set(service, encoded);
   return encoded;
 }
 
-/** An export of these spans: ExportTraceServiceRequest, protobuf. */
-export function exportOf(spansOf: ReadonlyMap<string, readonly Encoded[]>): Buffer {
+/** Encodes the spans as a protobuf ExportTraceServiceRequest. */
+export function encodeSampleExport(spansByService: ReadonlyMap<string, readonly Encoded[]>): Buffer {
   return Buffer.concat(
-    [...spansOf].map(([service, spans]) =>
-      messageField(1, [resourceOf(service), messageField(2, [messageField(1, [bytesField(1, 'shop')]), ...spans])]),
+    [...spansByService].map(([service, spans]) =>
+      messageField(1, [encodeResource(service), messageField(2, [messageField(1, [bytesField(1, 'shop')]), ...spans])]),
     ),
   );
 }

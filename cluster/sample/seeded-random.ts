@@ -1,4 +1,4 @@
-/** Repeatable randomness for workloads: the same seed gives the same bytes on every machine. */
+/** A deterministic random number generator for workloads: the same seed produces the same bytes on every machine. */
 export class SeededRandom {
   #state: number;
 
@@ -6,7 +6,7 @@ export class SeededRandom {
     this.#state = seed >>> 0;
   }
 
-  /** A uniform integer of 32 bits (Steele and Vigna's mixing of a Weyl sequence). */
+  /** Returns a uniform 32-bit integer, by mixing a Weyl sequence (SplitMix). */
   uint32(): number {
     this.#state = (this.#state + 0x9e37_79b9) >>> 0;
     let mixed = this.#state;
@@ -15,35 +15,35 @@ export class SeededRandom {
     return (mixed ^ (mixed >>> 15)) >>> 0;
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   fraction(): number {
     return this.uint32() / 0x1_0000_0000;
   }
 
-  /** In [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number {
     return Math.floor(this.fraction() * bound);
   }
 
-  /** In [low, high], both included. */
+  /** Returns an integer in [low, high]. */
   between(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
 
-  pick<T>(from: readonly T[]): T {
-    const picked = from[this.below(from.length)];
+  pick<T>(items: readonly T[]): T {
+    const picked = items[this.below(items.length)];
     if (picked === undefined) throw new RangeError('nothing to pick from');
     return picked;
   }
 
-  /** One of the first few far more often than one of the last: how routes, users and customers are really used. */
-  pickSkewed<T>(from: readonly T[]): T {
-    const picked = from[Math.floor(from.length * this.fraction() ** 3)];
+  /** Picks early items far more often than late ones, like the real distribution of routes, users and customers. */
+  pickSkewed<T>(items: readonly T[]): T {
+    const picked = items[Math.floor(items.length * this.fraction() ** 3)];
     if (picked === undefined) throw new RangeError('nothing to pick from');
     return picked;
   }
 
-  /** Around `median`, with a long tail above: how durations are. */
+  /** Returns a log-normal value, whose long upper tail resembles real durations. */
   logNormal(median: number, sigma: number): number {
     const normal = Math.sqrt(-2 * Math.log(1 - this.fraction())) * Math.cos(2 * Math.PI * this.fraction());
     return median * Math.exp(sigma * normal);
@@ -51,7 +51,7 @@ export class SeededRandom {
 
   bytes(length: number): Buffer {
     const out = Buffer.alloc(length);
-    for (let at = 0; at < length; at += 1) out[at] = this.below(256);
+    for (let index = 0; index < length; index += 1) out[index] = this.below(256);
     return out;
   }
 }

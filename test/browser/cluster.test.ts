@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans } from './fixtures.ts';
 
@@ -14,7 +14,7 @@ test('reports the loss of quorum, and offers a stale read from the local node', 
     await cluster.stop();
   });
   const [{ id: survivorId, url } = { id: '', url: '' }] = cluster.clients;
-  const shop = sampleTraces(new SeededRandom(3));
+  const shop = createSampleShop(new SeededRandom(3));
   const spans: SampleSpans = new Map();
   const traceId = shop.encode(shop.checkout(), Date.now(), spans);
   await exportSpans(url, spans);
@@ -43,11 +43,11 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
     await cluster.stop();
   });
   const [{ id, url } = { id: '', url: '' }, otherNode = { id: '', url: '' }] = cluster.clients;
-  const shop = sampleTraces(new SeededRandom(4));
+  const shop = createSampleShop(new SeededRandom(4));
   const spans: SampleSpans = new Map();
   shop.encode(shop.checkout(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf' };
-  await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) });
+  await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
 
   const page = await browser.open(`${url}/ui/`);
   const trace = page.getByRole('list', { name: /^Traces/ }).getByRole('listitem');
@@ -74,7 +74,7 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
 
 /** Sends traces serially until `stop` is called. `acked` returns the number acknowledged so far. */
 function startLoad(url: string): { readonly acked: () => number; readonly stop: () => Promise<void> } {
-  const shop = sampleTraces(new SeededRandom(5));
+  const shop = createSampleShop(new SeededRandom(5));
   const headers = { 'content-type': 'application/x-protobuf' };
   let acked = 0;
   let isStopped = false;
@@ -82,7 +82,7 @@ function startLoad(url: string): { readonly acked: () => number; readonly stop: 
     while (!isStopped) {
       const spans: SampleSpans = new Map();
       shop.encode(shop.product(), Date.now(), spans);
-      const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) });
+      const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
       if (response.ok) acked += 1;
     }
   };

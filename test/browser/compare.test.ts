@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(5));
+const shop = createSampleShop(new SeededRandom(5));
 let node: OneNode;
 let browser: TestBrowser;
 
@@ -14,11 +14,11 @@ const createOrder = (bankMs: number, queries: number): Call => ({
   service: 'till',
   name: 'Pay',
   kind: 2,
-  ownMs: 10,
+  selfMs: 10,
   attributes: { card: bankMs > 100 ? 'amex' : 'visa' },
   calls: [
-    ...Array.from({ length: queries }, () => ({ service: 'postgres', name: 'SELECT', kind: 3, ownMs: 5 })),
-    { service: 'bank', name: 'Debit', kind: 2, ownMs: bankMs },
+    ...Array.from({ length: queries }, () => ({ service: 'postgres', name: 'SELECT', kind: 3, selfMs: 5 })),
+    { service: 'bank', name: 'Debit', kind: 2, selfMs: bankMs },
   ],
 });
 

@@ -1,13 +1,13 @@
 /** Setup and teardown steps that the browser tests share. */
 import { expect } from 'vitest';
-import { exportOf, type SampleSpans } from '../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans } from '../../cluster/sample/sample-traces.ts';
 import type { OneNode } from '../api/one-node.ts';
 import type { TestBrowser } from '../support/browser.ts';
 
 /** Exports the spans over OTLP/HTTP, and asserts that the node acknowledged them. */
 export async function exportSpans(url: string, spans: SampleSpans): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
-  const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) });
+  const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
   expect(response.status).toBe(200);
 }
 

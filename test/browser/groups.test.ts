@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(11));
+const shop = createSampleShop(new SeededRandom(11));
 const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
 let node: OneNode;
 let browser: TestBrowser;
@@ -15,7 +15,7 @@ const createOffersCall = (tenant: string): Call => ({
   service: 'loans',
   name: 'GET /offers',
   kind: 2,
-  ownMs: tenant === 'kestrel' ? 240 : 80,
+  selfMs: tenant === 'kestrel' ? 240 : 80,
   calls: [],
   attributes: { 'tenant.id': tenant },
 });

@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestBrowser } from '../support/browser.ts';
-import { type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(21));
+const shop = createSampleShop(new SeededRandom(21));
 const longName = 'AbstractSingletonProxyFactoryBean.'.repeat(9);
 let node: OneNode;
 let browser: TestBrowser;
@@ -19,7 +19,7 @@ beforeAll(async () => {
     service: longName,
     name: longName,
     kind: 2,
-    ownMs: 900,
+    selfMs: 900,
     attributes: { [longName]: longName },
     failure: longName,
   };

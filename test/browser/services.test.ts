@@ -3,12 +3,12 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { kinds } from '../support/shop-model.ts';
+import { spanKindCodes } from '../support/shop-model.ts';
 import { exportSpans } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(11));
+const shop = createSampleShop(new SeededRandom(11));
 const xssPayload = '<img src=x onerror="document.title=1">';
 const arabic = 'خدمة الدفع';
 let browser: TestBrowser;
@@ -27,8 +27,8 @@ async function startNodeWith(...roots: readonly Call[]): Promise<OneNode> {
 const createServerCall = (service: string, name: string, calls: readonly Call[] = [], failure?: string): Call => ({
   service,
   name,
-  kind: kinds.server,
-  ownMs: 5,
+  kind: spanKindCodes.server,
+  selfMs: 5,
   calls,
   ...(failure === undefined ? {} : { failure }),
 });

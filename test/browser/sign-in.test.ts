@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
-import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
@@ -26,11 +26,13 @@ test('signs in, searches, restores the view after the session expires, and signs
     rmSync(files.directory, { recursive: true });
     expect(browser.complaints).toEqual([]);
   });
-  const shop = sampleTraces(new SeededRandom(9));
+  const shop = createSampleShop(new SeededRandom(9));
   const spans: SampleSpans = new Map();
   shop.encode(shop.checkout(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
-  expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) })).status).toBe(200);
+  expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) })).status).toBe(
+    200,
+  );
 
   const page = await browser.open(`${url}/ui/?q=service:frontend`);
   const logIn = async (): Promise<void> => {

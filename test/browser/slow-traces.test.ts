@@ -1,18 +1,18 @@
 /** Tests how the UI identifies traces that are slow relative to their operation. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(12));
+const shop = createSampleShop(new SeededRandom(12));
 let node: OneNode;
 let browser: TestBrowser;
 
-const createCall = (name: string, ownMs: number, card: string): Call => ({
-  ...{ service: 'till', name, kind: 2, ownMs },
-  calls: [{ service: 'bank', name: 'Debit', kind: 2, ownMs: 1, attributes: { card } }],
+const createCall = (name: string, selfMs: number, card: string): Call => ({
+  ...{ service: 'till', name, kind: 2, selfMs },
+  calls: [{ service: 'bank', name: 'Debit', kind: 2, selfMs: 1, attributes: { card } }],
 });
 
 beforeAll(async () => {

@@ -2,15 +2,15 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(7));
+const shop = createSampleShop(new SeededRandom(7));
 
 async function exportTrace(url: string, name: string): Promise<void> {
   const spans: SampleSpans = new Map();
-  shop.encode({ service: 'till', name, kind: 2, ownMs: 20 }, Date.now(), spans);
+  shop.encode({ service: 'till', name, kind: 2, selfMs: 20 }, Date.now(), spans);
   await exportSpans(url, spans);
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -22,11 +22,11 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
     rmSync(directory, { recursive: true });
     expect(browser.complaints).toEqual([]);
   });
-  const shop = sampleTraces(new SeededRandom(9));
+  const shop = createSampleShop(new SeededRandom(9));
   const spans: SampleSpans = new Map();
   const traceId = shop.encode(shop.checkout(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
-  const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) });
+  const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
   expect(exported.status).toBe(200);
 
   const page = await browser.open(`${node.url}/ui/trace/${traceId}`);

@@ -2,22 +2,22 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(11));
+const shop = createSampleShop(new SeededRandom(11));
 let node: OneNode;
 let browser: TestBrowser;
 
 /** Creates a call of this duration. Calls over one second fail, and all slow calls use a different card. */
-const createCall = (ownMs: number): Call => ({
+const createCall = (selfMs: number): Call => ({
   service: 'till',
-  name: `Pay ${ownMs}`,
+  name: `Pay ${selfMs}`,
   kind: 2,
-  ownMs,
-  calls: [{ service: 'bank', name: 'Debit', kind: 2, ownMs: 1, attributes: { card: ownMs > 100 ? 'amex' : 'visa' } }],
-  ...(ownMs > 1_000 ? { failure: 'too late' } : {}),
+  selfMs,
+  calls: [{ service: 'bank', name: 'Debit', kind: 2, selfMs: 1, attributes: { card: selfMs > 100 ? 'amex' : 'visa' } }],
+  ...(selfMs > 1_000 ? { failure: 'too late' } : {}),
 });
 
 beforeAll(async () => {

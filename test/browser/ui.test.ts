@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
-const shop = sampleTraces(new SeededRandom(7));
+const shop = createSampleShop(new SeededRandom(7));
 let node: OneNode;
 let browser: TestBrowser;
 
@@ -46,8 +46,8 @@ test('opens a trace when a traceparent is pasted into the search box', async () 
 });
 
 test('searches, opens a trace, selects the failed span, finds text and goes back by keyboard', async () => {
-  const failed: Call = { service: 'bank', name: 'Debit', kind: 2, ownMs: 20, failure: 'no money' };
-  await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5, calls: [failed] });
+  const failed: Call = { service: 'bank', name: 'Debit', kind: 2, selfMs: 20, failure: 'no money' };
+  await exportTraces({ service: 'till', name: 'Pay', kind: 2, selfMs: 5, calls: [failed] });
   const page = await browser.open(`${node.url}/ui/`);
   await page.keyboard.press('/');
   await page.keyboard.type('service:bank error');
@@ -74,7 +74,7 @@ test('searches, opens a trace, selects the failed span, finds text and goes back
 });
 
 test('copies a link to a span and opens the keyboard help with the mouse', async () => {
-  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5 });
+  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, selfMs: 5 });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem', { name: /^till Pay/ }).click();
   await page.getByRole('complementary').getByRole('button', { name: 'copy link' }).click();
@@ -85,8 +85,8 @@ test('copies a link to a span and opens the keyboard help with the mouse', async
 });
 
 test('shares the selection between the flame graph and the waterfall', async () => {
-  const query: Call = { service: 'db', name: 'SELECT', kind: 3, ownMs: 20 };
-  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5, calls: [query] });
+  const query: Call = { service: 'db', name: 'SELECT', kind: 3, selfMs: 20 };
+  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, selfMs: 5, calls: [query] });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').nth(1).waitFor();
   await page.keyboard.press('v');
@@ -129,7 +129,7 @@ test('autocompletes queries with stored service and operation names', async () =
 });
 
 test('links spans to their logs once a valid log URL is configured', async () => {
-  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5 });
+  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, selfMs: 5 });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('j');
@@ -151,7 +151,7 @@ test('does not execute markup in span data', async () => {
     service: xssPayload,
     name: xssPayload,
     kind: 1,
-    ownMs: 1,
+    selfMs: 1,
     attributes: { [xssPayload]: xssPayload },
     failure: xssPayload,
   });

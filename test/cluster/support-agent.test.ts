@@ -1,6 +1,6 @@
 /** The agent of the sample shop: its traces lead from the question of a customer to what failed. */
 import { expect, test } from 'vitest';
-import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../../cluster/sample/seeded-random.ts';
 import { SupportAgent } from '../../cluster/sample/support-agent.ts';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
@@ -10,13 +10,13 @@ import { runToCompletion } from '../../src/platform/executor.ts';
 
 test('the first conversation has a question, a tool, and the failed payment behind it', () => {
   const random = new SeededRandom(1);
-  const shop = sampleTraces(random);
+  const shop = createSampleShop(random);
   const agent = new SupportAgent(shop, random);
   const said = new Conversation();
   const [first = [], second = []] = [1, 2].map(() => {
     const spansOf: SampleSpans = new Map();
-    shop.encode(agent.turn(), 1_798_000_000_000, spansOf);
-    const spans = readTrace(exportOf(spansOf));
+    shop.encode(agent.nextTurn(), 1_798_000_000_000, spansOf);
+    const spans = readTrace(encodeSampleExport(spansOf));
     return [...toTurnSteps(spans, runToCompletion(said.readSteps(spans)).steps)];
   });
   expect(first.map(({ tool }) => tool?.name ?? null)).toEqual([null, 'find_order', null, 'place_order', null]);

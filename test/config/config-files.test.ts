@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { run } from '../cli/run-quorate.ts';
 import { deepTest } from '../support/depth.ts';
 import { directoryForTest } from '../support/for-test.ts';
-import { freePorts } from '../../cluster/local-ports.ts';
+import { allocateNodePorts } from '../../cluster/local-ports.ts';
 
 const flags = ['config', 'auth', 'oidc', 'prices', 'cells'] as const;
 
@@ -15,7 +15,7 @@ async function startWith(flag: (typeof flags)[number], content: Uint8Array | nul
   const [path, auth] = [join(directory, 'file.json'), join(directory, 'auth.json')];
   if (content !== null) writeFileSync(path, content);
   writeFileSync(auth, '{"people": [{"group": "sre", "roles": ["read"]}]}');
-  const [ports] = await freePorts(1);
+  const [ports] = await allocateNodePorts(1);
   const listening = ['--http', `127.0.0.1:${ports?.http}`, '--grpc', `127.0.0.1:${ports?.grpc}`];
   const node = ['start', '--id', 'n1', '--data', join(directory, 'data'), '--cluster', `n1=127.0.0.1:${ports?.peer}`];
   const { code, stderr } = await run([

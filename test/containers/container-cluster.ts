@@ -5,8 +5,8 @@
 import { execFileSync } from 'node:child_process';
 import { GenericContainer, getContainerRuntimeClient, Network, Wait } from 'testcontainers';
 import type { ContainerRuntimeClient, StartedNetwork, StartedTestContainer } from 'testcontainers';
-import { firstIds } from '../../cluster/local-cluster.ts';
-import { freePorts } from '../../cluster/local-ports.ts';
+import { createNodeIds } from '../../cluster/local-cluster.ts';
+import { allocateNodePorts } from '../../cluster/local-ports.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 
 const memoryGiB = 0.5;
@@ -28,7 +28,7 @@ export interface ContainerExit {
 }
 
 export class ContainerCluster {
-  readonly ids = firstIds(3);
+  readonly ids = createNodeIds(3);
   readonly clients: readonly QuorateClient[];
   readonly #docker: ContainerRuntimeClient;
   readonly #network: StartedNetwork;
@@ -44,7 +44,7 @@ export class ContainerCluster {
 
   /** Starts three nodes, and resolves when all are ready. */
   static async start(image: string): Promise<ContainerCluster> {
-    const ports = await freePorts(3);
+    const ports = await allocateNodePorts(3);
     const network = await new Network().start();
     const cluster = new ContainerCluster(
       await getContainerRuntimeClient(),

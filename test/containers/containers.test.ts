@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../cluster/local-ports.ts';
+import { allocateNodePorts } from '../../cluster/local-ports.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { archiveSettings, checkArchiveSearch } from '../packages/archive-search.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
@@ -52,7 +52,7 @@ describe.skipIf(!canRun)('containers', () => {
   });
 
   test('a node with a read-only root searches its archive with the bundled DuckDB', async () => {
-    const [ports] = await freePorts(1);
+    const [ports] = await allocateNodePorts(1);
     const settings = {
       ...archiveSettings,
       QUORATE_ID: 'n1',
@@ -77,7 +77,7 @@ describe.skipIf(!canRun)('containers', () => {
   });
 
   test('`quorate dev` runs with a read-only root, and its published ports are reachable', async () => {
-    const [ports] = await freePorts(1);
+    const [ports] = await allocateNodePorts(1);
     const publish = ['--publish', `127.0.0.1:${ports?.http}:4318`, '--publish', `127.0.0.1:${ports?.grpc}:4317`];
     const args = ['run', '--rm', '--detach', '--read-only', ...publish, image, 'dev', '--sample'];
     const name = execFileSync('docker', args, { encoding: 'utf8' }).trim();

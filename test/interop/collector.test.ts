@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { type JsonMap, movedToNow, sendInput } from '../support/corpus.ts';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
 
@@ -109,7 +109,7 @@ async function waitForSpans(node: OneNode): Promise<void> {
 test('the Collector forwards spans to Quorate', async ({ skip }) => {
   const installDirectory = await installCollector(skip);
   const node = await startNode();
-  const port = await freePort();
+  const port = await allocatePort();
   const [settings] = writeDocumentedSettings(port, node.grpcAddress);
   const collector = await startCollector(installDirectory, [settings], port);
   await sendInput(collector.url, movedToNow());
@@ -123,7 +123,7 @@ test('the persistent queue preserves spans while no node is reachable, even if t
   skip,
 }) => {
   const installDirectory = await installCollector(skip);
-  const [port, proxyPort] = [await freePort(), await freePort()];
+  const [port, proxyPort] = [await allocatePort(), await allocatePort()];
   const files = writeDocumentedSettings(port, `127.0.0.1:${proxyPort}`);
   const killed = await startCollector(installDirectory, files, port);
   await sendInput(killed.url, movedToNow());

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { type JsonMap, movedToNow, sendInput } from '../support/corpus.ts';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install } from './install.ts';
 
@@ -60,7 +60,7 @@ test('a stock Jaeger stores traces in Quorate and queries them', async ({ skip }
     },
     skip,
   );
-  const ports = { otlp: await freePort(), http: await freePort(), grpc: await freePort() };
+  const ports = { otlp: await allocatePort(), http: await allocatePort(), grpc: await allocatePort() };
   const file = join(directory, 'jaeger.yaml');
   writeFileSync(file, createConfig(ports));
   const jaeger = spawn(join(installDirectory, 'jaeger'), ['--config', file], { stdio: ['ignore', 'pipe', 'pipe'] });

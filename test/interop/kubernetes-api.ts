@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
 
@@ -42,7 +42,7 @@ export async function startKubernetes(
     });
   };
 
-  const [etcdPort, etcdPeerPort, apiPort] = [await freePort(), await freePort(), await freePort()];
+  const [etcdPort, etcdPeerPort, apiPort] = [await allocatePort(), await allocatePort(), await allocatePort()];
   const url = `http://127.0.0.1:${etcdPort}`;
   const peerUrl = `http://127.0.0.1:${etcdPeerPort}`;
   start(

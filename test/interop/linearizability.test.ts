@@ -231,7 +231,7 @@ async function startCluster(): Promise<Fixture> {
   onTestFinished(() => links.close());
   const cluster = await clusterForTest({
     // Each node advertises an unused address, so that its peers cannot bypass the proxies.
-    reach: async (from, to, address) => (from === to ? '127.0.0.1:1' : links.open(from, to, address)),
+    mapPeerAddress: async (from, to, address) => (from === to ? '127.0.0.1:1' : links.open(from, to, address)),
     settings: { QUORATE_LOG_LEVEL: 'info' },
   });
   const client = new RecordingClient(cluster.nodes);

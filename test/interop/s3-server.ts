@@ -5,7 +5,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
 import { onTestFinished } from 'vitest';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
 
@@ -20,7 +20,7 @@ interface S3Server {
 export async function startS3(data: string, skip: Skip): Promise<S3Server> {
   const script = 'micromamba create --yes --prefix "$PWD" --override-channels --channel conda-forge minio-server';
   const programs = await install({ name: 'minio', command: 'sh', args: ['-c', script] }, skip);
-  const [port, consolePort] = [await freePort(), await freePort()];
+  const [port, consolePort] = [await allocatePort(), await allocatePort()];
   const keys = { accessKeyId: 'quorate', secretAccessKey: 'quorate-secret' };
   mkdirSync(data);
   const server = spawn(

@@ -5,7 +5,7 @@ import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
-import { freePort, freePorts } from '../../cluster/local-ports.ts';
+import { allocatePort, allocateNodePorts } from '../../cluster/local-ports.ts';
 import type { LocalProcess } from '../../cluster/local-process.ts';
 import { type HttpAnswer, HttpClient } from '../support/http.ts';
 import { testHashKey, testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
@@ -126,7 +126,7 @@ export class Deployment {
       const archive = new ArchiveDirectory(path(`archive-${name}`));
       const paths = { duckdb: this.#programs.duckdb, hashKey: path('hash.key'), auth: path('auth.json') };
       const environment = toEnvironment(this.#configuration, { ...paths, archive: archive.path });
-      const ports = await freePorts(size);
+      const ports = await allocateNodePorts(size);
       const cluster = ports.map(({ peer }, nodeIndex) => `n${nodeIndex + 1}=${host}:${peer}`).join(',');
       const nodes = ports.map(
         ({ grpc, http, peer }, nodeIndex) =>
@@ -152,9 +152,9 @@ export class Deployment {
     this.#gateway = new LocalGateway({
       ...this.#createListeners('gateway'),
       id: 'gateway',
-      behind: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : [])],
-      http: `${host}:${await freePort()}`,
-      grpc: `${host}:${await freePort()}`,
+      backendFlags: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : [])],
+      http: `${host}:${await allocatePort()}`,
+      grpc: `${host}:${await allocatePort()}`,
     });
     await this.launch([this.#gateway]);
   }
@@ -199,10 +199,10 @@ export class Deployment {
     const offsetMs = this.#startMs + hour * hourMs + minutes * 60_000 - Date.now();
     if (offsetMs <= this.#offsetMs) return;
     this.#offsetMs = offsetMs;
-    const updates = this.#processes.map(async ({ process, ended }) => {
+    const updates = this.#processes.map(async ({ process, exited }) => {
       if (process === null) return;
       process.send(offsetMs);
-      await Promise.race([once(process, 'message'), ended]);
+      await Promise.race([once(process, 'message'), exited]);
     });
     await Promise.all(updates);
   }

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/common/version.ts';
 import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
 import { DebianMachine } from './debian-machine.ts';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 import { dist, runSmokeTest, createTempDirectory } from './packages.ts';
@@ -47,7 +47,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   const expectPeersActive = async (): Promise<void> =>
     expect(await getState('quorate@n2 quorate@n3')).toBe('active\nactive\n');
 
-  const ports = await Promise.all(Array.from({ length: 9 }, async () => freePort()));
+  const ports = await Promise.all(Array.from({ length: 9 }, async () => allocatePort()));
   const clients = ids.map((id, index) => new QuorateClient({ id, url: `http://127.0.0.1:${ports[index]}` }));
   const settings = ids.map((id, index) =>
     [
@@ -125,7 +125,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
 
 test.skipIf(!isRoot)('the service writes and searches an archive, and its settings are private', async () => {
   const machine = await DebianMachine.boot({ '/old': dist });
-  const [http, grpc, peer] = await Promise.all(Array.from({ length: 3 }, async () => freePort()));
+  const [http, grpc, peer] = await Promise.all(Array.from({ length: 3 }, async () => allocatePort()));
   const settings = Object.entries({
     ...archiveSettings,
     QUORATE_ID: 'n1',

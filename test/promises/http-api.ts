@@ -6,7 +6,7 @@ import { methodRoles } from '../../src/api/otlp/grpc-server.ts';
 import { errorCodes } from '../../src/common/errors.ts';
 import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { Talk } from '../support/agents/talk.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -28,7 +28,7 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
   let whose = '';
   followServers(lines, () => whose);
   const cluster = new TwoNodes();
-  const [peer, otherPeer] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  const [peer, otherPeer] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
   const first = await cluster.node('n1', { cluster: `n1=${peer}` });
 
   const ask = async (route: string, url: string, request: RequestInit = {}): Promise<void> => {

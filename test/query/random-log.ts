@@ -14,7 +14,7 @@ import { encodeStoredSpans } from '../fuzz/stored-spans.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
-import { attribute } from '../support/shop-model.ts';
+import { encodeAttribute } from '../support/shop-model.ts';
 import { naiveSpans, type NaiveSpan } from './naive-search.ts';
 
 const beginMs = 1_750_000_000_000;
@@ -116,9 +116,9 @@ export class RandomLog {
     const random = this.#random;
     const name = random.pick([...services, notUtf8]);
     const service = random.below(12) === 0 ? [] : [keyValue(1, 'service.name', bytesField(1, name))];
-    const version = random.below(3) === 0 ? [] : [attribute(1, 'service.version', `7.${random.below(3)}`)];
-    const resource = messageField(1, [...service, ...version, attribute(1, 'host', `host ${random.below(3)}`)]);
-    const scope = messageField(1, [bytesField(1, 'http'), attribute(3, 'scoped', random.below(2) === 0)]);
+    const version = random.below(3) === 0 ? [] : [encodeAttribute(1, 'service.version', `7.${random.below(3)}`)];
+    const resource = messageField(1, [...service, ...version, encodeAttribute(1, 'host', `host ${random.below(3)}`)]);
+    const scope = messageField(1, [bytesField(1, 'http'), encodeAttribute(3, 'scoped', random.below(2) === 0)]);
     const count = random.below(30) === 0 ? 90 : 1 + random.below(4);
     const spans = Array.from({ length: count }, () => this.#span());
     return messageField(1, [resource, messageField(2, [scope, ...spans])]);
@@ -137,19 +137,21 @@ export class RandomLog {
       varintField(6, random.below(6)),
       fixed64Field(7, startNs),
       fixed64Field(8, startNs + BigInt(random.pick([0, 1, 999, 1_000, 1_001, 5_000_000, 2 ** 33]))),
-      ...optional(attribute(9, 'user', random.below(4))),
-      ...optional(attribute(9, 'user', `${random.below(4)}`)),
+      ...optional(encodeAttribute(9, 'user', random.below(4))),
+      ...optional(encodeAttribute(9, 'user', `${random.below(4)}`)),
       // Decoded, both keys are the same.
       ...optional(
         keyValue(9, random.pick([notUtf8, '\ufffd\ufffd']), random.pick([bytesField(1, 'a'), varintField(3, 1)])),
       ),
       ...optional(keyValue(9, 'user', messageField(6, [keyValue(1, 'id', bytesField(1, `${random.below(4)}`))]))),
-      ...optional(attribute(9, random.pick(['server.address', 'peer.service']), random.pick(['db.svc', '10.0.0.1']))),
-      ...optional(attribute(9, 'request', random.bytes(4).toString('hex'))),
-      ...optional(attribute(9, 'ratio', { double: random.below(4) / 4 })),
-      ...optional(attribute(9, 'text', 'a long text '.repeat(1 + random.below(12)))),
       ...optional(
-        messageField(11, [bytesField(2, 'exception'), attribute(3, 'type', random.pick(['Timeout', 'Full']))]),
+        encodeAttribute(9, random.pick(['server.address', 'peer.service']), random.pick(['db.svc', '10.0.0.1'])),
+      ),
+      ...optional(encodeAttribute(9, 'request', random.bytes(4).toString('hex'))),
+      ...optional(encodeAttribute(9, 'ratio', { double: random.below(4) / 4 })),
+      ...optional(encodeAttribute(9, 'text', 'a long text '.repeat(1 + random.below(12)))),
+      ...optional(
+        messageField(11, [bytesField(2, 'exception'), encodeAttribute(3, 'type', random.pick(['Timeout', 'Full']))]),
       ),
       ...optional(messageField(15, [varintField(3, random.below(3))])),
     ]);

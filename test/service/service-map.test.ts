@@ -6,7 +6,7 @@ import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { ServiceMapResult } from '../../src/query/analysis/service-map-builder.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { attribute } from '../support/shop-model.ts';
+import { encodeAttribute } from '../support/shop-model.ts';
 import { type ClusterNode, StoreCluster } from './store-cluster.ts';
 
 const minuteNs = 60_000_000_000n;
@@ -42,7 +42,7 @@ const calls = sent.filter(({ startNs }) => startNs >= time.fromNs && startNs <= 
 
 const spansOf = (service: string, fields: readonly Encoded[]): Encoded =>
   messageField(1, [
-    messageField(1, [attribute(1, 'service.name', service)]),
+    messageField(1, [encodeAttribute(1, 'service.name', service)]),
     messageField(2, [messageField(2, fields)]),
   ]);
 
@@ -55,8 +55,8 @@ function exportOf({ from, address, by, system, isFailed, startNs }: (typeof sent
   const [trace, call] = [bytesField(1, idOf(at + 1, 16)), idOf(2 * at + 1, 8)];
   const times = [fixed64Field(7, startNs), fixed64Field(8, startNs + BigInt(at) * 1_000_000n)];
   const attributes = [
-    attribute(9, 'server.address', address),
-    ...(system === undefined ? [] : [attribute(9, 'db.system.name', system)]),
+    encodeAttribute(9, 'server.address', address),
+    ...(system === undefined ? [] : [encodeAttribute(9, 'db.system.name', system)]),
   ];
   const status = isFailed ? [messageField(15, [varintField(3, 2)])] : [];
   const served = [trace, bytesField(2, idOf(2 * at + 2, 8)), bytesField(4, call), varintField(6, 2), ...times];

@@ -6,7 +6,7 @@
 import type { Entry } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
-import { attribute } from '../support/shop-model.ts';
+import { encodeAttribute } from '../support/shop-model.ts';
 import { epochMs } from './platform/clock.ts';
 import type { SimRandom } from './platform/random.ts';
 
@@ -90,7 +90,7 @@ export class CountedSpans {
         ...[fixed64Field(7, startNs), fixed64Field(8, startNs + 1_000n)],
       ]);
     });
-    const resource = messageField(1, [attribute(1, 'service.name', service)]);
+    const resource = messageField(1, [encodeAttribute(1, 'service.name', service)]);
     return { body: messageField(1, [resource, messageField(2, encoded)]), spans };
   }
 

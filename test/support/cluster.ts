@@ -15,7 +15,7 @@ const deadlineLoader = new URL('extended-deadlines.ts', import.meta.url);
 
 export type Settings = Readonly<Record<`QUORATE_${string}`, string>>;
 
-export interface TestClusterOptions extends Pick<LocalClusterOptions, 'reach' | 'wrapper'> {
+export interface TestClusterOptions extends Pick<LocalClusterOptions, 'mapPeerAddress' | 'wrapper'> {
   readonly nodes?: number;
   /** Where each node keeps its data; else in the directory of the test. */
   readonly data?: (id: string) => string;
@@ -135,7 +135,7 @@ export class TestCluster {
 
   /** A node that is new to the cluster, running and waiting to be added. */
   async newcomer(id: string, program?: string): Promise<QuorateClient> {
-    const node = await this.#cluster.newcomer(id);
+    const node = await this.#cluster.addJoiningNode(id);
     if (program !== undefined) node.program = program;
     const client = new QuorateClient({ id, url: node.http });
     this.#clients.set(id, client);

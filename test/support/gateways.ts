@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { QuorateClient } from './quorate-client.ts';
 import { LeakWatch } from './secrets.ts';
 
@@ -27,7 +27,7 @@ export class TestGateways {
   }
 
   /** Starts `count` gateways, and resolves when each has a member. `behind`: the flags that name what they stand in front of. */
-  static async start(count: number, behind: readonly string[]): Promise<TestGateways> {
+  static async start(count: number, backendFlags: readonly string[]): Promise<TestGateways> {
     const leaks = new LeakWatch();
     const deaths: string[] = [];
     const gateways: LocalGateway[] = [];
@@ -35,9 +35,9 @@ export class TestGateways {
       gateways.push(
         new LocalGateway({
           id: `g${n}`,
-          behind,
-          http: `${host}:${await freePort()}`,
-          grpc: `${host}:${await freePort()}`,
+          backendFlags,
+          http: `${host}:${await allocatePort()}`,
+          grpc: `${host}:${await allocatePort()}`,
           environment: { QUORATE_LOG_LEVEL: 'trace' },
           onLine: (_id, line) => leaks.look(line),
           onDeath: ({ id, lastLines }, end) => void deaths.push(`${id} ended (${end}):\n${lastLines.join('\n')}`),

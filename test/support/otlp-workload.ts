@@ -8,7 +8,7 @@
 import { bytesField, bytesHeader, fixed32Field, fixed64Field, messageField, varintField } from './protobuf-writer.ts';
 import type { Encoded } from './protobuf-writer.ts';
 import { SeededRandom } from './seeded-random.ts';
-import { attribute, kinds, shopServices } from './shop-model.ts';
+import { encodeAttribute, spanKindCodes, shopServices } from './shop-model.ts';
 import type { Service } from './shop-model.ts';
 
 const traceIdBytes = 16;
@@ -226,11 +226,11 @@ function makeSpan(
   put(varintField(6, operation.kind));
   stamps.timeAt.push(put(fixed64Field(7, time(startMs))) - 8);
   stamps.timeAt.push(put(fixed64Field(8, time(Math.max(endMs, startMs + 1)))) - 8);
-  for (const [key, value] of [...always, ...extra]) put(attribute(9, key, value, isCommon(key)));
+  for (const [key, value] of [...always, ...extra]) put(encodeAttribute(9, key, value, isCommon(key)));
   if (failed) {
     const exception = [
-      attribute(3, 'exception.type', 'TimeoutError', true),
-      attribute(3, 'exception.message', `no answer from ${service.name}`, true),
+      encodeAttribute(3, 'exception.type', 'TimeoutError', true),
+      encodeAttribute(3, 'exception.message', `no answer from ${service.name}`, true),
     ];
     const event = messageField(11, [fixed64Field(1, time(startMs)), bytesField(2, 'exception'), ...exception]);
     const before = length;
@@ -326,16 +326,16 @@ export function smallExport(
       bytesField(1, trace),
       bytesField(2, id),
       bytesField(5, `step ${n}`),
-      varintField(6, kinds.internal),
+      varintField(6, spanKindCodes.internal),
       fixed64Field(7, startNs),
       fixed64Field(8, startNs + 1_000_000n),
-      attribute(9, 'n', n),
-      ...(hasNames ? [attribute(9, 'span', id.toString('hex'))] : []),
-      ...(noiseBytes === 0 ? [] : [attribute(9, 'noise', random.bytes(noiseBytes).toString('base64'))]),
+      encodeAttribute(9, 'n', n),
+      ...(hasNames ? [encodeAttribute(9, 'span', id.toString('hex'))] : []),
+      ...(noiseBytes === 0 ? [] : [encodeAttribute(9, 'noise', random.bytes(noiseBytes).toString('base64'))]),
     ]),
   );
   const scope = messageField(1, [bytesField(1, 'small')]);
-  const resource = messageField(1, [attribute(1, 'service.name', 'small')]);
+  const resource = messageField(1, [encodeAttribute(1, 'service.name', 'small')]);
   const body = messageField(1, [resource, messageField(2, [scope, ...encoded])]);
   return { traceId: trace.toString('hex'), spanIds: spanIds.map((id) => id.toString('hex')), body };
 }

@@ -2,12 +2,12 @@
  * What the spans of the workload say: ten services of a shop, what they call, and attributes with the cardinalities
  * such attributes have (few routes, many users, every message id once). Compression is only as honest as these are.
  */
-import { attribute, type AttributeValue, kinds } from '../../cluster/sample/span-fields.ts';
+import { encodeAttribute, type AttributeValue, spanKindCodes } from '../../cluster/sample/span-fields.ts';
 import { bytesField, messageField } from './protobuf-writer.ts';
 import type { Encoded } from './protobuf-writer.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
-export { attribute, kinds };
+export { encodeAttribute, spanKindCodes };
 
 type Attributes = readonly (readonly [key: string, value: AttributeValue])[];
 
@@ -96,7 +96,7 @@ function httpServer(service: string, noun: string): Operation {
   const route = `/${noun}/{id}`;
   return {
     name: `${method} ${route}`,
-    kind: kinds.server,
+    kind: spanKindCodes.server,
     medianMs: 24,
     scope: scope('otel/http', '0.58.1'),
     describe: (random, failed) => ({
@@ -124,7 +124,7 @@ function rpcClient(service: string, callee: string): Operation {
   const method = `${callee === 'cart' ? 'Get' : 'List'}${callee.slice(0, 1).toUpperCase()}${callee.slice(1)}`;
   return {
     name: `${callee}.v1.${method}`,
-    kind: kinds.client,
+    kind: spanKindCodes.client,
     medianMs: 9,
     scope: scope('otel/grpc', '0.58.1'),
     describe: (random, failed) => ({
@@ -152,7 +152,7 @@ function database(service: string, noun: string): Operation {
   const table = `${service}_${noun}`;
   return {
     name: `SELECT ${table}`,
-    kind: kinds.client,
+    kind: spanKindCodes.client,
     medianMs: 3,
     scope: scope('otel/sql', '0.51.0'),
     describe: (random) => ({
@@ -179,7 +179,7 @@ function database(service: string, noun: string): Operation {
 function internal(service: string, noun: string): Operation {
   return {
     name: `${service}.price_${noun}`,
-    kind: kinds.internal,
+    kind: spanKindCodes.internal,
     medianMs: 1,
     scope: scope(`shop/${service}`, '7.3.1'),
     describe: (random) => ({
@@ -206,7 +206,7 @@ function internal(service: string, noun: string): Operation {
 function queue(service: string, noun: string): Operation {
   return {
     name: `publish ${noun}`,
-    kind: kinds.producer,
+    kind: spanKindCodes.producer,
     medianMs: 2,
     scope: scope('otel/amqp', '0.49.0'),
     describe: (random) => ({
@@ -231,16 +231,16 @@ function queue(service: string, noun: string): Operation {
 function resource(random: SeededRandom, service: string, language: string, instance: number): Encoded {
   const pod = `${service}-${hex(random, 5)}-${hex(random, 3)}`;
   return messageField(1, [
-    attribute(1, 'service.name', service),
-    attribute(1, 'service.version', `7.${service.length}.1`),
-    attribute(1, 'service.instance.id', `${hex(random, 4)}-${hex(random, 2)}-${instance}`),
-    attribute(1, 'k8s.pod.name', pod),
-    attribute(1, 'k8s.namespace.name', 'shop'),
-    attribute(1, 'host.name', `node-${random.below(12)}`),
-    attribute(1, 'deployment.environment', 'production'),
-    attribute(1, 'cloud.region', 'eu-1'),
-    attribute(1, 'telemetry.sdk.language', language),
-    attribute(1, 'telemetry.sdk.version', '1.31.0'),
+    encodeAttribute(1, 'service.name', service),
+    encodeAttribute(1, 'service.version', `7.${service.length}.1`),
+    encodeAttribute(1, 'service.instance.id', `${hex(random, 4)}-${hex(random, 2)}-${instance}`),
+    encodeAttribute(1, 'k8s.pod.name', pod),
+    encodeAttribute(1, 'k8s.namespace.name', 'shop'),
+    encodeAttribute(1, 'host.name', `node-${random.below(12)}`),
+    encodeAttribute(1, 'deployment.environment', 'production'),
+    encodeAttribute(1, 'cloud.region', 'eu-1'),
+    encodeAttribute(1, 'telemetry.sdk.language', language),
+    encodeAttribute(1, 'telemetry.sdk.version', '1.31.0'),
   ]);
 }
 

@@ -36,9 +36,9 @@ test.each([
   async ({ nodes, getCutKinds }) => {
     const links = new LinkProxies();
     onTestFinished(() => links.close());
-    const reach = async (from: string, to: string, address: string): Promise<string> =>
+    const mapPeerAddress = async (from: string, to: string, address: string): Promise<string> =>
       from === to ? unusedAddress : links.open(from, to, address);
-    const cluster = await clusterForTest({ nodes, reach });
+    const cluster = await clusterForTest({ nodes, mapPeerAddress });
     const directedLinks = cluster.ids.flatMap((from) => cluster.others(from).map(({ id: to }) => ({ from, to })));
     expect(directedLinks).toHaveLength(nodes * (nodes - 1));
     const traffic = new Traffic(cluster, nodes);

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { run } from '../cli/run-quorate.ts';
-import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { clusterForTest, directoryForTest } from '../support/for-test.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -23,12 +23,16 @@ function writeAuthFiles(): { auth: string; tokenFile: string; directory: string 
 test('with tokens, a span exported to one node is readable on the others, and admin commands work', async () => {
   const { auth, tokenFile } = writeAuthFiles();
   const cluster = await clusterForTest({ settings: { QUORATE_AUTH: auth } });
-  const shop = sampleTraces(new SeededRandom(1));
+  const shop = createSampleShop(new SeededRandom(1));
   const sampleSpans: SampleSpans = new Map();
   const traceId = shop.encode(shop.checkout(), Date.now(), sampleSpans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
   const [first, ...others] = cluster.nodes.map(({ http }) => http);
-  const response = await fetch(`${first}/v1/traces`, { method: 'POST', headers, body: exportOf(sampleSpans) });
+  const response = await fetch(`${first}/v1/traces`, {
+    method: 'POST',
+    headers,
+    body: encodeSampleExport(sampleSpans),
+  });
   expect(response.status).toBe(200);
   for (const url of others) {
     const { stdout } = await run(['trace', 'get', traceId, '--url', url, '--token-file', tokenFile]);

@@ -225,7 +225,7 @@ async function runRow(row: CorruptionRow): Promise<void> {
   let exitStatus: string | null = null;
   const spawn = (remainingRestarts: number): void => {
     fixture.victim.spawn();
-    void fixture.victim.ended.then((status) => {
+    void fixture.victim.exited.then((status) => {
       if (status === 'SIGABRT' && remainingRestarts > 0) spawn(remainingRestarts - 1);
       else exitStatus = status;
     });

@@ -94,7 +94,7 @@ class Fixture {
     await eventually(
       `${victim} to run out of disk space during a write`,
       async () => {
-        const exited = this.victim.ended.then(() => true);
+        const exited = this.victim.exited.then(() => true);
         this.fillDisk(0);
         const write = async (): Promise<void> => {
           while ((await this.exportThroughVictim())?.status === 200);

@@ -36,7 +36,7 @@ async function killAtRandom(groups: readonly (readonly LocalProcess[])[], second
       await delay(random.between(200, 3_000));
       const victim = random.pick(group);
       await victim.kill(random.between(0, 3) === 0 ? 'SIGTERM' : 'SIGKILL');
-      await victim.ended;
+      await victim.exited;
       await delay(random.between(0, 2_000));
       await victim.start();
       count += 1;

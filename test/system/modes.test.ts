@@ -32,9 +32,9 @@ test(
   async () => {
     const links = new LinkProxies();
     onTestFinished(() => links.close());
-    const reach = async (from: string, to: string, address: string): Promise<string> =>
+    const mapPeerAddress = async (from: string, to: string, address: string): Promise<string> =>
       from === to ? unusedAddress : links.open(from, to, address);
-    const cluster = await clusterForTest({ reach, settings: { QUORATE_MODE: 'ap' } });
+    const cluster = await clusterForTest({ mapPeerAddress, settings: { QUORATE_MODE: 'ap' } });
     const random = new SeededRandom(freshSeed);
     /** Acknowledgements by trace ID and span ID. */
     const acked = new Map<string, Map<string, Ack>>();

@@ -104,7 +104,7 @@ test(
     const formerVoter = new LocalNode({ ...n2.options, data: preserved, onDeath: () => undefined });
     formerVoter.spawn();
     onTestFinished(async () => formerVoter.kill('SIGKILL'));
-    expect(await formerVoter.ended).toBe('exit code 1');
+    expect(await formerVoter.exited).toBe('exit code 1');
     expect(formerVoter.lastLines.join('\n')).toContain(
       'n1 refused this node: `quorate recover` or `quorate restore` continued the cluster with the data of n1, without n2',
     );

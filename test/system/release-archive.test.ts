@@ -5,7 +5,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { thisVersion } from '../../cluster/local-process.ts';
+import { currentProgram } from '../../cluster/local-process.ts';
 import { run } from '../cli/run-quorate.ts';
 import { clusterForTest, directoryForTest } from '../support/for-test.ts';
 import { smallExport } from '../support/otlp-workload.ts';
@@ -55,7 +55,7 @@ test.each<Release>(['0.5.0', '0.7.0'])(
     const before = computeChecksums();
     expect(Object.keys(before).length).toBeGreaterThan(1);
 
-    node.program = thisVersion;
+    node.program = currentProgram;
     await node.start();
     expect(await run(['trace', 'get', oldTraceId, '--url', client.url])).toMatchObject({ code: 0, stderr: '' });
     expect((await run(['trace', 'holds', '--url', client.url])).stdout).toContain('case 12');

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { thisVersion } from '../../cluster/local-process.ts';
+import { currentProgram } from '../../cluster/local-process.ts';
 import { formatRange, formatReleases } from '../../src/raft/format-level.ts';
 import { run } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
@@ -15,7 +15,7 @@ import { bytesField, fixed64Field, messageField } from '../support/protobuf-writ
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { attribute } from '../support/shop-model.ts';
+import { encodeAttribute } from '../support/shop-model.ts';
 
 /** More than the 1,024 series that a block tracks by name. */
 const nameCount = 3_000;
@@ -26,10 +26,10 @@ function createWideExport(random: SeededRandom, startMs: number): Buffer {
     messageField(2, [
       ...[bytesField(1, random.bytes(16)), bytesField(2, random.bytes(8)), bytesField(5, `report ${name}`)],
       ...[fixed64Field(7, start), fixed64Field(8, start + 1_000_000n)],
-      attribute(9, 'noise', random.bytes(60).toString('base64')),
+      encodeAttribute(9, 'noise', random.bytes(60).toString('base64')),
     ]),
   );
-  return messageField(1, [messageField(1, [attribute(1, 'service.name', 'reports')]), messageField(2, spans)]);
+  return messageField(1, [messageField(1, [encodeAttribute(1, 'service.name', 'reports')]), messageField(2, spans)]);
 }
 
 interface ServicesResponse {
@@ -69,7 +69,7 @@ test('a 0.3.1 data directory verifies before and after the upgrade, even with mo
   };
   await verify();
 
-  node.program = thisVersion;
+  node.program = currentProgram;
   await node.start();
   await send(createWideExport(random, startMs));
   await eventually(
@@ -110,7 +110,7 @@ test('counts stay complete while a 0.3.1 cluster is upgraded under load and its 
   for (const node of cluster.nodes) {
     await eventually('more acks', async () => acked > 50, waitOptions);
     expect(await node.stop()).toBe('exit code 0');
-    node.program = thisVersion;
+    node.program = currentProgram;
     await node.start();
     await eventually(`${node.id} counts all`, () => countsAllAcked(cluster.client(node.id)), waitOptions);
   }

@@ -1,6 +1,6 @@
 /** Traces deleted by Quorate 0.6.0 stay deleted after an upgrade, and the blocks that it rewrote remain readable. */
 import { expect, onTestFinished, test } from 'vitest';
-import { thisVersion } from '../../cluster/local-process.ts';
+import { currentProgram } from '../../cluster/local-process.ts';
 import { run } from '../cli/run-quorate.ts';
 import { clusterForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -24,7 +24,7 @@ test('a deletion made by 0.6.0 stays in effect after the upgrade', async () => {
   expect(await node.stop()).toBe('exit code 0');
   expect(await run(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
 
-  node.program = thisVersion;
+  node.program = currentProgram;
   await node.start();
   expect((await client.export(exportWithWord(deleted, 'Ada'))).why).toMatch(/^200 .*deleted/s);
   expect([await client.spanIds(deleted), await client.spanIds(kept)]).toEqual([[], [kept.slice(16)]]);

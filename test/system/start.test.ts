@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { LocalNode } from '../../cluster/local-node.ts';
-import { thisVersion } from '../../cluster/local-process.ts';
+import { currentProgram } from '../../cluster/local-process.ts';
 import { limits } from '../../src/common/limits.ts';
-import { freePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
 
 const loader = join(import.meta.dirname, 'fake-node.ts');
 
@@ -13,7 +13,7 @@ let node: LocalNode | undefined;
 afterEach(() => node?.kill('SIGKILL'));
 
 async function prepare(fake: string, wrapper: readonly string[] = []): Promise<LocalNode> {
-  const http = `127.0.0.1:${await freePort()}`;
+  const http = `127.0.0.1:${await allocatePort()}`;
   const environment = { FAKE: fake, NODE_OPTIONS: `--import=${loader}` };
   node = new LocalNode({
     id: 'n1',
@@ -42,7 +42,7 @@ describe('quorate start', () => {
     const running = await prepare('well-behaved');
     await running.start();
     await running.kill(signal);
-    expect(await running.ended).toBe('exit code 0');
+    expect(await running.exited).toBe('exit code 0');
   });
 
   it('ignores SIGHUP when started by nohup', async () => {
@@ -53,12 +53,12 @@ describe('quorate start', () => {
     for (const _ of [1, 2]) expect(await running.isReady()).toBe(true);
     await running.kill('SIGTERM');
     expect(await running.waitForLine('is stopping')).toContain('"signal":"SIGTERM"');
-    expect(await running.ended).toBe('exit code 0');
+    expect(await running.exited).toBe('exit code 0');
   });
 
   const pinnedNode = join(import.meta.dirname, '../../node_modules/.bin/node');
   it.each([
-    ['bin/quorate', thisVersion, []],
+    ['bin/quorate', currentProgram, []],
     ['the command of the image', join(import.meta.dirname, '../../src/cli/quorate.ts'), [pinnedNode]],
   ])(
     '%s stops on SIGTERM as PID 1 of a container, even while it is still loading',
@@ -71,7 +71,7 @@ describe('quorate start', () => {
       const initPid = Number(readFileSync(`/proc/${parent}/task/${parent}/children`, 'utf8'));
       process.kill(initPid, 'SIGTERM');
       // 128 plus the signal number, which container runtimes treat as a requested stop.
-      expect(await running.ended).toBe('exit code 143');
+      expect(await running.exited).toBe('exit code 143');
     },
   );
 
@@ -81,20 +81,20 @@ describe('quorate start', () => {
     await running.kill('SIGTERM');
     await running.waitForLine('stopping');
     await running.kill('SIGTERM');
-    expect(await running.ended).toBe('exit code 1');
+    expect(await running.exited).toBe('exit code 1');
   });
 
   it('reports a startup failure on one line, with exit code 1', async () => {
     const running = await prepare('fail-start');
     running.spawn();
-    expect(await running.ended).toBe('exit code 1');
+    expect(await running.exited).toBe('exit code 1');
     expect(getPlainLines(running)).toEqual(['Data directory /x is used by another process: stop that one first.']);
   });
 
   it('reports a fatal error, with exit code 1', async () => {
     const running = await prepare('fail-later');
     await running.start();
-    expect(await running.ended).toBe('exit code 1');
+    expect(await running.exited).toBe('exit code 1');
     expect(getPlainLines(running)).toContain('The disk refused a write: mend it.');
   });
 
@@ -138,7 +138,7 @@ describe('LocalNode', () => {
     });
     node = other;
     await other.start();
-    await other.ended;
+    await other.exited;
     await other.start();
     await other.kill('SIGKILL');
     expect(deaths).toEqual(['n1: exit code 1']);

@@ -32,7 +32,7 @@ async function startCluster(name = 'cluster'): Promise<LocalCluster> {
 async function waitForExit(node: LocalNode): Promise<{ exitStatus: string; messages: readonly string[] }> {
   running.push(node);
   if (node.process === null) node.spawn();
-  const exitStatus = await node.ended;
+  const exitStatus = await node.exited;
   return { exitStatus, messages: node.lastLines.filter((line) => !line.startsWith('{')) };
 }
 

@@ -11,8 +11,8 @@ import { formNames } from '../support/agents/forms.ts';
 import { Talk } from '../support/agents/talk.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { sendSpans, sendSteadily } from '../../cluster/sample/sample-load.ts';
-import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { sendSpans, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
+import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { oddTraces, sendOdd, traceOfMany } from './odd-traces.ts';
 
@@ -34,7 +34,7 @@ const wanted = only.split(',');
 const isWhole = wanted.includes('');
 const isOdd = (name: string): boolean => name.startsWith('odd');
 const random = new SeededRandom(12);
-const shop = sampleTraces(random);
+const shop = createSampleShop(random);
 
 /** @param keys pressed one after the other, and `text` is on the page when it is ready for that, and at the end */
 async function take(name: string, address: string, text: RegExp, ...keys: readonly string[]): Promise<void> {
@@ -71,7 +71,7 @@ async function ordinary(cluster: TestCluster): Promise<void> {
   const url = cluster.others(first)[0]?.url ?? '';
   await take('first-run', `${url}/ui/`, /No spans yet/);
   const urls = cluster.clients.map((client) => client.url);
-  void sendSteadily(shop, random, { urls, tracesPerSecond: 40, onFailure: () => undefined });
+  void runSteadyLoad(shop, random, { urls, tracesPerSecond: 40, onFailure: () => undefined });
   // The page Cluster shows the last minute, or more: here is one that the cluster fills.
   await sleep(Math.max(10_000, 45_000 - (performance.now() - startedMs)));
   await cluster.node(first).kill('SIGKILL');

@@ -4,8 +4,8 @@
  * `node test/tooling/send-sample.ts http://127.0.0.1:4318 --rate 20`
  */
 import { parseArgs } from 'node:util';
-import { sendLargeTrace, sendSteadily } from '../../cluster/sample/sample-load.ts';
-import { sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { sendLargeTrace, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
+import { createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const { values, positionals } = parseArgs({
@@ -14,12 +14,12 @@ const { values, positionals } = parseArgs({
 });
 const url = positionals[0] ?? 'http://127.0.0.1:4318';
 const random = new SeededRandom(Number(values.seed ?? Date.now() % 1_000_000));
-const shop = sampleTraces(random);
+const shop = createSampleShop(random);
 
 if (values.large !== undefined) {
   console.log(await sendLargeTrace(url, shop, Number(values.large)));
 } else {
-  await sendSteadily(shop, random, {
+  await runSteadyLoad(shop, random, {
     urls: [url],
     tracesPerSecond: Number(values.rate),
     // A node that restarts misses some.

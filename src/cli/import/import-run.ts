@@ -14,7 +14,7 @@ import { CheckpointFile } from './checkpoint-file.ts';
 import { type InputRecord, readRecords } from './read-records.ts';
 import { getRemainingPeriods, type StoreReader } from './store-reader.ts';
 import { SpanSender } from './send-spans.ts';
-import { incrementCount, RecordError, translateRecords, type Translation } from './to-otlp.ts';
+import { incrementCount, RecordError, translateRecords, type TranslatedRecords } from './to-otlp.ts';
 import { SourceError, decodeInput } from './decode-input.ts';
 
 /** How long the import keeps retrying while the cluster or the source is unavailable. */
@@ -249,7 +249,7 @@ export class ImportRun {
     reportProblem: (location: string, problem: string) => void,
     onAcknowledged: () => void,
   ): Promise<void> {
-    const translated: Translation[] = [];
+    const translated: TranslatedRecords[] = [];
     try {
       translated.push(translateRecords(records));
     } catch (error) {

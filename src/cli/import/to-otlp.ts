@@ -17,7 +17,7 @@ export class RecordError extends Error {
   override readonly name = 'RecordError';
 }
 
-export interface Translation {
+export interface TranslatedRecords {
   /** ExportTraceServiceRequests. */
   readonly requests: readonly Uint8Array[];
   /** The number of spans that cannot be sent, by reason. */
@@ -35,7 +35,7 @@ const exportStartPattern = /^\s*\{\s*"resourceSpans"/;
 const resourceStartPattern = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibrarySpans|schemaUrl)"/;
 
 /** Translates records that have the same source and format. Throws RecordError. */
-export function translateRecords(records: readonly InputRecord[]): Translation {
+export function translateRecords(records: readonly InputRecord[]): TranslatedRecords {
   const [first] = records;
   const collected: CollectedSpans = {
     otlp: [],
@@ -45,7 +45,7 @@ export function translateRecords(records: readonly InputRecord[]): Translation {
     warnings: new Map(),
     truncated: new Set(),
   };
-  const toTranslation = (requests: readonly Uint8Array[]): Translation => ({ ...collected, requests });
+  const toTranslation = (requests: readonly Uint8Array[]): TranslatedRecords => ({ ...collected, requests });
   if (first?.format === 'protobuf') return toTranslation(records.map(({ bytes }) => fromProtobuf(bytes, collected)));
   if (records.every(({ bytes }) => exportStartPattern.test(bytes.toString('latin1', 0, 64)))) {
     const exports = records.map(({ bytes }) => fromOtlpJson(bytes)).filter((request) => request !== null);

@@ -1,6 +1,11 @@
 /** Why some traces are slow: what a real node finds that they have in common. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Call, exportOf, type SampleSpans, sampleTraces } from '../../../cluster/sample/sample-traces.ts';
+import {
+  type Call,
+  encodeSampleExport,
+  type SampleSpans,
+  createSampleShop,
+} from '../../../cluster/sample/sample-traces.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -8,13 +13,13 @@ import { OneNode } from '../one-node.ts';
 let node: OneNode;
 
 /** An order whose query ran in this pool. */
-const order = (ownMs: number, pool: string, user: number): Call => ({
+const order = (selfMs: number, pool: string, user: number): Call => ({
   service: 'shop',
   name: 'Order',
   kind: 2,
-  ownMs,
+  selfMs,
   attributes: { 'user.id': user, region: user % 2 === 0 ? 'eu' : 'us' },
-  calls: [{ service: 'postgres', name: 'SELECT', kind: 3, ownMs: 1, attributes: { 'db.pool': pool, 'db.nodes': 3 } }],
+  calls: [{ service: 'postgres', name: 'SELECT', kind: 3, selfMs: 1, attributes: { 'db.pool': pool, 'db.nodes': 3 } }],
 });
 
 /** A call that waits for a bank, which fails at times. */
@@ -22,14 +27,14 @@ const payment = (bank: string, bankMs: number, failure?: string): Call => ({
   service: 'till',
   name: 'Pay',
   kind: 2,
-  ownMs: 5,
+  selfMs: 5,
   attributes: { bank },
-  calls: [{ service: 'bank', name: 'Debit', kind: 2, ownMs: bankMs }],
+  calls: [{ service: 'bank', name: 'Debit', kind: 2, selfMs: bankMs }],
   ...(failure === undefined ? {} : { failure }),
 });
 
 const get = (from: string, seat: number): Call => ({
-  ...{ service: 'trips', name: 'GET', kind: 3, ownMs: 10 },
+  ...{ service: 'trips', name: 'GET', kind: 3, selfMs: 10 },
   attributes: { 'seat.no': seat, 'server.address': from },
 });
 
@@ -38,7 +43,7 @@ const trip = (seats: number): Call => ({
   service: 'trips',
   name: 'Book',
   kind: 2,
-  ownMs: 5,
+  selfMs: 5,
   calls: [
     ...Array.from({ length: seats }, (_, seat) => get('seats.example', seat)),
     ...Array.from({ length: 5 }, (_, map) => get('maps.example', map)),
@@ -47,7 +52,7 @@ const trip = (seats: number): Call => ({
 
 beforeAll(async () => {
   node = await OneNode.start();
-  const shop = sampleTraces(new SeededRandom(3));
+  const shop = createSampleShop(new SeededRandom(3));
   const spansOf: SampleSpans = new Map();
   const orders = [
     ...Array.from({ length: 10 }, (_, user) => order(900, user === 4 ? 'main' : 'orders', user)),
@@ -70,7 +75,7 @@ beforeAll(async () => {
     shop.encode(one, Date.now() - at * 100, spansOf);
   for (const [at, one] of offers.entries()) shop.encode(one, Date.now() - 3 * hourMs - at * 100, spansOf);
   const headers = { 'content-type': 'application/x-protobuf' };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
+  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spansOf) });
   expect(sent.status).toBe(200);
 });
 afterAll(() => node.stop());
@@ -140,8 +145,8 @@ test('a chart of such a query counts only traces that meet all of it', async () 
 const hourMs = 3_600_000;
 const earlier = { from: 'now-4h', to: 'now-2h' };
 /** Offers always take long, and those of one tenant take longer. */
-const offer = (name: string, ownMs: number, tenant: string): Call => ({
-  ...{ service: 'loans', name, kind: 2, ownMs },
+const offer = (name: string, selfMs: number, tenant: string): Call => ({
+  ...{ service: 'loans', name, kind: 2, selfMs },
   attributes: { tenant, path: name },
 });
 

@@ -4,7 +4,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { type Heard, type HeardEvent, listen } from '../../support/event-listener.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 import { trimLog } from '../../support/trim-log.ts';
 import { OneNode } from '../one-node.ts';
 
@@ -29,7 +29,7 @@ async function store(spansOf: Readonly<Record<string, readonly Made[]>>): Promis
       ]),
     );
     return messageField(1, [
-      messageField(1, [attribute(1, 'service.name', service)]),
+      messageField(1, [encodeAttribute(1, 'service.name', service)]),
       messageField(2, [messageField(1, []), ...encoded]),
     ]);
   });

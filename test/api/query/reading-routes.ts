@@ -6,7 +6,7 @@ import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/cli
 import { expect } from 'vitest';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { attribute, kinds } from '../../support/shop-model.ts';
+import { encodeAttribute, spanKindCodes } from '../../support/shop-model.ts';
 import type { OneNode } from '../one-node.ts';
 
 /** It is in every text of the hidden spans. */
@@ -37,20 +37,24 @@ export interface Made {
 
 export function spansOf(service: string, spans: readonly Made[]): Buffer {
   const nsOf = (ms: number): bigint => BigInt(Math.round(ms)) * 1_000_000n;
-  const encoded = spans.map(({ trace, id, parent, name, kind = kinds.server, beganMsAgo, lastedMs, more = [] }) =>
-    messageField(2, [
-      bytesField(1, idOf(trace, 16)),
-      bytesField(2, idOf(id)),
-      ...(parent === undefined ? [] : [bytesField(4, idOf(parent))]),
-      bytesField(5, name),
-      varintField(6, kind),
-      fixed64Field(7, nsOf(nowMs - beganMsAgo)),
-      fixed64Field(8, nsOf(nowMs - beganMsAgo + lastedMs)),
-      ...more,
-    ]),
+  const encoded = spans.map(
+    ({ trace, id, parent, name, kind = spanKindCodes.server, beganMsAgo, lastedMs, more = [] }) =>
+      messageField(2, [
+        bytesField(1, idOf(trace, 16)),
+        bytesField(2, idOf(id)),
+        ...(parent === undefined ? [] : [bytesField(4, idOf(parent))]),
+        bytesField(5, name),
+        varintField(6, kind),
+        fixed64Field(7, nsOf(nowMs - beganMsAgo)),
+        fixed64Field(8, nsOf(nowMs - beganMsAgo + lastedMs)),
+        ...more,
+      ]),
   );
   const scope = messageField(1, [bytesField(1, `scope of ${service}`)]);
-  const resource = messageField(1, [attribute(1, 'service.name', service), attribute(1, `host.${service}`, service)]);
+  const resource = messageField(1, [
+    encodeAttribute(1, 'service.name', service),
+    encodeAttribute(1, `host.${service}`, service),
+  ]);
   return messageField(1, [resource, messageField(2, [scope, ...encoded])]);
 }
 
@@ -58,10 +62,10 @@ const failed = (why: string): Encoded => messageField(15, [bytesField(2, why), v
 
 /** All are of one conversation. */
 const modelCall = (model: string, tokens: number): Encoded[] => [
-  attribute(9, 'gen_ai.operation.name', 'chat'),
-  attribute(9, 'gen_ai.request.model', model),
-  attribute(9, 'gen_ai.conversation.id', 'c1'),
-  attribute(9, 'gen_ai.usage.input_tokens', tokens),
+  encodeAttribute(9, 'gen_ai.operation.name', 'chat'),
+  encodeAttribute(9, 'gen_ai.request.model', model),
+  encodeAttribute(9, 'gen_ai.conversation.id', 'c1'),
+  encodeAttribute(9, 'gen_ai.usage.input_tokens', tokens),
 ];
 
 export const ownSpans = (trace: number): Buffer =>
@@ -75,12 +79,12 @@ export const ownSpans = (trace: number): Buffer =>
       beganMsAgo: 60_000 * trace,
       lastedMs: trace,
       more: [
-        attribute(9, 'user', `ada${trace % 2}`),
+        encodeAttribute(9, 'user', `ada${trace % 2}`),
         ...modelCall('opal-4', 7),
         ...(trace % 3 === 0 ? [failed('no cart')] : []),
       ],
     },
-    { trace, id: 2, parent: 1, name: 'read', kind: kinds.client, beganMsAgo: 60_000 * trace, lastedMs: 1 },
+    { trace, id: 2, parent: 1, name: 'read', kind: spanKindCodes.client, beganMsAgo: 60_000 * trace, lastedMs: 1 },
   ]);
 
 /** They begin earlier, take longer and fail, so they would change every figure. One calls the shop, and one is called by it. */
@@ -92,16 +96,16 @@ export const hiddenSpans = (trace: number): Buffer =>
       id: 8,
       parent: 2,
       name: `open ${word}`,
-      kind: kinds.client,
+      kind: spanKindCodes.client,
       beganMsAgo: 50_000 * trace,
       lastedMs: 5_000,
       more: [
-        attribute(9, 'db.system', word),
-        attribute(9, `key.${word}`, word),
-        attribute(9, 'user', word),
-        attribute(9, 'peer.service', word),
+        encodeAttribute(9, 'db.system', word),
+        encodeAttribute(9, `key.${word}`, word),
+        encodeAttribute(9, 'user', word),
+        encodeAttribute(9, 'peer.service', word),
         ...modelCall(word, 900),
-        messageField(11, [bytesField(2, word), attribute(3, 'exception.message', word)]),
+        messageField(11, [bytesField(2, word), encodeAttribute(3, 'exception.message', word)]),
       ],
     },
   ]);

@@ -1,7 +1,7 @@
 /** What a real node says of a small shop: its services, what they call, their attributes, and spans over time. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { attribute, kinds } from '../../support/shop-model.ts';
+import { encodeAttribute, spanKindCodes } from '../../support/shop-model.ts';
 import { OneNode } from '../one-node.ts';
 
 const minuteMs = 60_000;
@@ -33,7 +33,7 @@ function exportOf(service: string, trace: number, spans: readonly Made[]): Buffe
       ...more,
     ]),
   );
-  const resource = messageField(1, [attribute(1, 'service.name', service), attribute(1, 'host.cpus', 8)]);
+  const resource = messageField(1, [encodeAttribute(1, 'service.name', service), encodeAttribute(1, 'host.cpus', 8)]);
   return messageField(1, [resource, messageField(2, encoded)]);
 }
 
@@ -45,25 +45,25 @@ beforeAll(async () => {
     const isFailed = trace === 3;
     const exports = [
       exportOf('front/end', trace, [
-        { id: 1, name: 'GET /', kind: kinds.server, durationNs: 1_000_000n },
-        { id: 2, parent: 1, name: 'pay', kind: kinds.client, durationNs: 900_000n },
+        { id: 1, name: 'GET /', kind: spanKindCodes.server, durationNs: 1_000_000n },
+        { id: 2, parent: 1, name: 'pay', kind: spanKindCodes.client, durationNs: 900_000n },
       ]),
       exportOf('payment', trace, [
         {
           id: 3,
           parent: 2,
           name: 'POST /charge',
-          kind: kinds.server,
+          kind: spanKindCodes.server,
           durationNs: 800_000n,
-          more: [attribute(9, 'card', isFailed ? 'amex' : 'visa'), ...(isFailed ? [errorStatus] : [])],
+          more: [encodeAttribute(9, 'card', isFailed ? 'amex' : 'visa'), ...(isFailed ? [errorStatus] : [])],
         },
         {
           id: 4,
           parent: 3,
           name: 'SELECT',
-          kind: kinds.client,
+          kind: spanKindCodes.client,
           durationNs: 3n,
-          more: [attribute(9, 'db.system', 'postgresql')],
+          more: [encodeAttribute(9, 'db.system', 'postgresql')],
         },
       ]),
     ];

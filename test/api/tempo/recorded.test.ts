@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Attributes, readTrace } from '../../../src/otlp/read-trace.ts';
 import { makeMessageTag, iterateNestedMessages } from '../../../src/otlp/read-object.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
-import { freePort } from '../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../cluster/local-ports.ts';
 import { OneNode } from '../one-node.ts';
 
 /** Trace ids, each with the ids of the spans that match. */
@@ -252,7 +252,7 @@ test.each(['rest/01', 'rest/03'])('%s is answered with the same word', async (id
 });
 
 test('with --tempo-port, the same is served without a prefix', async () => {
-  const port = await freePort();
+  const port = await allocatePort();
   const other = await OneNode.start({ toolPorts: { tempo: { host: 'localhost', port } } });
   for (const host of ['127.0.0.1', 'localhost']) {
     expect(await (await fetch(`http://${host}:${port}/api/echo`)).text()).toBe('echo');

@@ -16,7 +16,7 @@ import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import type { JsonObject } from '../../../src/otlp/read-object.ts';
 import { metric } from '../../support/metrics.ts';
-import { freePort } from '../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../cluster/local-ports.ts';
 import { OneGateway } from '../../gateway/one-gateway.ts';
 import { OneNode } from '../one-node.ts';
 
@@ -327,7 +327,7 @@ test('a span comes back as a reporter sent it, also in protobuf', async () => {
 });
 
 test('with --zipkin-port and --jaeger-port, both are served at ports of their own', async () => {
-  const [zipkin, jaeger] = [await freePort(), await freePort()];
+  const [zipkin, jaeger] = [await allocatePort(), await allocatePort()];
   const at = (port: number): { host: string; port: number } => ({ host: '127.0.0.1', port });
   const other = await OneNode.start({ toolPorts: { zipkin: at(zipkin), jaeger: at(jaeger) } });
   // Lens asks below /zipkin/, and all others do not.

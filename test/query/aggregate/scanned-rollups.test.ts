@@ -14,7 +14,7 @@ import { bitsOf, nameOf, scannedRows } from '../../store/blocks/scanned-rows.ts'
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
 function rowsOf(request: Uint8Array): ScannedRollups {
@@ -48,9 +48,9 @@ test('with versions and called addresses, from fields in any order', () => {
 test('what blocks do not keep is among the "others", as in whole minutes', () => {
   const span = messageField(2, [
     ...[bytesField(1, Buffer.alloc(16, 1)), bytesField(2, Buffer.alloc(8, 1)), bytesField(5, 'GET'), varintField(6, 3)],
-    attribute(9, 'server.address', 'a'.repeat(129)),
+    encodeAttribute(9, 'server.address', 'a'.repeat(129)),
   ]);
-  const resource = messageField(1, [attribute(1, 'service.name', 'shop')]);
+  const resource = messageField(1, [encodeAttribute(1, 'service.name', 'shop')]);
   expect(rowsOf(messageField(1, [resource, messageField(2, [span])])).labels).toEqual([
     {
       ...{ service: 'shop', version: '', operation: '', to: '' },

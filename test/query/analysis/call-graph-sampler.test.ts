@@ -6,7 +6,7 @@ import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 import { readable } from '../readable-windows.ts';
 import { createTestView } from '../stored-windows.ts';
 
@@ -47,7 +47,7 @@ function callOf(from: string, to: string, traceId: Buffer): Encoded[] {
   const times = [fixed64Field(7, startNs), fixed64Field(8, startNs + 5_000_000n)];
   const spanOf = (service: string, fields: readonly Encoded[]): Encoded =>
     messageField(1, [
-      messageField(1, [attribute(1, 'service.name', service)]),
+      messageField(1, [encodeAttribute(1, 'service.name', service)]),
       messageField(2, [messageField(2, [bytesField(1, traceId), ...fields, ...times])]),
     ]);
   return [

@@ -1,7 +1,7 @@
 /** A busy node has no time to read as many traces as it wants to compare. What it says about them must still be true. */
 import { expect, test } from 'vitest';
 import { bytesField, messageField } from '../../../cluster/sample/protobuf-writer.ts';
-import { attribute } from '../../../cluster/sample/span-fields.ts';
+import { encodeAttribute } from '../../../cluster/sample/span-fields.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { compareTraces } from '../../../src/query/analysis/compare-traces.ts';
@@ -36,8 +36,8 @@ const remote: RemoteTraces = {
   read: async (id) => {
     const { route = '', isSlow } = traces.find((one) => one.id === Buffer.from(id).toString('latin1')) ?? {};
     const span = [bytesField(1, id), bytesField(2, Buffer.alloc(8, 1)), bytesField(5, route)];
-    const attributes = [attribute(9, 'route', route), attribute(9, 'slow', isSlow ? 'yes' : 'no')];
-    const resource = messageField(1, [attribute(1, 'service.name', 'bank')]);
+    const attributes = [encodeAttribute(9, 'route', route), encodeAttribute(9, 'slow', isSlow ? 'yes' : 'no')];
+    const resource = messageField(1, [encodeAttribute(1, 'service.name', 'bank')]);
     return [messageField(1, [resource, messageField(2, [messageField(2, [...span, ...attributes])])])];
   },
 };

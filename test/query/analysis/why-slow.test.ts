@@ -10,7 +10,7 @@ import {
   messageField,
   varintField,
 } from '../../../cluster/sample/protobuf-writer.ts';
-import { attribute } from '../../../cluster/sample/span-fields.ts';
+import { encodeAttribute } from '../../../cluster/sample/span-fields.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { joinedDurations, toSingleValueHistogram, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import type { GroupsResponse } from '../../../src/common/api-types.ts';
@@ -90,13 +90,13 @@ function encoded({ id, spans }: BankTrace): Encoded {
       const message = messageField(2, [
         ...[bytesField(1, id), bytesField(2, spanId(at)), ...(parent < 0 ? [] : [bytesField(4, spanId(parent))])],
         ...[bytesField(5, name), varintField(6, kind), fixed64Field(7, nsOf(startMs)), fixed64Field(8, endOf(span))],
-        ...own.map(([key, value]) => attribute(9, key, value)),
+        ...own.map(([key, value]) => encodeAttribute(9, key, value)),
         ...(hasFailed ? [messageField(15, [varintField(3, 2)])] : []),
       ]);
       return messageField(1, [
         messageField(
           1,
-          resource.map(([key, value]) => attribute(1, key, value)),
+          resource.map(([key, value]) => encodeAttribute(1, key, value)),
         ),
         messageField(2, [message]),
       ]);

@@ -15,7 +15,7 @@ import { StringColumn } from '../../../src/store/varint.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { spanFields } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 
 test('attribute names that look the same once they are decoded can be different ones', () => {
   const window = new WindowSummary();
@@ -42,7 +42,7 @@ test('attribute names that look the same once they are decoded can be different 
 
 test('"others" of a service can be of any operation, and of no other service', () => {
   const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
-  const resource = messageField(1, [attribute(1, 'service.name', 'cart')]);
+  const resource = messageField(1, [encodeAttribute(1, 'service.name', 'cart')]);
   const made = spans.map((span) => bytesField(2, span));
   const request = messageField(1, [resource, messageField(2, made)]);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });

@@ -18,7 +18,7 @@ import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { bytesField, doubleField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 import { naiveMatches, naiveSpans } from '../naive-search.ts';
 import { spanConditionOf } from '../random-query.ts';
 
@@ -54,13 +54,16 @@ describe('a payment that failed', () => {
     varintField(6, 2),
     fixed64Field(7, 0xffff_ffffn),
     fixed64Field(8, 0x1_0000_0009n),
-    attribute(9, 'user.id', 'u-17'),
-    attribute(9, 'http.status_code', 500),
-    messageField(11, [bytesField(2, 'exception'), attribute(3, 'exception.type', 'TimeoutError')]),
+    encodeAttribute(9, 'user.id', 'u-17'),
+    encodeAttribute(9, 'http.status_code', 500),
+    messageField(11, [bytesField(2, 'exception'), encodeAttribute(3, 'exception.type', 'TimeoutError')]),
     messageField(15, [varintField(3, 2)]),
   );
-  const resource = messageField(1, [attribute(1, 'service.name', 'payment'), attribute(1, 'host.name', 'node-3')]);
-  const scope = messageField(1, [bytesField(1, 'http'), attribute(3, 'short.name', 'h')]);
+  const resource = messageField(1, [
+    encodeAttribute(1, 'service.name', 'payment'),
+    encodeAttribute(1, 'host.name', 'node-3'),
+  ]);
+  const scope = messageField(1, [bytesField(1, 'http'), encodeAttribute(3, 'short.name', 'h')]);
   const request = messageField(1, [resource, messageField(2, [scope, bytesField(2, span)])]);
 
   test.each<[string, SpanCondition, boolean]>([

@@ -8,7 +8,7 @@ import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogra
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 import { readable } from '../readable-windows.ts';
 import { createTestView } from '../stored-windows.ts';
 
@@ -28,7 +28,7 @@ function exportOf(service: string, number: number): Encoded {
     fixed64Field(8, startNs + 5_000_000n),
     messageField(15, [varintField(3, number % 2 === 0 ? 2 : 0)]),
   ]);
-  return messageField(1, [messageField(1, [attribute(1, 'service.name', service)]), messageField(2, [span])]);
+  return messageField(1, [messageField(1, [encodeAttribute(1, 'service.name', service)]), messageField(2, [span])]);
 }
 
 test('only blocks with such a service are read', async () => {

@@ -15,7 +15,7 @@ import { spanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 import { randomExport, type RandomSpansOptions } from './random-spans.ts';
 import { bitsOf, nameOf, type ScannedRow, scannedBucket, scannedRows } from './scanned-rows.ts';
 
@@ -128,11 +128,11 @@ test('the buckets of the scan are those of `fineBucketOf`', () => {
 
 /** A client span of `service` that called `address`. */
 const call = (operation: string, address: string): Uint8Array =>
-  spanFields(bytesField(5, operation), varintField(6, 3), attribute(9, 'server.address', address));
+  spanFields(bytesField(5, operation), varintField(6, 3), encodeAttribute(9, 'server.address', address));
 
 const exportFrom = (service: string, version: string, ...spans: readonly Uint8Array[]): Uint8Array =>
   messageField(1, [
-    messageField(1, [attribute(1, 'service.name', service), attribute(1, 'service.version', version)]),
+    messageField(1, [encodeAttribute(1, 'service.name', service), encodeAttribute(1, 'service.version', version)]),
     messageField(
       2,
       spans.map((span) => bytesField(2, span)),

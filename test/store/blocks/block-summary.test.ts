@@ -46,7 +46,7 @@ import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { bytesField, doubleField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 
 const blockTimeMs = 1_750_000_000_000;
 const nsPerMs = 1_000_000n;
@@ -298,7 +298,9 @@ describe('odd blocks', () => {
   });
 
   test('more attribute names than the summary has room for', () => {
-    const { names, hasMoreNames } = readable(blockOf(numbered(1_100, (number) => attribute(9, `name ${number}`, 'a'))));
+    const { names, hasMoreNames } = readable(
+      blockOf(numbered(1_100, (number) => encodeAttribute(9, `name ${number}`, 'a'))),
+    );
     expect([names.length, hasMoreNames]).toEqual([1_024, true]);
   });
 
@@ -306,7 +308,7 @@ describe('odd blocks', () => {
     const lengths = [0, 127, 128, 129, 500];
     const long = (length: number): string => 'long'.repeat(length).slice(0, length);
     const columns = readable(
-      blockOf(lengths.flatMap((length) => [bytesField(5, long(length)), attribute(9, long(length), 'value')])),
+      blockOf(lengths.flatMap((length) => [bytesField(5, long(length)), encodeAttribute(9, long(length), 'value')])),
     );
     expect(columns.names.map(({ length }) => length).toSorted((one, other) => one - other)).toEqual([0, 127, 128]);
     expect(columns.hasMoreNames).toBe(true);
@@ -314,7 +316,7 @@ describe('odd blocks', () => {
 
   test('a long name of a service', () => {
     const span = bytesField(2, spanFields());
-    const resource = messageField(1, [attribute(1, 'service.name', 's'.repeat(129))]);
+    const resource = messageField(1, [encodeAttribute(1, 'service.name', 's'.repeat(129))]);
     const columns = readable(expectComplete([messageField(1, [resource, messageField(2, [span])])]));
     expect(columns.labels).toEqual([null]);
   });
@@ -342,9 +344,9 @@ describe('odd blocks', () => {
   test('long attributes with equal ends', () => {
     const text = (middle: string): string => `${'begin'.repeat(20)}${middle}${'end'.repeat(20)}`;
     const { names } = blockOf([
-      ...numbered(10, (number) => attribute(9, text(`${number}`).slice(0, 125), text(''))),
-      ...numbered(10, (number) => attribute(9, 'key', text(`${number}`))),
-      attribute(9, 'huge', 'x'.repeat(20_000)),
+      ...numbered(10, (number) => encodeAttribute(9, text(`${number}`).slice(0, 125), text(''))),
+      ...numbered(10, (number) => encodeAttribute(9, 'key', text(`${number}`))),
+      encodeAttribute(9, 'huge', 'x'.repeat(20_000)),
     ]).columns;
     expect(names).toHaveLength(12);
   });

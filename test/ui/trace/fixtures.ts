@@ -2,7 +2,7 @@
 import { SpanColumns } from '../../../ui/trace/span-columns.ts';
 import { type Trace, buildTrace } from '../../../ui/trace/trace.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { attribute } from '../../support/shop-model.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 
 export interface SpanSpec {
   readonly id: number;
@@ -59,7 +59,10 @@ function encodePage(spans: readonly SpanSpec[]): Uint8Array {
         attributes = {},
       }) =>
         messageField(1, [
-          messageField(1, [attribute(1, 'service.name', service), attribute(1, 'host.name', `${service}-1`)]),
+          messageField(1, [
+            encodeAttribute(1, 'service.name', service),
+            encodeAttribute(1, 'host.name', `${service}-1`),
+          ]),
           messageField(2, [
             messageField(1, [bytesField(1, 'tests')]),
             messageField(2, [
@@ -71,11 +74,11 @@ function encodePage(spans: readonly SpanSpec[]): Uint8Array {
               fixed64Field(7, toUnixNano(from)),
               fixed64Field(8, toUnixNano(to)),
               ...Object.entries(attributes).map(([key, value]) =>
-                typeof value === 'object' ? encodeArrayAttribute(9, key, value) : attribute(9, key, value),
+                typeof value === 'object' ? encodeArrayAttribute(9, key, value) : encodeAttribute(9, key, value),
               ),
               ...(exception === undefined
                 ? []
-                : [messageField(11, [bytesField(2, 'exception'), attribute(3, 'exception.message', exception)])]),
+                : [messageField(11, [bytesField(2, 'exception'), encodeAttribute(3, 'exception.message', exception)])]),
               ...(failed === false
                 ? []
                 : [messageField(15, [bytesField(2, failed === true ? 'it failed' : failed), varintField(3, 2)])]),

@@ -1,7 +1,7 @@
 /** A stream of news ends with the rights of its client, also while it is open. */
 import { readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { exportOf, type SampleSpans, sampleTraces } from '../../../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../../../cluster/sample/sample-traces.ts';
 import { IdentityProvider, Visitor } from '../../../support/identity-provider.ts';
 import { eventually } from '../../../support/quorate-client.ts';
 import { testToken, writeAuthFile } from '../../../support/secrets.ts';
@@ -26,14 +26,14 @@ afterAll(async () => {
   rmSync(files.directory, { recursive: true });
 });
 
-const shop = sampleTraces(new SeededRandom(3));
+const shop = createSampleShop(new SeededRandom(3));
 
 /** Stores a trace, and returns its id. */
 async function store(): Promise<string> {
   const spansOf: SampleSpans = new Map();
   const id = shop.encode(shop.checkout(), Date.now(), spansOf);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
+  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spansOf) });
   expect(sent.status).toBe(200);
   return id;
 }
