@@ -107,7 +107,7 @@ async function startOnPlatform(
     clock: platform.clock,
     random: platform.random,
     log: (line) => logger.info({}, line),
-    logStranger: (line) => warnings.warn('the port for nodes', line),
+    logUnknownPeer: (line) => warnings.warn('the port for nodes', line),
   });
   const redactor = config.redaction && new Redactor(config.redaction);
   const { promise: failed, resolve: fail } = Promise.withResolvers<Error>();

@@ -74,7 +74,7 @@ export class Archive {
     this.#archiver = options && new Archiver(node, { ...options, acceptance: this.integrity.acceptance });
     this.takeOverService = new TakeOverService(node, options?.worker.control ?? null, (change) => this.change(change));
     const { link } = node.parts;
-    link.answer({
+    link.register({
       'write-archive': ({ first, last, seenTo }, { node: leader }) =>
         void (this.#archiver?.writeForLeader({ first, last, seenTo }) ?? Promise.resolve(null)).then((files) =>
           link.send(leader, { kind: 'archive-written', first, last, payload: encodeFiles(files ?? []) }),

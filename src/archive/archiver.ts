@@ -503,7 +503,7 @@ export class Archiver {
   #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { nextIndex, awaitedTimeMs }: RangeSplitter): void {
     const { lastTimeMs } = this.#node.parts.log;
     const isIdle = nextIndex > replica.status.last && awaitedTimeMs !== null && lastTimeMs < awaitedTimeMs;
-    if (isIdle && expiry.entryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeTime();
+    if (isIdle && expiry.entryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeNoop();
   }
 
   /** Whether the log has never listed a file. */

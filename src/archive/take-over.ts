@@ -117,7 +117,7 @@ export class TakeOver {
         throw new Error('a hold was placed during the take-over, so it starts over');
       const { index, hash } = newest ?? emptyLog;
       const record = { ...deletion, previous: { index, hash }, deletion: (newest?.deletion ?? 0) + 1, isLast: true };
-      return replica.control.proposeErase(encodeTombstoneRecord(record)) === 'appended';
+      return replica.control.proposeTombstone(encodeTombstoneRecord(record)) === 'appended';
     });
   }
 

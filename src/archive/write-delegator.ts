@@ -48,7 +48,7 @@ export class WriteDelegator {
 
   constructor(options: WriteDelegatorOptions) {
     this.#options = options;
-    options.node.parts.link.answer({
+    options.node.parts.link.register({
       'archive-written': (response, from) => void this.#handleResponse(response, from),
     });
   }

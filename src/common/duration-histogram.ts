@@ -56,7 +56,7 @@ export const scaleHistogram = ({ longestNs, buckets, counts }: DurationHistogram
 };
 
 /** Merges histograms, ignoring nulls. */
-export function joinedDurations(histograms: readonly (DurationHistogram | null)[]): DurationHistogram {
+export function mergeDurations(histograms: readonly (DurationHistogram | null)[]): DurationHistogram {
   const sum = new HistogramAccumulator();
   for (const histogram of histograms) if (histogram !== null) sum.add(histogram);
   return sum;

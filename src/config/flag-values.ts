@@ -2,7 +2,7 @@
 import { type FreeSpaceMin, limits } from '../common/limits.ts';
 import { dayMs, hourMs, KiB, MiB, minuteMs } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
-import { type Address, addressIn } from '../platform/pipe.ts';
+import { type Address, parseHostPort } from '../platform/pipe.ts';
 import { isNodeId } from '../raft/types.ts';
 import { InvalidValue } from './settings.ts';
 
@@ -186,11 +186,11 @@ function formatInLargestUnit(value: number, units: readonly (readonly [name: str
 }
 
 export function parseAddress(text: string): Address | InvalidValue {
-  return addressIn(text) ?? new InvalidValue('is not an address. Use HOST:PORT, for example 127.0.0.1:4318');
+  return parseHostPort(text) ?? new InvalidValue('is not an address. Use HOST:PORT, for example 127.0.0.1:4318');
 }
 
 export function parseHost(text: string): string | InvalidValue {
-  const host = addressIn(/:.*:/.test(text) ? `[${text}]:1` : `${text}:1`)?.host;
+  const host = parseHostPort(/:.*:/.test(text) ? `[${text}]:1` : `${text}:1`)?.host;
   if (host === undefined)
     return new InvalidValue('is not a host. Use a name or an address without a port, for example 10.0.0.1');
   return isWildcard(host)
@@ -248,7 +248,7 @@ export function parseNodeHosts(text: string): ReadonlyMap<string, readonly strin
   const hosts = new Map<string, readonly string[]>();
   for (const part of splitList(text)) {
     const [id = '', address = '', ...extra] = part.split('=');
-    const host = addressIn(address)?.host ?? parseHost(address);
+    const host = parseHostPort(address)?.host ?? parseHost(address);
     if (parseNodeId(id) instanceof InvalidValue || host instanceof InvalidValue || extra.length > 0)
       return new InvalidValue(
         'is not a list of nodes. Use ID=HOST,..., for example n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3',
@@ -287,7 +287,7 @@ function parseOrigin(text: string): string | null {
 export function parseUrl(input: string): string | InvalidValue {
   // Also accept HOST:PORT, as the node flags do.
   const [host = ''] = input.split('/');
-  const text = addressIn(host) === null ? input : `http://${input}`;
+  const text = parseHostPort(host) === null ? input : `http://${input}`;
   const invalid = new InvalidValue('is not an HTTP address. Use for example http://127.0.0.1:4318');
   if (!URL.canParse(text)) return invalid;
   const { protocol } = new URL(text);

@@ -13,7 +13,7 @@ import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
 import { type WalkedExport, walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
-import { type Executor, runToCompletion } from '../platform/executor.ts';
+import { type Executor, runSync } from '../platform/executor.ts';
 import { Sleeper } from '../platform/timers.ts';
 import { computeFingerprintAt } from '../store/blocks/fingerprint.ts';
 import type { Cell } from './cell.ts';
@@ -145,7 +145,7 @@ export class TraceRouter {
   }
 
   async #run<Result>(request: Uint8Array, job: Iterator<void, Result, void>): Promise<Result> {
-    return request.length < limits.smallBytes ? runToCompletion(job) : this.#options.executor.run(job);
+    return request.length < limits.smallBytes ? runSync(job) : this.#options.executor.run(job);
   }
 }
 

@@ -13,7 +13,7 @@ export interface Executor {
 }
 
 /** Runs a job synchronously, ignoring its yields. */
-export function runToCompletion<Result>(job: Iterator<unknown, Result, void>): Result {
+export function runSync<Result>(job: Iterator<unknown, Result, void>): Result {
   for (;;) {
     const step = job.next();
     if (step.done === true) return step.value;

@@ -17,14 +17,14 @@ export interface Address {
 /**
  * Parses `HOST:PORT`, where the host is a name, an IPv4 address or a bracketed IPv6 address. Returns null if invalid.
  */
-export function addressIn(text: string): Address | null {
+export function parseHostPort(text: string): Address | null {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+)):(\d{1,5})$/.exec(text);
   const host = match?.[1] ?? match?.[2];
   const port = Number(match?.[3]);
   return host === undefined || port > 65_535 ? null : { host, port };
 }
 
-/** The inverse of `parseAddress`. */
+/** The inverse of `parseHostPort`. */
 export const formatAddress = ({ host, port }: Address): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
 export interface PipeListener {

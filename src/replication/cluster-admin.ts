@@ -17,7 +17,12 @@ import {
 import type { ReplicaStatus } from './replica/replica.ts';
 import type { WriteSummary } from './replica/write-times.ts';
 import { isAp } from '../store/log/log-metadata.ts';
-import { type MemberChange, type ModeChange, nothingUncopied, type Uncopied } from './transport/transport.ts';
+import {
+  type MemberChange,
+  type ModeChange,
+  noUnreplicatedSpans,
+  type UnreplicatedSpans,
+} from './transport/transport.ts';
 import { retentionStatus } from './maintenance/expiry.ts';
 import type { ScrubStatus } from './maintenance/scrub.ts';
 import type { SpaceStatus } from './maintenance/space-watch.ts';
@@ -108,7 +113,7 @@ export class ClusterAdmin {
     const { replica } = this.#node.group ?? {};
     if (replica === undefined) return null;
     const { writeTimes, proposals } = replica;
-    return { syncs: writeTimes.syncs, queues: writeTimes.queues, commits: proposals.commits };
+    return { syncs: writeTimes.syncLatency, queues: writeTimes.queueLatency, commits: proposals.commitLatency };
   }
 
   /** What an acknowledgement of this node means, and who still has spans of its own. Cheap. */
@@ -119,8 +124,8 @@ export class ClusterAdmin {
   }
 
   /** Acknowledged spans that are on the disk of this node alone. Cheap. */
-  get uncopied(): Uncopied {
-    return this.#node.group?.localWrites.uncopied ?? nothingUncopied;
+  get uncopied(): UnreplicatedSpans {
+    return this.#node.group?.localWrites.uncopied ?? noUnreplicatedSpans;
   }
 
   get status(): StoreStatus {

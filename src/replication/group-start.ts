@@ -9,7 +9,7 @@ import type { LogBase, Mode, NodeId, TermRun } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import { CorruptEntryError } from '../store/storage-errors.ts';
 import type { HardState } from '../store/log/hard-state.ts';
-import type { Founding, Hello } from './transport/transport.ts';
+import type { BootstrapRecord, Hello } from './transport/transport.ts';
 import { LogGroup, type LogGroupOptions, type NodeContext } from './log-group.ts';
 import type { Logger } from '../common/logger.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
@@ -104,7 +104,7 @@ export class GroupStart {
 
   peerDown(node: NodeId): void {
     this.#founder?.peerDown(node);
-    this.#group?.replica.disconnected(node);
+    this.#group?.replica.onDisconnect(node);
   }
 
   /**
@@ -131,7 +131,7 @@ export class GroupStart {
   }
 
   /** Syncs the founding record, then starts the replica. */
-  async #joinCluster(founding: Founding): Promise<void> {
+  async #joinCluster(founding: BootstrapRecord): Promise<void> {
     const { log } = this.#parts;
     if (log.base === null) {
       const { clusterId, voters, formatLevel, modeEpoch } = founding;
@@ -150,7 +150,7 @@ export class GroupStart {
    * The hard state of a node that holds the founding record. It names the format level, so that a binary which cannot
    * read that level refuses to start.
    */
-  #writeFounded({ clusterId, formatLevel }: Pick<Founding, 'clusterId' | 'formatLevel'>): Promise<void> {
+  #writeFounded({ clusterId, formatLevel }: Pick<BootstrapRecord, 'clusterId' | 'formatLevel'>): Promise<void> {
     const state = this.#state;
     return this.#parts.hardState.write({
       ...state,
@@ -175,7 +175,7 @@ export class GroupStart {
     entries.setRaftState({ committed: () => commit, termAt: () => undefined });
     let terms: readonly TermRun[] | CorruptEntryError = damage;
     while (terms instanceof CorruptEntryError) {
-      const offered = new Promise<LogBase>((resolve) => link.answer({ trimmed: ({ base }) => resolve(base) }));
+      const offered = new Promise<LogBase>((resolve) => link.register({ trimmed: ({ base }) => resolve(base) }));
       const got = await Promise.race([entries.read(terms.index), offered]);
       // If the entry has expired in the meantime, this node does not need it any more.
       if ('position' in got) await log.adoptBase(got);
@@ -191,7 +191,7 @@ export class GroupStart {
     // The node may have stopped meanwhile, and `stop` found no group.
     if (this.#stopped) return this.#group.stop();
     this.#group.membersChanged();
-    this.#parts.transport.helloChanged();
+    this.#parts.transport.onHelloChanged();
     this.#compareMode(this.#group);
   }
 

@@ -45,7 +45,7 @@ import { type TombstoneJournal, findNewestTombstone } from '../store/log/tombsto
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { PeerLink } from './transport/peer-link.ts';
-import type { Founding, Hello, Transport } from './transport/transport.ts';
+import type { BootstrapRecord, Hello, Transport } from './transport/transport.ts';
 import { Expiry } from './maintenance/expiry.ts';
 import { windowBounds } from './maintenance/retention.ts';
 import { Scrub } from './maintenance/scrub.ts';
@@ -164,7 +164,7 @@ export class LogGroup {
     node.addresses.begin(replica);
     expiry.begin(replica);
     localWrites.begin(replica);
-    link.answer({
+    link.register({
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
         history.heard(from.replica);
@@ -177,7 +177,7 @@ export class LogGroup {
         if (this.#isWholeBlock(from, payload)) replica.receiveBlock({ term, payload, after, sender: from.replica });
       },
       settle: () => localWrites.pause(),
-      trimmed: ({ base }) => replica.learnBase(base),
+      trimmed: ({ base }) => replica.adoptBase(base),
     });
   }
 
@@ -227,14 +227,14 @@ export class LogGroup {
       ...platform,
       ...options,
       consumers,
-      facts: metadata,
-      ownEnd: () => localWrites.end,
-      membersChanged: () => group?.membersChanged(),
-      leaderChanged: history.led,
+      metadata,
+      getLocalLogEnd: () => localWrites.end,
+      onMembershipChange: () => group?.membersChanged(),
+      onLeaderChange: history.led,
       // From now on, peers that cannot read the new level are refused, even if they were connected before.
-      formatLevelChanged: () => node.transport.helloChanged(),
+      onFormatLevelChange: () => node.transport.onHelloChanged(),
       entryTimeMs: (beforeMs) => expiry.entryTimeMs(beforeMs),
-      takesBlocks: () => group?.health.takesBlocks ?? false,
+      canAcceptBlocks: () => group?.health.canAcceptBlocks ?? false,
     });
     for (const { index: hole, reason } of log.opened.holes) entries.reportCorruption(hole, reason);
     const followers = { index, localWrites, erasures, unclean, uncleanOwn, history, consumers };
@@ -274,12 +274,12 @@ export class LogGroup {
   /** Why this node cannot serve clients as the mode promises, as far as it knows; null: it can. */
   get waiting(): string | null {
     const { self, peers } = this.#node;
-    const { status, caughtUp } = this.replica;
+    const { status, isCaughtUp } = this.replica;
     const { configuration } = status.configuration;
     // A learner is still catching up, and a node that was removed gets no new entries.
     if (!isVoter(configuration, self)) {
       // A node that was added learns of it from the log, so it must have that first.
-      const isBehind = status.applied === 0 || (status.leader !== null && !caughtUp);
+      const isBehind = status.applied === 0 || (status.leader !== null && !isCaughtUp);
       return hasMember(configuration, self) || isBehind
         ? 'this node is catching up with the log, and becomes a voter by itself once it has'
         : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its --data';
@@ -294,7 +294,7 @@ export class LogGroup {
     if (!this.#reaches(status.leader))
       return `this node cannot reach the leader ${toNodeId(status.leader)}: check the network between them`;
     if (rebuilding !== null) return rebuilding;
-    if (!caughtUp) return behind;
+    if (!isCaughtUp) return behind;
     return this.localWrites.isUnsettled && this.localWrites.mode === 'cp'
       ? `this node is copying spans that it took in mode ap to the other nodes: ${this.localWrites.uncopied.spans} are left`
       : null;
@@ -328,7 +328,7 @@ export class LogGroup {
   membersChanged(): void {
     const { addresses, peers, transport } = this.#node;
     addresses.forgetAbsent(peers.connected);
-    transport.reach(addresses.routes);
+    transport.setPeers(addresses.routes);
     for (const hello of peers.connected) this.offerFounding(hello);
   }
 
@@ -341,7 +341,7 @@ export class LogGroup {
     if (!wasFounder && !hasMember(this.replica.configuration.configuration, hello.replica)) return;
     const { clusterId, formatLevel } = base;
     const { modeEpoch } = this.facts.current;
-    const founding: Founding = { clusterId, voters: base.configuration.voters, formatLevel, modeEpoch };
+    const founding: BootstrapRecord = { clusterId, voters: base.configuration.voters, formatLevel, modeEpoch };
     link.send(hello.node, { kind: 'found', founding, admits: wasFounder ? null : hello.replica });
   }
 

@@ -19,10 +19,10 @@ import { LogReader } from '../store/log/log-reader.ts';
 import { PeerLink } from './transport/peer-link.ts';
 import {
   type Hello,
-  neverClean,
-  nothingUncopied,
+  unknownPurgeStatus,
+  noUnreplicatedSpans,
   protocolVersion,
-  type Refusal,
+  type PeerRejection,
   type Transport,
   type Vitals,
 } from './transport/transport.ts';
@@ -86,7 +86,7 @@ export class RaftNode {
     const entries = new LogReader({ log, clock, logger, ...others, purge, fatal });
     const journal = new ArchiveJournal({ log, clock, ...others });
     const eraseJournal = new TombstoneJournal({ log, clock, ...others });
-    link.answer({
+    link.register({
       fetch: (wanted, from) => void this.#give(from.node, wanted),
       fetched: ({ entry }, from) => {
         entries.receive(from.node, entry);
@@ -151,7 +151,7 @@ export class RaftNode {
         onMessage: (hello, message) => {
           if (!this.#stopped) this.parts.link.receive(hello, message);
         },
-        onRefused: (node, refusal) => this.#refused(node, refusal),
+        onRejected: (node, refusal) => this.#refused(node, refusal),
       });
       if (damage !== null) this.#start.repair(damage);
       this.#report();
@@ -213,11 +213,11 @@ export class RaftNode {
   }
 
   #reachMembers(): void {
-    this.#options.transport.reach(this.parts.addresses.routes);
+    this.#options.transport.setPeers(this.parts.addresses.routes);
   }
 
   /** Decides whether to talk to a peer. If an admitted peer gives a new address, this node connects to it there. */
-  #admit(hello: Hello): Refusal | null {
+  #admit(hello: Hello): PeerRejection | null {
     const { peers, addresses } = this.parts;
     const refusal = peers.admit(hello, this.#start.clusterId);
     if (refusal === null && addresses.came(hello)) this.#reachMembers();
@@ -246,7 +246,7 @@ export class RaftNode {
     };
   }
 
-  #refused(node: NodeId, refusal: Refusal): void {
+  #refused(node: NodeId, refusal: PeerRejection): void {
     const reason = this.parts.peers.refused(node, refusal);
     // A node that joins may have connected to a member before the cluster was founded, so a refusal must not stop it.
     if (this.group === null && this.#options.members.size === 0) return;
@@ -313,11 +313,11 @@ export class RaftNode {
       // With a later epoch and nothing to copy, peers would take this node for settled (rule H7).
       modeEpoch: this.group?.localWrites.isCounted === true ? (hardState.state?.modeEpoch ?? 0) : 0,
       acksEarly: this.group?.localWrites.acksAlone ?? false,
-      uncopied: this.group?.localWrites.uncopied ?? nothingUncopied,
+      uncopied: this.group?.localWrites.uncopied ?? noUnreplicatedSpans,
       mayStop: this.group?.stops.isPermitted ?? false,
       vitals: this.#vitals,
       committed: hardState.state?.commit ?? asIndex(0),
-      clean: this.group?.cleaner.state ?? neverClean,
+      clean: this.group?.cleaner.state ?? unknownPurgeStatus,
     };
   }
 
@@ -332,7 +332,7 @@ export class RaftNode {
       totalBytes: Math.min(totalBytes, Number.MAX_SAFE_INTEGER),
       leadsSinceMs: this.group?.history.leadsSinceMs ?? null,
       acks: this.acks.recent,
-      write: this.group?.replica.followedWrite.last ?? null,
+      write: this.group?.replica.writeSampler.last ?? null,
     };
   }
 

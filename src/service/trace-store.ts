@@ -169,16 +169,16 @@ export class TraceStore {
    *
    * 1. by `write`, once the request has been read: this node has a log and disk space
    * 2. by `Replica.propose`, for each block: there is a leader
-   * 3. by `LeaderHealth.takesBlocks`, on the leader: a majority has space, and the entry would get a correct time
+   * 3. by `LeaderHealth.canAcceptBlocks`, on the leader: a majority has space, and the entry would get a correct time
    * 4. by `SpaceWatch.refuses`, on each follower: there is space for the entry
    */
   get admissionError(): QuorateError | null {
     const { group, parts } = this.#node;
     if (parts.space.refusal !== null) return parts.space.refusal;
     if (group === null) return null;
-    if (group.replica.isLeaderless && !group.localWrites.acksAlone) return group.replica.unavailable();
+    if (group.replica.isLeaderless && !group.localWrites.acksAlone) return group.replica.createUnavailableError();
     if (!this.#ingest.isBehind) return null;
-    if (!this.ready) return group.replica.unavailable();
+    if (!this.ready) return group.replica.createUnavailableError();
     return new QuorateError('overloaded', 'too many exports wait on this node: send this one again later', {
       limit: 'queueWaitMsMax',
     });
@@ -186,7 +186,7 @@ export class TraceStore {
 
   /** The error for a write that was not confirmed in time. The write may still be stored. */
   get unconfirmedWriteError(): QuorateError {
-    return this.#node.group?.replica.unavailable() ?? this.#node.withoutLog;
+    return this.#node.group?.replica.createUnavailableError() ?? this.#node.withoutLog;
   }
 
   /** Stores an ExportTraceServiceRequest. See `Ingest.write`. */

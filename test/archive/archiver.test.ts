@@ -4,7 +4,7 @@ import type { Archive } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import { toError } from '../../src/common/errors.ts';
-import { runToCompletion } from '../../src/platform/executor.ts';
+import { runSync } from '../../src/platform/executor.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { visitBlockSpans } from '../../src/query/scan/block-spans.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
@@ -35,7 +35,7 @@ class Archived extends StoreCluster {
   get spans(): string[] {
     const spans: string[] = [];
     for (const { payload } of [...this.place.files.values()].flat())
-      runToCompletion(
+      runSync(
         visitBlockSpans(new BlockReader(payload, simCodec), Visibility.all, ({ bytes, fields }) =>
           spans.push(bytes.toString('hex', fields.start, fields.end)),
         ),

@@ -6,7 +6,7 @@ import { SupportAgent } from '../../cluster/sample/support-agent.ts';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
-import { runToCompletion } from '../../src/platform/executor.ts';
+import { runSync } from '../../src/platform/executor.ts';
 
 test('the first conversation has a question, a tool, and the failed payment behind it', () => {
   const random = new SeededRandom(1);
@@ -17,7 +17,7 @@ test('the first conversation has a question, a tool, and the failed payment behi
     const spansOf: SampleSpans = new Map();
     shop.encode(agent.nextTurn(), 1_798_000_000_000, spansOf);
     const spans = readTrace(encodeSampleExport(spansOf));
-    return [...toTurnSteps(spans, runToCompletion(said.readSteps(spans)).steps)];
+    return [...toTurnSteps(spans, runSync(said.readSteps(spans)).steps)];
   });
   expect(first.map(({ tool }) => tool?.name ?? null)).toEqual([null, 'find_order', null, 'place_order', null]);
   expect(first[0]?.said[1]?.parts).toMatchObject([

@@ -5,12 +5,12 @@ import { getBucketUpperBoundNs, toFineBucket } from '../../src/common/duration-b
 import {
   type DurationHistogram,
   fromPowerOfTwoBuckets,
-  joinedDurations,
+  mergeDurations,
   computeQuantileNs,
 } from '../../src/common/duration-histogram.ts';
 
 const counted = (ns: readonly number[]): DurationHistogram =>
-  joinedDurations(ns.map((one) => ({ longestNs: one, buckets: [toFineBucket(one)], counts: [1] })));
+  mergeDurations(ns.map((one) => ({ longestNs: one, buckets: [toFineBucket(one)], counts: [1] })));
 
 test('a single call is what all of them stayed within', () => {
   for (const ms of [300, 120, 0.004]) expect(computeQuantileNs(counted([ms * 1e6]), 0.5)).toBe(ms * 1e6);

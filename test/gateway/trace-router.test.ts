@@ -8,7 +8,7 @@ import { createCellSelector, type WeightedCell } from '../../src/gateway/rendezv
 import { TraceRouter } from '../../src/gateway/trace-router.ts';
 import { limits } from '../../src/common/limits.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
-import { runToCompletion } from '../../src/platform/executor.ts';
+import { runSync } from '../../src/platform/executor.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
@@ -60,7 +60,7 @@ function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledge
     meters,
     limits,
     cells: { writable },
-    executor: { run: async (job) => runToCompletion(job) },
+    executor: { run: async (job) => runSync(job) },
   });
   const sent: { cell: string; part: Uint8Array; isSecondTry: boolean }[] = [];
   return {

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
-import { runToCompletion } from '../../src/platform/executor.ts';
+import { runSync } from '../../src/platform/executor.ts';
 import { OneNode } from '../api/one-node.ts';
 import { stepText } from '../support/agents/step-text.ts';
 import { agentApps, createAppEnvironment } from './agents/agent-apps.ts';
@@ -42,7 +42,7 @@ test.for(agentApps)('$sdk', async ({ sdk, prepare }, { skip }) => {
   const response = await fetch(`${node.url}/api/v1/traces/${traceId}`, {
     headers: { accept: 'application/x-protobuf' },
   });
-  const { steps, tokens } = runToCompletion(
+  const { steps, tokens } = runSync(
     new Conversation().readSteps(readTrace(new Uint8Array(await response.arrayBuffer()))),
   );
   expect(steps.map(stepText)).toEqual([

@@ -40,8 +40,8 @@ class LoneTransport implements Transport {
   send(): boolean {
     return false;
   }
-  reach(): void {}
-  helloChanged(): void {}
+  setPeers(): void {}
+  onHelloChanged(): void {}
   async close(): Promise<void> {}
 }
 

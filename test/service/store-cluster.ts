@@ -3,7 +3,7 @@ import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { entryKey } from '../../src/store/log/log-keys.ts';
 import { type TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';
-import { levelOfMessage } from '../../src/replication/transport/message-level.ts';
+import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { Transport } from '../../src/replication/transport/transport.ts';
 import { WatchedTransport } from '../sim/links.ts';
 import { MessageLinks } from '../sim/message-links.ts';
@@ -79,7 +79,8 @@ export class ClusterNode {
             this.#cluster.appends.push({ to, entries: message.message.entries.length });
         },
         delivered: (_, to, message) => {
-          if (levelOfMessage(message) > this.formats.newest) this.#cluster.unreadable.push(`${message.kind} to ${to}`);
+          if (getMessageFormatLevel(message) > this.formats.newest)
+            this.#cluster.unreadable.push(`${message.kind} to ${to}`);
         },
       }),
       node: this.id,

@@ -220,7 +220,7 @@ test('a node that must stop while it founds a cluster is never ready after that'
     await node.machine.events(events);
     founded = store.cluster.replicaStatus !== null;
     const message = 'the cluster was recovered without n1';
-    node.transport.handlers?.onRefused(asNodeId('n1'), { code: 'recovered-without-you', sentence: message });
+    node.transport.handlers?.onRejected(asNodeId('n1'), { code: 'recovered-without-you', sentence: message });
     expect(node.failure?.message).toContain(message);
     await node.runFor(2_000);
     expect(store.ready).toBe(false);

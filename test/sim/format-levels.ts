@@ -4,7 +4,7 @@
  * what is on their disks, what reaches them.
  */
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
-import { levelOfMessage } from '../../src/replication/transport/message-level.ts';
+import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './disk-view.ts';
 import type { SimNode } from './sim-node.ts';
@@ -39,7 +39,7 @@ export function checkWritten(node: SimNode, { index, kind, level }: EntryOnDisk,
 /** A message reached `node`. */
 export function checkReceived(node: SimNode, message: PeerMessage): void {
   demand(
-    levelOfMessage(message) <= node.formats.newest,
+    getMessageFormatLevel(message) <= node.formats.newest,
     () => `U4: a message (${message.kind}) reached ${node.id}, whose binary does not read it`,
   );
 }

@@ -88,12 +88,12 @@ export class WatchedTransport implements Transport {
     return sent;
   }
 
-  reach(peers: ReadonlyMap<NodeId, readonly string[]>): void {
-    this.#inner.reach(peers);
+  setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void {
+    this.#inner.setPeers(peers);
   }
 
-  helloChanged(): void {
-    this.#inner.helloChanged();
+  onHelloChanged(): void {
+    this.#inner.onHelloChanged();
   }
 
   close(): Promise<void> {

@@ -6,15 +6,15 @@
  */
 import { limits } from '../../src/common/limits.ts';
 import type { NodeId } from '../../src/raft/types.ts';
-import { decodeMessage, encodeMessage, payloadBytesOf } from '../../src/replication/transport/codec.ts';
+import { decodeMessage, encodeMessage, getPayloadBytes } from '../../src/replication/transport/codec.ts';
 import { FrameReader } from '../../src/replication/transport/frame.ts';
-import { formatRefusalOf } from '../../src/replication/transport/handshake.ts';
-import { levelOfMessage } from '../../src/replication/transport/message-level.ts';
+import { checkFormatLevel } from '../../src/replication/transport/handshake.ts';
+import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type {
   Channel,
   Hello,
   PeerMessage,
-  Refusal,
+  PeerRejection,
   Transport,
   TransportHandlers,
 } from '../../src/replication/transport/transport.ts';
@@ -22,7 +22,7 @@ import { type Cut, type NetworkFaults, noFaults, type SimLinks } from './links.t
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
-import { FrameError } from '../../src/replication/transport/fields.ts';
+import { FrameError } from '../../src/replication/transport/frame-header.ts';
 
 /** What a cut for large messages lets through. */
 const largeBytes = 256;
@@ -139,7 +139,7 @@ export class MessageLinks implements SimLinks {
     this.#random.flipBit(bytes);
     const read: PeerMessage[] = [];
     const reader = new FrameReader({
-      frameBytesMax: limits.frameBytesMax,
+      maxFrameBytes: limits.maxFrameBytes,
       onFrame: (frame) => read.push(decodeMessage(frame)),
     });
     try {
@@ -161,7 +161,7 @@ export class MessageLinks implements SimLinks {
     const delayMs = (this.#random.below(1_000) / 1_000) * this.#faults.delayMaxMs * slow;
     const sender = from.hello;
     this.#scheduler.after(delayMs, () => {
-      if (!to.open || this.isCut(sender.node, to.node, channel, payloadBytesOf(message))) return;
+      if (!to.open || this.isCut(sender.node, to.node, channel, getPayloadBytes(message))) return;
       to.deliver(sender, message);
     });
   }
@@ -207,14 +207,14 @@ export class MessageTransport implements Transport {
     return this.#peers.get(other.node) === other;
   }
 
-  refusal(hello: Hello): Refusal | null {
-    const format = formatRefusalOf(this.hello, hello) ?? formatRefusalOf(hello, this.hello);
+  refusal(hello: Hello): PeerRejection | null {
+    const format = checkFormatLevel(this.hello, hello) ?? checkFormatLevel(hello, this.hello);
     if (format !== null) return format;
     return this.#handlers?.admit(hello) ?? null;
   }
 
-  refused(node: NodeId, refusal: Refusal): void {
-    this.#host.whenRunning(() => this.#handlers?.onRefused(node, refusal));
+  refused(node: NodeId, refusal: PeerRejection): void {
+    this.#host.whenRunning(() => this.#handlers?.onRejected(node, refusal));
   }
 
   up(other: MessageTransport): void {
@@ -232,13 +232,13 @@ export class MessageTransport implements Transport {
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean {
     if (!this.open) return false;
     const peer = this.#peers.get(to);
-    if (peer === undefined || levelOfMessage(message) > peer.#newestFormat) return false;
+    if (peer === undefined || getMessageFormatLevel(message) > peer.#newestFormat) return false;
     this.#network.send(this, peer, channel, message);
     return true;
   }
 
   /** Whoever runs is reached here; what comes of it, `admit` decides. */
-  reach(): void {}
+  setPeers(): void {}
 
   deliver(sender: Hello, message: PeerMessage): void {
     this.#host.whenRunning(() => {
@@ -246,7 +246,7 @@ export class MessageTransport implements Transport {
     });
   }
 
-  helloChanged(): void {
+  onHelloChanged(): void {
     for (const peer of [...this.#peers.values()]) {
       this.lost(peer);
       peer.lost(this);

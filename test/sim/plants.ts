@@ -406,7 +406,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'read-before-apply',
     name: 'a follower answers a read before it has applied its index',
     from: 'thesis 6.4',
-    file: 'src/replication/replica/read-gate.ts',
+    file: 'src/replication/replica/read-index-queue.ts',
     find: 'this.#waiting[0].index <= applied',
     replace: 'this.#waiting[0].index <= Infinity',
     caughtBy: ['R7', 'R5'],

@@ -10,7 +10,7 @@ import { Traffic } from '../support/traffic.ts';
 test('ordinary traffic detects nodes that serve reads without consulting the leader', async () => {
   const cluster = await clusterForTest({
     plant: {
-      file: 'src/replication/replica/read-gate.ts',
+      file: 'src/replication/replica/read-index-queue.ts',
       find: 'this.#joining.add(reader);',
       replace: 'reader.cancelDeadline(); resolve(this.#applied); return;',
     },

@@ -1,6 +1,6 @@
 /** Tests the per-operation comparison, which finds causes that are diluted across all operations. */
 import { expect, test } from 'vitest';
-import { joinedDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
+import { mergeDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
 import type { GroupsResponse } from '../../src/common/api-types.ts';
 import type { Difference, Differences } from '../../ui/views/traces/differences.ts';
 import {
@@ -21,7 +21,7 @@ const noDifferences = createResponse(60);
 /** Creates a group of 100 calls: one for each duration in `slow`, and the rest at 20 ms. */
 function createGroup(value: string, slow: readonly number[] = [], errors = 0): GroupsResponse['groups'][number] {
   const ms = [...Array.from({ length: 100 - slow.length }, () => 20), ...slow];
-  const fineDurations = joinedDurations(ms.map((durationMs) => toSingleValueHistogram(durationMs * 1e6)));
+  const fineDurations = mergeDurations(ms.map((durationMs) => toSingleValueHistogram(durationMs * 1e6)));
   const counts = { calls: [100], errors: [errors], fineDurations, longestNs: fineDurations.longestNs };
   return { value, query: `root operation:${value}`, p50Ns: 20e6, p95Ns: 20e6, ...counts };
 }

@@ -1,6 +1,6 @@
 /** Tests which listed traces are marked as slow for their operation, and which baseline a span is compared with. */
 import { expect, test } from 'vitest';
-import { joinedDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
+import { mergeDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
 import { formatPercentileRank } from '../../src/common/format.ts';
 import type { TraceOverview, OperationBaseline } from '../../src/common/api-types.ts';
 import { findBaseline } from '../../ui/shared/latency-baseline.ts';
@@ -8,7 +8,7 @@ import { findSlowTraces } from '../../ui/views/traces/slow-traces.ts';
 
 const createBaseline = (name: string, overrides: Partial<OperationBaseline> = {}): OperationBaseline => ({
   ...{ service: 'shop', name, kind: 'server', to: '', calls: 100 },
-  fineDurations: joinedDurations(Array.from({ length: 100 }, (_, index) => toSingleValueHistogram((index + 1) * 1e6))),
+  fineDurations: mergeDurations(Array.from({ length: 100 }, (_, index) => toSingleValueHistogram((index + 1) * 1e6))),
   ...overrides,
 });
 const createFoundTrace = (

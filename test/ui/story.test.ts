@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
-import { runToCompletion } from '../../src/platform/executor.ts';
+import { runSync } from '../../src/platform/executor.ts';
 import { describeCost } from '../../ui/trace/agents/cost.tsx';
 import {
   summarizeStory,
@@ -20,7 +20,7 @@ const traces = new Talk('semconv', new SeededRandom(1), { startMs: 1_798_000_000
   .all()
   .map((turn): StoryTrace => {
     const spans = spansOf(turn);
-    const { steps, ...summary } = runToCompletion(conversation.readSteps(spans));
+    const { steps, ...summary } = runSync(conversation.readSteps(spans));
     const [first] = spans.toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano));
     const identity = { traceId: turn.traceId, startNs: `${first?.startTimeUnixNano}`, durationNs: '4000000000' };
     return {

@@ -3,7 +3,7 @@
  * operations. Responses are metric families, in the form in which Jaeger returns them from Prometheus.
  */
 import type { FastifyInstance } from 'fastify';
-import { type DurationHistogram, joinedDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
+import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest } from '../../common/errors.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
@@ -131,7 +131,7 @@ function sumSlidingWindows(
   return calls.slice(stepsPerWindow - 1).map((_, index) => ({
     calls: sumCounts(calls.slice(index, index + stepsPerWindow)),
     errors: sumCounts(errors.slice(index, index + stepsPerWindow)),
-    durations: joinedDurations(fineDurations.slice(index, index + stepsPerWindow)),
+    durations: mergeDurations(fineDurations.slice(index, index + stepsPerWindow)),
     seconds: (stepsPerWindow * stepMs) / 1_000,
   }));
 }

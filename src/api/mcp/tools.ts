@@ -5,7 +5,7 @@
 import { McpServer } from '@modelcontextprotocol/server';
 import { z } from 'zod';
 import { formatCountAccuracy, formatDollars, formatDuration } from '../../common/format.ts';
-import { joinedDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
+import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { sumCalls, sumErrors, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
 import type { GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
@@ -391,7 +391,7 @@ interface SearchResult {
 }
 
 function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], fineDurations }: CallSeries): string {
-  const durations = joinedDurations(fineDurations);
+  const durations = mergeDurations(fineDurations);
   const formatQuantile = (fraction: number): string =>
     formatDuration(BigInt(computeQuantileNs(durations, fraction) ?? 0));
   const label = `${sanitize(name)}${kind === undefined ? '' : ` (${kind})`}`;

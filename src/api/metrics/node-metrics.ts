@@ -1,6 +1,6 @@
 /** The metrics of a node, other than request metrics (rules A5, E3, F4, G3). */
 import { spaceLevels } from '../../platform/disk-space.ts';
-import { handOverReasons } from '../../replication/transport/transport.ts';
+import { transferReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
 
 export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters }: StatusOptions): void {
@@ -140,7 +140,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
     () => {
       const last = cluster.status.lastHandOver;
       const atMs = last === null ? 0 : clock.nowMs() - (clock.monotonicMs() - last.atMs);
-      return Object.fromEntries(handOverReasons.map((reason) => [reason, last?.why === reason ? atMs / 1_000 : 0]));
+      return Object.fromEntries(transferReasons.map((reason) => [reason, last?.why === reason ? atMs / 1_000 : 0]));
     },
   );
   meters.registerAll({

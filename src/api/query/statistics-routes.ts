@@ -2,7 +2,7 @@
  * The routes for listings and statistics: services, operations, attributes, the service map, and span counts over time.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { joinedDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
+import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
   byAddress,
@@ -131,7 +131,7 @@ type ElementFormatter = (element: unknown) => unknown;
 
 /** Adds the latency quantiles over the whole time range. */
 function withQuantiles(series: CallSeries): object {
-  const merged = joinedDurations(series.fineDurations);
+  const merged = mergeDurations(series.fineDurations);
   return {
     ...series,
     longestNs: merged.longestNs,

@@ -7,7 +7,7 @@ import { MiB } from '../../common/units.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
 import { readExportResponse, readRpcStatus } from '../../otlp/responses.ts';
 import { Backoff } from '../../platform/backoff.ts';
-import { runToCompletion } from '../../platform/executor.ts';
+import { runSync } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
 import { createConnectionError, createNotANodeError } from '../client/fetch-json.ts';
 import { getAuthHeaders } from '../client/credentials.ts';
@@ -100,16 +100,15 @@ export class SpanSender {
     if (exports.length === 0) return;
     // Concatenated protobuf messages form a single message.
     const merged = exports.length === 1 ? (exports[0] as Uint8Array) : Buffer.concat(exports);
-    for (const request of runToCompletion(splitTraces(merged, maxRequestBytes))) {
+    for (const request of runSync(splitTraces(merged, maxRequestBytes))) {
       const rejection = await this.#post(request);
       if (rejection === null) continue;
       const spans = this.#countSpans(request);
       // Bisect the request, so that one invalid span does not cause the others to be lost.
-      const halves = runToCompletion(splitTraces(request, request.length / 2));
+      const halves = runSync(splitTraces(request, request.length / 2));
       if (spans <= 1) incrementCount(this.rejected, rejection, spans);
       else
-        for (const part of halves.length > 1 ? halves : runToCompletion(splitTraces(request, 1)))
-          await this.#deliver([part]);
+        for (const part of halves.length > 1 ? halves : runSync(splitTraces(request, 1))) await this.#deliver([part]);
     }
   }
 

@@ -8,7 +8,7 @@ import { walkExportSync, type WalkedExport } from '../../otlp/walk.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
-import { runToCompletion } from '../../platform/executor.ts';
+import { runSync } from '../../platform/executor.ts';
 import { isMarkedTruncated, type JaegerSpan, type JaegerTrace, convertJaegerTrace } from './jaeger-traces.ts';
 import type { InputRecord } from './read-records.ts';
 
@@ -205,7 +205,7 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
       : span,
   );
   try {
-    const translated = runToCompletion(translateZipkinSpans(Buffer.from(JSON.stringify(timed)), false, 0));
+    const translated = runSync(translateZipkinSpans(Buffer.from(JSON.stringify(timed)), false, 0));
     if (translated.rejected.firstMessage !== null)
       incrementCount(rejected, translated.rejected.firstMessage.replace(/^span \d+: /, ''), translated.rejected.count);
     return translated.spanCount === 0 ? [] : [translated.request];
@@ -226,7 +226,7 @@ function fromProtobuf(bytes: Buffer, collected: CollectedSpans): Uint8Array {
   const inner = bytes.subarray(reader.offset, reader.offset + length);
   if (hasSpans(inner)) return inner;
   try {
-    const { request, rejected } = runToCompletion(translateZipkinSpans(bytes, true, 0));
+    const { request, rejected } = runSync(translateZipkinSpans(bytes, true, 0));
     if (rejected.firstMessage !== null)
       incrementCount(collected.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
     return request;

@@ -5,7 +5,7 @@
 import {
   type DurationHistogram,
   HistogramAccumulator,
-  joinedDurations,
+  mergeDurations,
   computeQuantileNs,
 } from '../../common/duration-histogram.ts';
 import type { CountAccuracy, OperationBaseline } from '../../common/api-types.ts';
@@ -78,11 +78,11 @@ export function mergeBaselines(results: readonly BaselinesResult[]): Omit<Baseli
     (a, b) => ({
       ...a,
       calls: a.calls + b.calls,
-      fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
+      fineDurations: mergeDurations([a.fineDurations, b.fineDurations]),
     }),
   );
   const operations = selectBusiest(merged);
-  const all = joinedDurations(results.map((result) => result.all));
+  const all = mergeDurations(results.map((result) => result.all));
   return {
     operations,
     all,

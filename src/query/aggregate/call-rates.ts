@@ -4,7 +4,7 @@ import {
   type DurationHistogram,
   HistogramAccumulator,
   fromPowerOfTwoBuckets,
-  joinedDurations,
+  mergeDurations,
 } from '../../common/duration-histogram.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -300,7 +300,7 @@ export function mergeRates(results: readonly CellRates[]): CellRates {
       durations: addBucketCounts(a.durations, b.durations),
       fineDurations: a.fineDurations.map((durations, step) => {
         const other = b.fineDurations[step] ?? null;
-        return durations === null || other === null ? (durations ?? other) : joinedDurations([durations, other]);
+        return durations === null || other === null ? (durations ?? other) : mergeDurations([durations, other]);
       }),
     }),
   );

@@ -5,7 +5,7 @@
 import {
   type DurationHistogram,
   HistogramAccumulator,
-  joinedDurations,
+  mergeDurations,
   scaleHistogram,
   toSingleValueHistogram,
 } from '../../common/duration-histogram.ts';
@@ -257,7 +257,7 @@ const addSeries = <Series extends SpanSeries>(a: Series, b: SpanSeries): Series 
   ...a,
   calls: addCounts(a.calls, b.calls),
   errors: addCounts(a.errors, b.errors),
-  fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
+  fineDurations: mergeDurations([a.fineDurations, b.fineDurations]),
 });
 
 const sumSeries = (list: readonly SpanSeries[]): SpanSeries | null =>

@@ -3,7 +3,7 @@
  * and the rollups give each sampled span its weight. The sample does not depend on the exact time range, so it is
  * cached.
  */
-import { fromPowerOfTwoBuckets, joinedDurations, scaleHistogram } from '../../common/duration-histogram.ts';
+import { fromPowerOfTwoBuckets, mergeDurations, scaleHistogram } from '../../common/duration-histogram.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -169,7 +169,7 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
       calls: a.calls + b.calls,
       errors: a.errors + b.errors,
       durations: addCounts(a.durations, b.durations),
-      fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
+      fineDurations: mergeDurations([a.fineDurations, b.fineDurations]),
     }),
   ).map((edge) => {
     const scale = services.has(edge.from) && services.has(edge.to) ? 1 / colocationProbability : 1;
@@ -198,5 +198,5 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
 /** Nodes before version 0.4.0 report only power-of-two buckets. */
 const withFineDurations = (edge: Omit<MapEdge, 'fineDurations'> & Partial<MapEdge>): MapEdge => ({
   ...edge,
-  fineDurations: edge.fineDurations ?? joinedDurations([fromPowerOfTwoBuckets(edge.durations)]),
+  fineDurations: edge.fineDurations ?? mergeDurations([fromPowerOfTwoBuckets(edge.durations)]),
 });

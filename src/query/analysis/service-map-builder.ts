@@ -3,7 +3,7 @@
  * they are exact, and callee-resolver.ts determines what is behind the address. Calls without an address come from
  * call-graph.ts.
  */
-import { joinedDurations } from '../../common/duration-histogram.ts';
+import { mergeDurations } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { CallSeries } from '../aggregate/call-rates.ts';
@@ -170,7 +170,7 @@ function sumMetrics(series: readonly CallSeries[]): EdgeMetrics {
     calls: sumCounts(series.flatMap(({ calls }) => calls)),
     errors: sumCounts(series.flatMap(({ errors }) => errors)),
     durations,
-    fineDurations: joinedDurations(series.flatMap(({ fineDurations }) => fineDurations)),
+    fineDurations: mergeDurations(series.flatMap(({ fineDurations }) => fineDurations)),
   };
 }
 
@@ -205,7 +205,7 @@ function mergeEdges(unmerged: readonly MapEdge[]): MapEdge[] {
       ...(parallel.some(({ about }) => about === true) ? { about: true as const } : {}),
       calls: sumCounts(parallel.map(({ calls }) => calls)),
       errors: sumCounts(parallel.map(({ errors }) => errors)),
-      fineDurations: joinedDurations(parallel.map(({ fineDurations }) => fineDurations)),
+      fineDurations: mergeDurations(parallel.map(({ fineDurations }) => fineDurations)),
     };
   });
   return edges.toSorted((a, b) => b.calls - a.calls || (toEdgeKey(a) < toEdgeKey(b) ? -1 : 1));

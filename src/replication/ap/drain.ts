@@ -14,12 +14,12 @@ import { asIndex, type LogIndex, type LocalPosition } from '../../raft/types.ts'
 import type { Replica } from '../replica/replica.ts';
 import { type LocalBlockId, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
-import type { Uncopied } from '../transport/transport.ts';
+import type { UnreplicatedSpans } from '../transport/transport.ts';
 import { type OwnBlocks, type LocalLog, weightOfBlock } from './own-log.ts';
 
 export interface DrainOptions {
   readonly own: LocalLog;
-  readonly replica: Pick<Replica, 'sendOwnBlock'>;
+  readonly replica: Pick<Replica, 'sendLocalBlock'>;
   readonly facts: LogMetadataTracker;
   readonly clock: Clock;
   readonly executor: Executor;
@@ -101,7 +101,7 @@ export class Drain {
   }
 
   /** What only this node has, as far as it knows. After a start with a large backlog, the count takes some time. */
-  get uncopied(): Uncopied {
+  get uncopied(): UnreplicatedSpans {
     const isEmpty = this.#copied >= this.#options.own.end.index;
     const ageMs = isEmpty || this.#oldestMs === null ? 0 : Math.max(0, this.#options.clock.nowMs() - this.#oldestMs);
     const { blocks, spans, bytes } = this.#left;
@@ -209,7 +209,7 @@ export class Drain {
         if (this.#sent.length === 0) this.#oldestMs = entry.timeMs;
         if (!this.#isCopied(sent)) {
           this.#uncopied = sent;
-          if (!replica.sendOwnBlock(entry.payload, after)) return;
+          if (!replica.sendLocalBlock(entry.payload, after)) return;
         }
         this.#noteSent(sent);
       }

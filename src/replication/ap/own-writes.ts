@@ -14,7 +14,7 @@ import { getOrigin, readLocalBlockId } from '../../store/blocks/block-format.ts'
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
-import { nothingUncopied, type Uncopied } from '../transport/transport.ts';
+import { noUnreplicatedSpans, type UnreplicatedSpans } from '../transport/transport.ts';
 import { Drain } from './drain.ts';
 import { LocalLog } from './own-log.ts';
 
@@ -175,8 +175,8 @@ export class LocalWrites implements LogConsumer {
   }
 
   /** What only this node has (rule H11). */
-  get uncopied(): Uncopied {
-    return this.#drain?.uncopied ?? nothingUncopied;
+  get uncopied(): UnreplicatedSpans {
+    return this.#drain?.uncopied ?? noUnreplicatedSpans;
   }
 
   /** Whether this node has spans in its own log that are not in the Raft log yet, or acknowledges by an older mode. */

@@ -8,7 +8,7 @@ import type { Entry, LogIndex, NodeId, ReplicaId, Term } from '../../raft/types.
 import { toNodeId } from '../../raft/types.ts';
 import type { LogConsumer } from '../replica/log-consumer.ts';
 import { readSpanCount } from '../../store/blocks/block-format.ts';
-import type { HandOverReason } from '../transport/transport.ts';
+import type { TransferReason } from '../transport/transport.ts';
 import type { HandOver } from './peers.ts';
 
 const historyMs = 600_000;
@@ -28,7 +28,7 @@ export interface LeaderRecord {
   /** Since the last sign that the log moved; null: this node had just started. */
   readonly gapMs: number | null;
   /** Why the leader before handed over; null: it did not, so the others elected this one. */
-  readonly why: HandOverReason | null;
+  readonly why: TransferReason | null;
 }
 
 /** The reason for a hand-over can come later, and is found by the term that ended. */

@@ -10,7 +10,7 @@ import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Random } from '../../platform/random.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import type { Founding, Hello, PeerMessage } from '../transport/transport.ts';
+import type { BootstrapRecord, Hello, PeerMessage } from '../transport/transport.ts';
 import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import { type FormatRange, formatLevelOfModes } from '../../raft/format-level.ts';
 import { manualPage } from '../../common/program-files.ts';
@@ -30,7 +30,7 @@ export interface FounderOptions {
   readonly logger: Logger;
   readonly link: PeerLink;
   /** Makes this node a member of the cluster: syncs the founding record, and starts the replica. */
-  readonly joinCluster: (founding: Founding) => Promise<void>;
+  readonly joinCluster: (founding: BootstrapRecord) => Promise<void>;
 }
 
 /** A member needs a moment to send the founding record. Only a longer wait is worth a warning. */
@@ -46,7 +46,7 @@ export class Founder {
   constructor(options: FounderOptions) {
     this.#options = options;
     this.#members = [...options.members.keys()];
-    options.link.answer({ found: (offer) => void this.#receive(offer) });
+    options.link.register({ found: (offer) => void this.#receive(offer) });
     this.#consider();
   }
 
@@ -125,7 +125,7 @@ export class Founder {
     if (members.toSorted()[0] !== node) return;
     this.#joining = true;
     const voters = [self, ...others.flatMap((other) => this.#connected.get(other)?.replica ?? [])].toSorted();
-    const minted: Founding = {
+    const minted: BootstrapRecord = {
       clusterId: Buffer.from(random.bytes(16)).toString('hex'),
       voters,
       formatLevel,

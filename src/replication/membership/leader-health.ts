@@ -48,7 +48,7 @@ export class LeaderHealth {
    * disk has space, and enough voters have space to append the blocks, too. Otherwise the log would end in entries that
    * cannot be committed, and one leader after the other would give up the lead (rule G2).
    */
-  get takesBlocks(): boolean {
+  get canAcceptBlocks(): boolean {
     const { leadership, space, expiry } = this.#options;
     if (space.level !== 'ample' || !expiry.canTellTime) return false;
     const { candidates } = leadership;

@@ -23,7 +23,7 @@ export interface LeaderRequestsOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly replica: Pick<Replica, 'status'>;
-  readonly link: Pick<PeerLink, 'send' | 'answer'>;
+  readonly link: Pick<PeerLink, 'send' | 'register'>;
 }
 
 export interface LeaderRequest<Answer> {
@@ -50,7 +50,7 @@ export class LeaderRequests {
 
   constructor(options: LeaderRequestsOptions) {
     this.#options = options;
-    options.link.answer({
+    options.link.register({
       'members-changed': ({ requestId, result }) => this.#waiting.get(requestId)?.(result),
       'mode-changed': ({ requestId, result }) => this.#waiting.get(requestId)?.(result),
       'archive-changed': ({ requestId, result }) => this.#waiting.get(requestId)?.(result),

@@ -13,7 +13,7 @@ import { asIndex, type NodeId, toNodeId, type ReplicaId, type Term } from '../..
 import type { NewLeader } from '../replica/leader-changes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import { handOverErrors, type HandOverReason, type PeerMessage } from '../transport/transport.ts';
+import { transferErrorCodes, type TransferReason, type PeerMessage } from '../transport/transport.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import type { HandOver, Peers, Report } from './peers.ts';
 import type { DiskHealth, ReliefCandidate } from './relief.ts';
@@ -45,7 +45,7 @@ export class Leadership {
 
   constructor(options: LeadershipOptions) {
     this.#options = options;
-    options.link.answer({ 'hand-over': (question, from) => void this.#receive(from.node, question) });
+    options.link.register({ 'hand-over': (question, from) => void this.#receive(from.node, question) });
   }
 
   get #voters(): readonly ReplicaId[] {
@@ -105,7 +105,7 @@ export class Leadership {
   }
 
   /** Like `transfer`, but only for a node that is the leader. */
-  async handOver(to: NodeId | null, why: HandOverReason): Promise<NewLeader> {
+  async handOver(to: NodeId | null, why: TransferReason): Promise<NewLeader> {
     const { replica, logger, clock, self } = this.#options;
     const { term } = replica.status;
     const target = to === null ? this.#successor(new Set()) : this.#targetNamed(to);
@@ -114,7 +114,7 @@ export class Leadership {
         'conflict',
         'no other voter can become the leader now: start the missing nodes, or wait until one has caught up. `quorate cluster status` shows both',
       );
-    const taken = await replica.leaderChanges.handOver(target);
+    const taken = await replica.leaderChanges.transfer(target);
     if (taken.leader === target) {
       logger.info({ ...taken, why }, 'this node handed over to a new leader');
       this.#lastHandOver = { from: toNodeId(self), to: toNodeId(target), why, term, atMs: clock.monotonicMs() };
@@ -193,7 +193,7 @@ export class Leadership {
       await this.transfer(to);
     } catch (error) {
       const { code, message } = error instanceof QuorateError ? error : { code: '', message: toError(error).message };
-      const told = handOverErrors.find((one) => one === code) ?? 'conflict';
+      const told = transferErrorCodes.find((one) => one === code) ?? 'conflict';
       this.#options.link.send(peer, { kind: 'not-handed-over', id, code: told, reason: message });
     }
   }

@@ -20,8 +20,8 @@ import {
   type Hello,
   type MemberChange,
   type MemberChangeResult,
-  nothingUncopied,
-  type Uncopied,
+  noUnreplicatedSpans,
+  type UnreplicatedSpans,
 } from '../transport/transport.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import type { MemberAddresses } from './member-addresses.ts';
@@ -38,12 +38,12 @@ export interface MembershipOptions {
   readonly localWrites: {
     /** Whether the cluster was ever in that mode, and the epoch of the mode now. */
     readonly modeEpoch: number;
-    readonly uncopied: Uncopied;
+    readonly uncopied: UnreplicatedSpans;
     readonly acksAlone: boolean;
     /** Makes this node acknowledge nothing alone for a while. */
     pause(): void;
   };
-  readonly link: Pick<PeerLink, 'send' | 'answer'>;
+  readonly link: Pick<PeerLink, 'send' | 'register'>;
   readonly requests: LeaderRequests;
 }
 
@@ -59,7 +59,7 @@ export class Membership {
   constructor(options: MembershipOptions) {
     this.#options = options;
     const { link } = options;
-    link.answer({
+    link.register({
       'change-members': ({ requestId, change }, from) =>
         link.send(from.node, { kind: 'members-changed', requestId, result: this.#beginHere(change) }),
     });
@@ -170,7 +170,7 @@ export class Membership {
     const peer = isHere
       ? { connected: true, report: { uncopied: localWrites.uncopied, acksEarly: localWrites.acksAlone } }
       : peers.get(node);
-    const { uncopied = nothingUncopied, acksEarly = true } = peer?.report ?? {};
+    const { uncopied = noUnreplicatedSpans, acksEarly = true } = peer?.report ?? {};
     if (peer?.connected !== true)
       return refused(
         `${node} is not connected, and may have acknowledged spans in mode ap that no other node has (${uncopied.spans} when it was last heard): ` +

@@ -37,7 +37,7 @@ export class ModeSwitch {
 
   constructor(options: ModeSwitchOptions) {
     this.#options = options;
-    options.link.answer({
+    options.link.register({
       'change-mode': ({ requestId, change }, from) =>
         options.link.send(from.node, { kind: 'mode-changed', requestId, result: this.#beginHere(change) }),
     });

@@ -15,7 +15,7 @@ import {
   type ReplicaId,
   type Term,
 } from '../../raft/types.ts';
-import type { HandOverReason, Hello, PeerMessage, Refusal } from '../transport/transport.ts';
+import type { TransferReason, Hello, PeerMessage, PeerRejection } from '../transport/transport.ts';
 import type { MemberAddresses } from './member-addresses.ts';
 
 export type Report = PeerMessage & { readonly kind: 'report' };
@@ -36,7 +36,7 @@ export interface Peer {
 export interface HandOver {
   readonly from: NodeId;
   readonly to: NodeId;
-  readonly why: HandOverReason;
+  readonly why: TransferReason;
   readonly term: Term;
   /** By the monotonic clock of this node. */
   readonly atMs: number;
@@ -51,7 +51,7 @@ export interface PeersOptions {
 }
 
 /** Refusals that end without a restart: for example, the peer is busy, or does not trust the new certificate yet. */
-const passing: ReadonlySet<Refusal['code']> = new Set(['busy', 'misdirected', 'same-name', 'certificate']);
+const passing: ReadonlySet<PeerRejection['code']> = new Set(['busy', 'misdirected', 'same-name', 'certificate']);
 const handOversMax = 16;
 /** How long a refusal counts. A peer that still refuses this node says so again well before. */
 const refusalMs = 10_000;
@@ -74,7 +74,7 @@ export class Peers {
   /** The epoch of the mode in which each replica said that its own log is empty, or a later one (rule H7). */
   readonly #settledIn = new Map<ReplicaId, number>();
   /** Peers that refused this node. */
-  readonly #refusals = new Map<NodeId, Refusal & { readonly atMs: number }>();
+  readonly #refusals = new Map<NodeId, PeerRejection & { readonly atMs: number }>();
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -96,7 +96,7 @@ export class Peers {
   }
 
   /** Decides whether to talk to a peer: null admits it. `clusterId` is the cluster of this node. */
-  admit(hello: Hello, clusterId: string | null): Refusal | null {
+  admit(hello: Hello, clusterId: string | null): PeerRejection | null {
     const elsewhere = findClusterMismatch({ node: this.#options.node, clusterId }, hello);
     if (elsewhere !== null) return elsewhere;
     const stranger = this.#strangers(hello, clusterId);
@@ -110,7 +110,7 @@ export class Peers {
   }
 
   /** Refuses an unknown node, unless it may be a new member, or may wait to be added. */
-  #strangers(hello: Hello, clusterId: string | null): Refusal | null {
+  #strangers(hello: Hello, clusterId: string | null): PeerRejection | null {
     const members = this.#options.addresses.best;
     // A node that knows no other node accepts any peer: for example, a node that joins.
     if (members.has(hello.node) || members.size <= 1) return null;
@@ -191,7 +191,7 @@ export class Peers {
    * so a majority of the members must refuse the node. One refusal is enough if an operator recovered the cluster
    * without this node.
    */
-  refused(node: NodeId, { code, sentence: message }: Refusal): string | null {
+  refused(node: NodeId, { code, sentence: message }: PeerRejection): string | null {
     const { clock, logger, addresses } = this.#options;
     const nowMs = clock.monotonicMs();
     if (!addresses.best.has(node)) return null;

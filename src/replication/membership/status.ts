@@ -11,7 +11,7 @@ import {
 } from '../../raft/types.ts';
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import type { RetentionStatus } from '../maintenance/expiry.ts';
-import type { Uncopied, Vitals } from '../transport/transport.ts';
+import type { UnreplicatedSpans, Vitals } from '../transport/transport.ts';
 import type { SpaceStatus } from '../maintenance/space-watch.ts';
 import { type AckSummary, summarizeAcks } from './ack-times.ts';
 import type { HandOver, Peer, Peers } from './peers.ts';
@@ -41,7 +41,7 @@ export interface MemberStatus {
   /** `--mode` of the member; null if it was not given, or is unknown. */
   readonly askedMode: Mode | null;
   /** Spans that only this member has on disk, as it said last; null if unknown. */
-  readonly uncopied: Uncopied | null;
+  readonly uncopied: UnreplicatedSpans | null;
   /** The first and last entry on the member's disk, as it said last; null if unknown. So are the fields below. */
   readonly firstIndex: LogIndex | null;
   readonly lastIndex: LogIndex | null;

@@ -15,7 +15,7 @@ import { getQuorumSize } from '../../raft/quorum.ts';
 import { asTerm, type BootId, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import type { StopAnswer } from '../transport/transport.ts';
+import type { StopResponse } from '../transport/transport.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import type { Leadership } from './leadership.ts';
 import type { MemberAddresses } from './member-addresses.ts';
@@ -48,10 +48,10 @@ interface Asking {
   readonly boot: BootId;
 }
 
-const wait = (reason: string): StopAnswer => ({ term: null, reason });
+const wait = (reason: string): StopResponse => ({ term: null, reason });
 /** What a node tells itself, without the leader. */
-const allMay: StopAnswer = { term: asTerm(0), reason: 'an operator lets all nodes stop' };
-const notNeeded: StopAnswer = { term: asTerm(0), reason: 'the other nodes do not count on it' };
+const allMay: StopResponse = { term: asTerm(0), reason: 'an operator lets all nodes stop' };
+const notNeeded: StopResponse = { term: asTerm(0), reason: 'the other nodes do not count on it' };
 const noLeader = wait('the cluster has no leader');
 
 export class StopPermits {
@@ -66,7 +66,7 @@ export class StopPermits {
 
   constructor(options: StopPermitsOptions) {
     this.#options = options;
-    options.link.answer({
+    options.link.register({
       'ask-to-stop': ({ requestId }, from) =>
         options.link.send(from.node, { kind: 'stop-answered', requestId, answer: this.#decide(from) }),
       'all-may-stop': () => this.#letAll(),
@@ -92,7 +92,7 @@ export class StopPermits {
   }
 
   /** Asks for a permit. If this node is the leader and gets one, it hands the lead over before this resolves. */
-  async #ask(): Promise<StopAnswer> {
+  async #ask(): Promise<StopResponse> {
     const { self, boot, replica, leadership, requests, tellPeers } = this.#options;
     // A node that was removed hears of no leader any more.
     if (!isVoter(replica.configuration.configuration, self)) return notNeeded;
@@ -125,7 +125,7 @@ export class StopPermits {
   }
 
   /** As leader: whether `asking` may stop now. */
-  #decide({ replica: asking, boot }: Asking): StopAnswer {
+  #decide({ replica: asking, boot }: Asking): StopResponse {
     const { status } = this.#options.replica;
     if (status.role !== 'leader') return wait('the leader has just changed');
     const stopping = this.#stopping.find((one) => one !== asking);

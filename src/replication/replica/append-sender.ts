@@ -1,9 +1,9 @@
 /**
- * Fills appends with their entries and sends them, in order for each follower. The newest entries come from memory.
- * Older ones are read from the log, which delays no other follower.
+ * Attaches entries to append messages and sends them, in order for each follower. Recent entries come from the cache.
+ * Older ones are read from disk, without delaying other followers.
  *
- * While entries are read, this replica may lose the lead, and a new leader may overwrite its log. So an append leaves
- * only while this replica still leads in the term of the append: a leader never changes its own log (bug e14).
+ * During a read, this replica may lose leadership, and a new leader may overwrite its log. An append is therefore sent
+ * only if this replica is still the leader of the append's term, because a leader never modifies its own log (bug e14).
  */
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -26,7 +26,7 @@ export interface AppendSenderOptions {
 
 export class AppendSender {
   readonly #options: AppendSenderOptions;
-  /** The last read in the queue of each follower; absent when none is under way. */
+  /** The tail of each follower's queue of reads. Absent if no read is in progress. */
   readonly #queues = new Map<ReplicaId, Promise<void>>();
   #stopped = false;
 
@@ -36,7 +36,7 @@ export class AppendSender {
 
   send(range: AppendRange): void {
     const queue = this.#queues.get(range.to);
-    const entries = queue === undefined ? this.#cached(range) : null;
+    const entries = queue === undefined ? this.#getCached(range) : null;
     if (entries !== null) {
       this.#emit(range, entries);
       return;
@@ -48,35 +48,38 @@ export class AppendSender {
     });
   }
 
-  #cached(range: AppendRange): readonly Entry[] | null {
+  #getCached(range: AppendRange): readonly Entry[] | null {
     if (range.lastIndex === range.previousIndex) return [];
     return this.#options.log.getCached(asIndex(range.previousIndex + 1), range.lastIndex);
   }
 
-  /** Entries from the disk may be larger than the core assumed. Then they leave in several appends. */
+  /**
+   * Entries read from disk may be larger than the core estimated, in which case they are split over several appends.
+   */
   async #readAndSend(range: AppendRange): Promise<void> {
-    let rest = range;
+    let remaining = range;
     try {
       do {
-        if (!this.#stillLeads(range.term)) return;
+        if (!this.#isLeaderOf(range.term)) return;
         const entries =
-          this.#cached(rest) ??
+          this.#getCached(remaining) ??
           (await this.#options.entries.tryReadRange(
-            asIndex(rest.previousIndex + 1),
-            rest.lastIndex,
+            asIndex(remaining.previousIndex + 1),
+            remaining.lastIndex,
             limits.appendBytesMax,
           ));
-        if (!this.#stillLeads(range.term)) return;
-        this.#emit(rest, entries);
+        if (!this.#isLeaderOf(range.term)) return;
+        this.#emit(remaining, entries);
         const last = entries.at(-1);
         if (last === undefined) return;
-        rest = { ...rest, previousIndex: last.index, previousTerm: last.term };
-      } while (rest.previousIndex < rest.lastIndex);
+        remaining = { ...remaining, previousIndex: last.index, previousTerm: last.term };
+      } while (remaining.previousIndex < remaining.lastIndex);
     } catch (error) {
-      // An entry under repair is not logged as an error. The core asks for it again with the next heartbeats.
+      // An entry that is being repaired is not logged as an error. The core requests it again after the next
+      // heartbeats.
       if (!(error instanceof CorruptEntryError) || this.#options.entries.getRepairError(error.index) === null) {
         this.#options.logger.error(
-          { peer: range.to, from: rest.previousIndex + 1, error: String(error) },
+          { peer: range.to, from: remaining.previousIndex + 1, error: String(error) },
           'this leader cannot read log entries that a follower needs. It tries again by itself; check its disk',
         );
       }
@@ -95,7 +98,7 @@ export class AppendSender {
     this.#options.link.send(toNodeId(range.to), { kind: 'raft', message }, entries.length > 0 ? 'bulk' : 'control');
   }
 
-  #stillLeads(term: Term): boolean {
+  #isLeaderOf(term: Term): boolean {
     const { core } = this.#options;
     return !this.#stopped && core.role === 'leader' && core.term === term;
   }

@@ -11,16 +11,16 @@ import { readAllBlockIds } from '../../store/blocks/block-merger.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
 import type { Proposals } from './proposals.ts';
-import type { ReadGate } from './read-gate.ts';
+import type { ReadIndexQueue } from './read-index-queue.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
 export interface ApplierDeps extends Pick<
   ReplicaOptions,
-  'consumers' | 'entries' | 'executor' | 'facts' | 'hardState' | 'log' | 'logger'
+  'consumers' | 'entries' | 'executor' | 'metadata' | 'hardState' | 'log' | 'logger'
 > {
   readonly core: Raft;
   readonly proposals: Proposals;
-  readonly reads: ReadGate;
+  readonly reads: ReadIndexQueue;
   readonly isStopped: () => boolean;
   readonly saveHardState: () => void;
   readonly wake: () => void;
@@ -32,8 +32,8 @@ export class Applier {
   readonly #core: Raft;
   #applied: LogIndex;
   #appliedTerm: Term | null = null;
-  /** The last `erase` entry that was applied since this start. */
-  #erasedTo = emptyLog.index;
+  /** The index of the last `erase` entry applied since startup. */
+  #lastTombstoneIndex = emptyLog.index;
   #applying: Promise<void> | null = null;
 
   constructor(deps: ApplierDeps, applied: LogIndex) {
@@ -66,30 +66,30 @@ export class Applier {
     const { executor } = this.#deps;
     while (this.#applied < this.#core.commit && !this.#deps.isStopped()) {
       if (this.#applied < this.#core.base.position.index) this.#applyBase(this.#core.base);
-      else await this.#applySome();
+      else await this.#applyBatch();
       if (this.#deps.isStopped()) return;
-      this.#deps.reads.appliedTo(this.#applied);
+      this.#deps.reads.onApplied(this.#applied);
       if (this.#applied < this.#core.commit) await executor.nextTurn();
     }
   }
 
-  /** This replica lacked entries that the leader no longer has, because they expired. Continues after the base. */
+  /** Skips to the base, because the entries that this replica was missing have expired on the leader. */
   #applyBase(base: LogBase): void {
     const { index, term } = base.position;
     this.#deps.logger.warn(
       { applied: this.#applied, base: index },
       'log entries that this node lacked have expired in the meantime, so its log continues after them; no action is needed',
     );
-    this.#deps.facts.merge(base.facts);
-    this.#deps.facts.resumeAfter(index);
+    this.#deps.metadata.merge(base.facts);
+    this.#deps.metadata.resumeAfter(index);
     for (const consumer of this.#deps.consumers) consumer.installBase(base.position);
     this.#applied = index;
     this.#appliedTerm = term;
-    this.#saveMode();
-    this.#deps.proposals.baseInstalled(term);
+    this.#persistMode();
+    this.#deps.proposals.onBaseInstalled(term);
   }
 
-  async #applySome(): Promise<void> {
+  async #applyBatch(): Promise<void> {
     const { log, entries: reader } = this.#deps;
     const first = asIndex(this.#applied + 1);
     const last = asIndex(Math.min(this.#core.commit, this.#applied + limits.appendEntriesMax));
@@ -98,41 +98,42 @@ export class Applier {
       if (this.#deps.isStopped()) return;
       for (const entry of entries) this.#applyEntry(entry);
     } catch (error) {
-      // No error if a base beyond these entries was installed while they were read.
+      // This is expected if a base beyond these entries was installed during the read.
       if (!(error instanceof NotInLogError) || first > this.#core.base.position.index) throw error;
     }
   }
 
-  /** This node acknowledges by the new mode once its hard state names it (rule H6). */
-  #saveMode(): void {
-    if (this.#deps.facts.current.modeEpoch > (this.#deps.hardState.requested?.modeEpoch ?? 0))
+  /** This node acknowledges in the new mode only once its hard state records that mode (rule H6). */
+  #persistMode(): void {
+    if (this.#deps.metadata.current.modeEpoch > (this.#deps.hardState.requested?.modeEpoch ?? 0))
       this.#deps.saveHardState();
   }
 
   /**
-   * After a restart, the node must still know that traces are deleted, so its hard state names that entry as committed. The others may have
-   * committed it before it is on this disk.
+   * Persists a commit index that covers the last tombstone, so that deleted traces stay hidden after a restart. Other
+   * nodes may have committed the tombstone before it is durable on this one.
    */
-  saveErased(): void {
+  persistTombstoneCommit(): void {
     const { requested } = this.#deps.hardState;
-    if (this.#erasedTo > (requested?.commit ?? 0) && this.#core.durable >= this.#erasedTo) this.#deps.saveHardState();
+    if (this.#lastTombstoneIndex > (requested?.commit ?? 0) && this.#core.durable >= this.#lastTombstoneIndex)
+      this.#deps.saveHardState();
   }
 
   #applyEntry(entry: Entry): void {
-    // First: a consumer may write the facts to disk, together with this entry.
-    this.#deps.facts.apply(entry);
+    // Update the metadata first, because a consumer may write it to disk together with this entry.
+    this.#deps.metadata.apply(entry);
     for (const consumer of this.#deps.consumers) if (entry.index > (consumer.applied ?? 0)) consumer.apply(entry);
     this.#applied = entry.index;
     this.#appliedTerm = entry.term;
-    this.#saveMode();
+    this.#persistMode();
     if (entry.kind === 'erase') {
-      this.#erasedTo = entry.index;
-      this.saveErased();
+      this.#lastTombstoneIndex = entry.index;
+      this.persistTombstoneCommit();
     }
     if (entry.kind === 'trim') {
       this.#core.trimTo(decodeTrim(entry.payload));
       this.#deps.wake();
     }
-    this.#deps.proposals.applied(entry.term, entry.kind === 'block' ? readAllBlockIds(entry.payload) : []);
+    this.#deps.proposals.onApplied(entry.term, entry.kind === 'block' ? readAllBlockIds(entry.payload) : []);
   }
 }

@@ -24,7 +24,7 @@ import { encodeTrim } from '../../store/log/trim-record.ts';
 import type { Applier } from './applier.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
-export interface ControlProposerDeps extends Pick<ReplicaOptions, 'facts' | 'log'> {
+export interface ControlProposerDeps extends Pick<ReplicaOptions, 'metadata' | 'log'> {
   readonly core: Raft;
   readonly applier: Pick<Applier, 'applied' | 'appliedTerm'>;
   readonly isStopped: () => boolean;
@@ -36,8 +36,8 @@ type ControlKind = Exclude<EntryKind, 'block' | 'configuration' | 'format-level'
 export class ControlProposer {
   readonly #deps: ControlProposerDeps;
   readonly #core: Raft;
-  /** The last trim, `archive` or `erase` entry that this replica appended as leader. */
-  #settling: LogPosition = emptyLog;
+  /** The last exclusive entry (trim, `archive` or `erase`) that this replica appended as leader. */
+  #lastExclusive: LogPosition = emptyLog;
 
   constructor(deps: ControlProposerDeps) {
     this.#deps = deps;
@@ -45,69 +45,71 @@ export class ControlProposer {
   }
 
   /**
-   * As leader, proposes a trim. Each node drops its log up to `base` when it applies the trim (rule E1). `busy`: later, because the facts
-   * of the log do not allow it yet.
+   * Proposes a trim. Each node drops its log up to `base` when it applies the entry (rule E1). Returns `busy` if the
+   * applied state does not allow the trim yet.
    */
   proposeTrim(base: LogBase): ProposeResult {
     if (!this.#isLeader) return 'not-leader';
     const { index } = base.position;
-    const { facts } = this.#deps;
+    const { metadata } = this.#deps;
     if (index <= this.#core.base.position.index || index > this.#deps.applier.applied) return 'busy';
-    // The leader before may have left an `archive` entry, which holds back what expires once it is applied.
+    // The previous leader may have left an `archive` entry, which will limit trimming once it is applied.
     if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
-    if (index > getTrimLimit(facts.current, this.#deps.log.clusterId) || this.#isSettling) return 'busy';
-    const result = this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(facts.current) }));
-    if (result === 'appended') this.#settling = this.#core.last;
+    if (index > getTrimLimit(metadata.current, this.#deps.log.clusterId) || this.#hasPendingExclusive) return 'busy';
+    const result = this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(metadata.current) }));
+    if (result === 'appended') this.#lastExclusive = this.#core.last;
     return result;
   }
 
   /**
-   * As leader, proposes an `archive` entry. `after`: the newest one that it knows of, so it goes on where that ended (rule J2). `busy`:
-   * there is another one.
+   * Proposes an `archive` entry that continues the one at index `after` (rule J2). Returns `busy` if that is not the
+   * newest.
    */
   proposeArchive(record: ArchiveRecord, after: LogIndex): ProposeResult {
-    const { facts, log } = this.#deps;
-    const newest = getArchiveState(facts.current, log.clusterId)?.newest.index ?? 0;
-    if (after !== newest || this.#isSettling) return 'busy';
-    const result = this.#proposeLevelled('archive', encodeArchiveRecord(record));
-    if (result === 'appended') this.#settling = this.#core.last;
+    const { metadata, log } = this.#deps;
+    const newest = getArchiveState(metadata.current, log.clusterId)?.newest.index ?? 0;
+    if (after !== newest || this.#hasPendingExclusive) return 'busy';
+    const result = this.#proposeWhenReady('archive', encodeArchiveRecord(record));
+    if (result === 'appended') this.#lastExclusive = this.#core.last;
     return result;
   }
 
-  /** As leader, proposes an `erase` entry, which names the newest one. `busy`: it names another one, or that is not known yet. */
-  proposeErase(payload: Uint8Array): ProposeResult {
-    const newest = this.#deps.facts.current.erased?.newest.hash ?? zeroHash;
-    if (decodeTombstoneRecord(payload).previous.hash !== newest || this.#isSettling) return 'busy';
-    const result = this.#proposeLevelled('erase', payload);
-    if (result === 'appended') this.#settling = this.#core.last;
+  /** Proposes an `erase` entry. Returns `busy` unless its predecessor is known to be the newest one. */
+  proposeTombstone(payload: Uint8Array): ProposeResult {
+    const newest = this.#deps.metadata.current.erased?.newest.hash ?? zeroHash;
+    if (decodeTombstoneRecord(payload).previous.hash !== newest || this.#hasPendingExclusive) return 'busy';
+    const result = this.#proposeWhenReady('erase', payload);
+    if (result === 'appended') this.#lastExclusive = this.#core.last;
     return result;
   }
 
   /**
-   * As leader, whether a trim, an `archive` or an `erase` entry of this term is not applied yet. The next one depends on it: the archive
-   * begins where the log does, and from then on holds back what expires.
+   * Whether a trim, `archive` or `erase` entry of this term is still unapplied. The next one depends on it: the archive
+   * starts where the log does, and from then on limits trimming.
    */
-  get #isSettling(): boolean {
-    return this.#settling.term === this.#core.term && this.#settling.index > this.#deps.applier.applied;
+  get #hasPendingExclusive(): boolean {
+    return this.#lastExclusive.term === this.#core.term && this.#lastExclusive.index > this.#deps.applier.applied;
   }
 
-  /** As leader, appends an entry without content, so that the log has a newer time. */
-  proposeTime(): ProposeResult {
+  /** Appends an empty entry to advance the log's time. */
+  proposeNoop(): ProposeResult {
     return this.#isLeader ? this.#propose('noop', new Uint8Array(0)) : 'not-leader';
   }
 
-  /** As leader, proposes another epoch of the mode (rule H9). `busy`: see `#proposeLevelled`. */
+  /** Proposes a new mode epoch (rule H9). See `#proposeWhenReady` for `busy`. */
   proposeMode(epoch: number): ProposeResult {
-    return this.#proposeLevelled('mode', encodeMode(epoch));
+    return this.#proposeWhenReady('mode', encodeMode(epoch));
   }
 
-  /** As leader of this term, proposes a notice for all nodes. `busy`: see `#proposeLevelled`. */
+  /**
+   * Proposes a change event for all nodes, if this replica is the leader of `term`. See `#proposeWhenReady` for `busy`.
+   */
   proposeNotice(payload: Uint8Array, term: Term): ProposeResult {
-    return this.#core.term === term ? this.#proposeLevelled('notice', payload) : 'not-leader';
+    return this.#core.term === term ? this.#proposeWhenReady('notice', payload) : 'not-leader';
   }
 
-  /** `busy`: the format level is too low, or this leader has not applied an entry of its own term yet. */
-  #proposeLevelled(kind: ControlKind, payload: Uint8Array): ProposeResult {
+  /** Returns `busy` if the format level is too low, or if this leader has not applied an entry of its own term yet. */
+  #proposeWhenReady(kind: ControlKind, payload: Uint8Array): ProposeResult {
     if (!this.#isLeader) return 'not-leader';
     const isReadable = getRequiredFormatLevel({ kind, payload }) <= this.#core.formatLevel;
     if (!isReadable || this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';

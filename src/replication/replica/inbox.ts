@@ -1,11 +1,11 @@
 /**
- * The leader's inbox of blocks. Any replica brings a block there with `send`. The leader collects blocks, because many
- * blocks cost hardly more CPU time than a single one, and then appends them together:
+ * The leader's inbox for blocks, to which any replica submits with `send`. The leader batches blocks and appends them
+ * together (group commit), because many blocks cost little more CPU time than one.
  *
- * - A block enters the log only in the term that it was sent for, and once (rule C1). Its sender sends it again when it
- *   seems lost, so it may arrive twice.
- * - The own blocks of a node enter the log in the order of its own log (rule H2). A block may overtake the one before
- *   it on the network. Then it waits here.
+ * - A block enters the log at most once, and only in the term for which it was sent (rule C1). It may arrive twice,
+ *   because its sender retransmits it if it appears lost.
+ * - A node's local blocks enter the log in the order of its local log (rule H2). A block that overtakes its predecessor
+ *   on the network waits here.
  */
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { limits } from '../../common/limits.ts';
@@ -22,14 +22,14 @@ import { hashPayload } from '../../store/log/entry.ts';
 import { type LogMetadataTracker, isAtOrBefore } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 
-/** A block that came to the leader. */
-export interface ArrivedBlock {
-  /** The term that it is meant for. */
+/** A block that the leader has received. */
+export interface ReceivedBlock {
+  /** The term for which the block was sent. */
   readonly term: Term;
   readonly payload: Uint8Array;
-  /** The replica that sent it, and waits until it is committed. */
+  /** The replica that sent the block and is waiting for it to be committed. */
   readonly sender: ReplicaId;
-  /** Of an own block: the one before it, or null if that is in the log for certain. Otherwise undefined. */
+  /** For a local block, its predecessor, or null if that is known to be in the log. Undefined for other blocks. */
   readonly after?: LocalPosition | null | undefined;
 }
 
@@ -39,46 +39,48 @@ export interface InboxOptions {
   readonly link: Pick<PeerLink, 'send'>;
   readonly clock: Clock;
   readonly codec: Codec;
-  readonly facts: Pick<LogMetadataTracker, 'current'>;
-  /** Whether a leader may take blocks into its log now. Without this option, it always may. */
-  readonly takesBlocks?: () => boolean;
-  /** Whether a write of the log is under way. */
+  readonly metadata: Pick<LogMetadataTracker, 'current'>;
+  /** Whether the leader may append blocks right now. Defaults to always. */
+  readonly canAcceptBlocks?: () => boolean;
+  /** Whether a log write is in progress. */
   readonly isWriting: () => boolean;
-  /** It is time to call `append`. */
-  readonly due: () => void;
+  /** Called when it is time to call `append`. */
+  readonly onBatchReady: () => void;
 }
 
-/** Ids remembered per term. A node gives its block up after a deadline, so older ids do not come back. */
-const idsMax = 65_536;
+/**
+ * The number of block IDs kept per term for deduplication. Senders give up after a deadline, so older IDs do not recur.
+ */
+const maxTrackedIds = 65_536;
 
 export class Inbox {
   readonly #options: InboxOptions;
-  readonly #joiner: BlockMerger;
-  /** Blocks that wait for others. */
-  #arrived: ArrivedBlock[] = [];
-  #arrivedBytes = 0;
+  readonly #merger: BlockMerger;
+  /** The blocks of the current batch. */
+  #batch: ReceivedBlock[] = [];
+  #batchBytes = 0;
   #cancelTimer: (() => void) | null = null;
-  /** Own blocks that wait for the one before them. */
-  #ahead: ArrivedBlock[] = [];
-  /** The blocks that this leader appended last; null once they are committed. */
-  #appended: { readonly end: LogIndex; readonly blocks: number } | null = null;
-  /** The nodes that built them. */
-  readonly #senders: BatchDelayEstimator;
-  /** The term in which the blocks of `#ids` and `#newestOwn` were appended. */
+  /** Local blocks that are waiting for their predecessor. */
+  #outOfOrder: ReceivedBlock[] = [];
+  /** The last batch that this leader appended, or null once it is committed. */
+  #uncommittedBatch: { readonly end: LogIndex; readonly blocks: number } | null = null;
+  /** Estimates when the senders of the last batch will send again. */
+  readonly #delayEstimator: BatchDelayEstimator;
+  /** The term to which `#ids` and `#newestLocal` apply. */
   #term: Term | null = null;
-  readonly #ids = new BoundedCache<string, true>(idsMax);
-  /** By origin. */
-  #newestOwn: ReadonlyMap<string, LocalPosition> = new Map();
+  readonly #ids = new BoundedCache<string, true>(maxTrackedIds);
+  /** The newest local block appended in this term, by origin. */
+  #newestLocal: ReadonlyMap<string, LocalPosition> = new Map();
 
   constructor(options: InboxOptions) {
     this.#options = options;
-    this.#joiner = new BlockMerger(options.codec);
-    this.#senders = new BatchDelayEstimator(options.clock);
+    this.#merger = new BlockMerger(options.codec);
+    this.#delayEstimator = new BatchDelayEstimator(options.clock);
   }
 
   /**
-   * Sends a block to the leader of `term`, which may be this replica. For `after`, see `ArrivedBlock`. Returns false if the
-   * block cannot be sent now. It may also be lost on the way (rules C2, H2).
+   * Sends a block to the leader of `term`, which may be this replica. See `ReceivedBlock` for `after`. Returns false if
+   * the block cannot be sent now. It may also be lost in transit (rules C2, H2).
    */
   send(term: Term, payload: Uint8Array, after?: LocalPosition | null): boolean {
     const { core, self, link } = this.#options;
@@ -93,137 +95,141 @@ export class Inbox {
     return link.send(to, { kind: 'early', term, after, payload }, 'bulk');
   }
 
-  /** A block for the leader of its term. Any other replica drops it, and the sender notices. */
-  receive(block: ArrivedBlock): void {
+  /** Accepts a block if this replica is the leader of its term. Otherwise drops it, and the sender retries. */
+  receive(block: ReceivedBlock): void {
     const { core } = this.#options;
     if (core.role !== 'leader' || core.term !== block.term) return;
-    // The core would not take more than this. The node that built the block sends it again.
-    if (this.#arrivedBytes >= limits.unsyncedBytesMax) return;
-    this.#arrived.push(block);
-    this.#arrivedBytes += block.payload.length;
-    this.#senders.recordArrival();
-    this.gather();
-  }
-
-  /** Has the collected blocks appended, now or later. Called whenever there may be nothing left to wait for. */
-  gather(): void {
-    if (this.#arrived.length === 0) return;
-    const waitMs = this.#waitMs;
-    if (waitMs === 0) this.#options.due();
-    else this.#cancelTimer ??= this.#options.clock.after(waitMs, this.#options.due);
+    // The core would not accept more than this. The sender will retransmit the block.
+    if (this.#batchBytes >= limits.unsyncedBytesMax) return;
+    this.#batch.push(block);
+    this.#batchBytes += block.payload.length;
+    this.#delayEstimator.recordArrival();
+    this.scheduleAppend();
   }
 
   /**
-   * How long the collected blocks wait for others, at most. They also wait until the blocks before them are committed,
-   * and then for the nodes that built those.
+   * Schedules the batch to be appended, now or after a delay. Called whenever the reason for waiting may have ended.
+   */
+  scheduleAppend(): void {
+    if (this.#batch.length === 0) return;
+    const waitMs = this.#waitMs;
+    if (waitMs === 0) this.#options.onBatchReady();
+    else this.#cancelTimer ??= this.#options.clock.after(waitMs, this.#options.onBatchReady);
+  }
+
+  /**
+   * The maximum time for which the batch waits for more blocks. It waits until the previous batch is committed, and
+   * then for the senders of that batch.
    *
-   * While the log is being written, this disk could not take them yet. So they leave together, in one append to each
-   * follower. When that write takes long, they leave before it ends: a majority of the other replicas may have them
-   * sooner.
+   * While the log is being written, this disk could not accept the batch anyway, so it keeps growing and later goes to
+   * each follower in one append. If that write is slow, the batch is sent before it finishes, because a quorum of the
+   * other replicas may store it sooner.
    */
   get #waitMs(): number {
-    if (this.#isWorthSharing && this.#appended !== null) return Math.max(limits.gatherMsMax, this.#senders.timeoutMs);
+    if (this.#shouldGrowBatch && this.#uncommittedBatch !== null)
+      return Math.max(limits.gatherMsMax, this.#delayEstimator.timeoutMs);
     if (this.#options.isWriting()) return limits.gatherMsMax;
-    return this.#isWorthSharing ? this.#senders.waitMs : 0;
-  }
-
-  /** Whether more blocks should join the collected ones: always while these are small, and else if more are about to come. */
-  get #isWorthSharing(): boolean {
-    const bytesMax = this.#senders.timeoutMs > 0 ? limits.sharedBytesTarget : limits.smallBytes;
-    return this.#arrivedBytes < bytesMax;
-  }
-
-  /** Whether the collected blocks go into the next write of the log, if that begins now. */
-  get joinsNextWrite(): boolean {
-    return this.#arrived.length > 0 && (this.#appended === null || !this.#isWorthSharing);
-  }
-
-  /** The core may have committed more. The nodes that built the last blocks will send the next ones then. */
-  noteCommit(): void {
-    if (this.#appended === null || this.#options.core.commit < this.#appended.end) return;
-    this.#senders.recordAcknowledged(this.#appended.blocks);
-    this.#appended = null;
-    this.endWait();
-    this.gather();
+    return this.#shouldGrowBatch ? this.#delayEstimator.waitMs : 0;
   }
 
   /**
-   * Appends the collected blocks. Returns whether the core took them. `appliedTerm` is the term of the last entry that this
-   * replica has applied.
+   * Whether the batch should wait for more blocks: always while it is small, and otherwise if more are expected soon.
+   */
+  get #shouldGrowBatch(): boolean {
+    const maxBytes = this.#delayEstimator.timeoutMs > 0 ? limits.sharedBytesTarget : limits.smallBytes;
+    return this.#batchBytes < maxBytes;
+  }
+
+  /** Whether the batch should be included in a log write that starts now. */
+  get isReadyForNextWrite(): boolean {
+    return this.#batch.length > 0 && (this.#uncommittedBatch === null || !this.#shouldGrowBatch);
+  }
+
+  /** Called when the commit index may have advanced. Once the last batch is committed, its senders will send again. */
+  onCommit(): void {
+    if (this.#uncommittedBatch === null || this.#options.core.commit < this.#uncommittedBatch.end) return;
+    this.#delayEstimator.recordAcknowledged(this.#uncommittedBatch.blocks);
+    this.#uncommittedBatch = null;
+    this.cancelDelay();
+    this.scheduleAppend();
+  }
+
+  /**
+   * Appends the batch, and returns whether the core accepted it. `appliedTerm` is the term of the last applied entry.
    */
   append(appliedTerm: Term | null): boolean {
-    this.endWait();
-    const { core, takesBlocks } = this.#options;
-    const arrived = this.#takeArrived();
-    // The leader may have changed while the blocks waited.
-    if (core.role !== 'leader' || takesBlocks?.() === false) return false;
+    this.cancelDelay();
+    const { core, canAcceptBlocks } = this.#options;
+    const received = this.#takeBlocks();
+    // The leader may have changed while the blocks were waiting.
+    if (core.role !== 'leader' || canAcceptBlocks?.() === false) return false;
     if (core.term !== this.#term) {
       this.#term = core.term;
       this.#ids.clear();
-      this.#newestOwn = new Map();
+      this.#newestLocal = new Map();
     }
-    const newestOwn = this.#newestOwn;
-    const blocks = arrived.filter((block) => block.term === core.term && this.#admits(block, appliedTerm));
+    const newestLocal = this.#newestLocal;
+    const blocks = received.filter((block) => block.term === core.term && this.#tryAdmit(block, appliedTerm));
     if (blocks.length === 0) return false;
-    if (core.propose(this.#proposalsOf(blocks)) === 'appended') {
-      this.#appended = { end: core.last.index, blocks: blocks.length };
+    if (core.propose(this.#toProposals(blocks)) === 'appended') {
+      this.#uncommittedBatch = { end: core.last.index, blocks: blocks.length };
       return true;
     }
-    this.#newestOwn = newestOwn;
+    this.#newestLocal = newestLocal;
     for (const { payload } of blocks) this.#ids.delete(readBlockId(payload));
     return false;
   }
 
-  /** All blocks that wait here. Own blocks come first, in the order of their own logs. */
-  #takeArrived(): readonly ArrivedBlock[] {
-    const all = [...this.#ahead, ...this.#arrived];
-    this.#ahead = [];
-    this.#arrived = [];
-    this.#arrivedBytes = 0;
-    const others = all.filter(({ after }) => after === undefined);
-    if (others.length === all.length) return all;
-    const own = all.flatMap((block) => {
-      const place = block.after === undefined ? null : readLocalBlockId(block.payload);
-      return place === null ? [] : [{ block, place }];
+  /** Removes and returns all waiting blocks. Local blocks come first, in local log order. */
+  #takeBlocks(): readonly ReceivedBlock[] {
+    const all = [...this.#outOfOrder, ...this.#batch];
+    this.#outOfOrder = [];
+    this.#batch = [];
+    this.#batchBytes = 0;
+    const regular = all.filter(({ after }) => after === undefined);
+    if (regular.length === all.length) return all;
+    const local = all.flatMap((block) => {
+      const position = block.after === undefined ? null : readLocalBlockId(block.payload);
+      return position === null ? [] : [{ block, position }];
     });
-    own.sort((left, right) => left.place.start - right.place.start || left.place.number - right.place.number);
-    return [...own.map(({ block }) => block), ...others];
+    local.sort((a, b) => a.position.start - b.position.start || a.position.number - b.position.number);
+    return [...local.map(({ block }) => block), ...regular];
   }
 
-  /** Whether the log lacks this block, and can take it now. The caller then appends it. */
-  #admits(block: ArrivedBlock, appliedTerm: Term | null): boolean {
-    if (block.after !== undefined) return appliedTerm === this.#term && this.#admitsOwn(block, block.after);
+  /** Returns true if the block is not a duplicate and may be appended now. The caller must then append it. */
+  #tryAdmit(block: ReceivedBlock, appliedTerm: Term | null): boolean {
+    if (block.after !== undefined) return appliedTerm === this.#term && this.#tryAdmitLocal(block, block.after);
     const id = readBlockId(block.payload);
     if (this.#ids.has(id)) return false;
     this.#ids.set(id, true);
     return true;
   }
 
-  #admitsOwn(block: ArrivedBlock, after: LocalPosition | null): boolean {
-    const place = readLocalBlockId(block.payload);
-    if (place === null) return false;
-    const newest = [this.#newestOwn.get(place.origin), this.#options.facts.current.early[place.origin]];
-    const isInLog = (one: LocalPosition): boolean =>
-      newest.some((known) => known !== undefined && isAtOrBefore(one, known));
-    if (isInLog(place)) return false;
+  #tryAdmitLocal(block: ReceivedBlock, after: LocalPosition | null): boolean {
+    const position = readLocalBlockId(block.payload);
+    if (position === null) return false;
+    const newest = [this.#newestLocal.get(position.origin), this.#options.metadata.current.early[position.origin]];
+    const isInLog = (candidate: LocalPosition): boolean =>
+      newest.some((known) => known !== undefined && isAtOrBefore(candidate, known));
+    if (isInLog(position)) return false;
     if (after !== null && !isInLog(after)) {
-      const bytes = this.#ahead.reduce((sum, { payload }) => sum + payload.length, block.payload.length);
-      if (bytes <= limits.unsyncedBytesMax) this.#ahead.push(block);
+      const bytes = this.#outOfOrder.reduce((sum, { payload }) => sum + payload.length, block.payload.length);
+      if (bytes <= limits.unsyncedBytesMax) this.#outOfOrder.push(block);
       return false;
     }
-    this.#newestOwn = new Map(this.#newestOwn).set(place.origin, place);
+    this.#newestLocal = new Map(this.#newestLocal).set(position.origin, position);
     return true;
   }
 
-  /** What to propose for these blocks: one entry for all of them if they are small, otherwise one for each. */
-  #proposalsOf(blocks: readonly ArrivedBlock[]): readonly Proposal[] {
+  /** Merges small blocks into one entry. Otherwise creates one entry per block. */
+  #toProposals(blocks: readonly ReceivedBlock[]): readonly Proposal[] {
     const { formatLevel } = this.#options.core;
     const payloads = blocks.map(({ payload }) => payload);
     const senders = blocks.map(({ sender }) => sender);
-    // Own blocks keep the order and the names of their own log (rule H2).
-    const canJoin = blocks.length > 1 && blocks.every(({ after }) => after === undefined);
-    const joined = canJoin && formatLevel >= formatLevelOfMergedBlocks ? this.#joiner.merge(payloads) : null;
-    if (joined !== null) return [{ kind: 'block', payload: joined, payloadHash: hashPayload(joined), senders }];
+    // Local blocks are never merged, because they must keep their IDs and order (rule H2).
+    const canMerge = blocks.length > 1 && blocks.every(({ after }) => after === undefined);
+    const merged = canMerge && formatLevel >= formatLevelOfMergedBlocks ? this.#merger.merge(payloads) : null;
+    if (merged !== null) return [{ kind: 'block', payload: merged, payloadHash: hashPayload(merged), senders }];
     return blocks.map(({ payload, sender }) => ({
       kind: 'block',
       payload,
@@ -232,8 +238,8 @@ export class Inbox {
     }));
   }
 
-  /** The collected blocks wait no longer for others. */
-  endWait(): void {
+  /** Cancels the batching delay. */
+  cancelDelay(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = null;
   }

@@ -1,6 +1,6 @@
 /**
- * Hands the lead over, and tells callers that wait for another leader: the leader that hands over, and a node that asked
- * for it. Each gets one outcome (bug l12).
+ * Starts leadership transfers, and notifies the callers that are waiting for a new leader: the transferring leader and
+ * the node that requested the transfer. Each caller gets exactly one outcome (bug l12).
  */
 import { type ErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -15,65 +15,67 @@ export interface NewLeader {
 }
 
 export interface LeaderChange {
-  /** The leader of a later term. Rejects when that is the same replica again, at the deadline, and by `fail`. */
+  /**
+   * Resolves with the leader of a later term. Rejects if the same replica is reelected, on timeout, or through `fail`.
+   */
   readonly next: Promise<NewLeader>;
   readonly fail: (error: QuorateError) => void;
 }
 
-interface Waiting {
+interface Waiter {
   readonly from: NewLeader;
-  /** Of a hand-over by this replica: the one that is to take over. Otherwise null. */
+  /** The transfer target if this replica is transferring leadership, or null otherwise. */
   readonly target: ReplicaId | null;
-  readonly answer: (outcome: NewLeader | QuorateError) => void;
+  readonly settle: (outcome: NewLeader | QuorateError) => void;
 }
 
 export interface LeaderChangesOptions {
   readonly self: ReplicaId;
   readonly core: Pick<Raft, 'role' | 'term' | 'transfer' | 'transferTarget'>;
-  /** Asks for a turn of the driver, which sends what the core has to send. */
+  /** Schedules an iteration of the replica's loop, which sends the core's pending messages. */
   readonly wake: () => void;
   readonly clock: Clock;
 }
 
 export class LeaderChanges {
   readonly #options: LeaderChangesOptions;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiters = new Set<Waiter>();
   #closed = false;
 
   constructor(options: LeaderChangesOptions) {
     this.#options = options;
   }
 
-  /** Waits for another leader than `from`, in a later term. */
+  /** Waits for a leader other than `from` in a later term. */
   after(from: NewLeader, target: ReplicaId | null = null): LeaderChange {
     const { promise, resolve, reject } = Promise.withResolvers<NewLeader>();
-    const { transferDeadlineMs: deadlineMs } = limits;
-    const answer = (outcome: NewLeader | QuorateError): void => {
-      if (!this.#waiting.delete(waiting)) return;
+    const { transferDeadlineMs: timeoutMs } = limits;
+    const settle = (outcome: NewLeader | QuorateError): void => {
+      if (!this.#waiters.delete(waiter)) return;
       cancelDeadline();
       if (outcome instanceof QuorateError) reject(outcome);
       else resolve(outcome);
     };
-    const waiting: Waiting = { from, target, answer };
-    this.#waiting.add(waiting);
-    const cancelDeadline = this.#options.clock.after(deadlineMs, () =>
-      answer(
+    const waiter: Waiter = { from, target, settle };
+    this.#waiters.add(waiter);
+    const cancelDeadline = this.#options.clock.after(timeoutMs, () =>
+      settle(
         new QuorateError(
           'unavailable',
-          `no other leader was elected within ${deadlineMs} ms: \`quorate cluster status\` shows which nodes are missing`,
+          `no other leader was elected within ${timeoutMs} ms: \`quorate cluster status\` shows which nodes are missing`,
         ),
       ),
     );
-    return { next: promise, fail: answer };
+    return { next: promise, fail: settle };
   }
 
-  /** This replica has learned that `leader` leads `term`. */
-  announced(term: Term, leader: ReplicaId): void {
-    for (const { from, answer } of [...this.#waiting]) {
+  /** Called when this replica learns that `leader` is the leader of `term`. */
+  onLeaderElected(term: Term, leader: ReplicaId): void {
+    for (const { from, settle } of [...this.#waiters]) {
       if (term <= from.term) continue;
-      const again = leader === from.leader;
-      answer(
-        again
+      const isReelected = leader === from.leader;
+      settle(
+        isReelected
           ? new QuorateError('unavailable', `${toNodeId(leader)} was elected again, in term ${term}: retry`)
           : { leader, term },
       );
@@ -81,45 +83,43 @@ export class LeaderChanges {
   }
 
   /**
-   * As leader, brings `target` up to date and has it elected (thesis 3.10). Resolves with the next leader, if that is
-   * another replica. Rejects with `conflict` when `target` cannot take over, and with `unavailable` when no other
-   * replica was elected.
+   * Brings `target` up to date and transfers leadership to it (thesis 3.10). Resolves with the next leader. Rejects
+   * with `conflict` if `target` is not eligible, and with `unavailable` if no other replica was elected.
    */
-  handOver(target: ReplicaId): Promise<NewLeader> {
+  transfer(target: ReplicaId): Promise<NewLeader> {
     const { core, self } = this.#options;
     const result = this.#closed ? 'not-leader' : core.transfer(target);
-    if (result !== 'begun') return Promise.reject(refused(result, target));
+    if (result !== 'begun') return Promise.reject(createTransferError(result, target));
     this.#options.wake();
     return this.after({ leader: self, term: core.term }, target).next;
   }
 
-  /** Fails a hand-over that the core has given up, while this replica still leads. */
-  noteGivenUp(): void {
+  /** Fails any transfer that the core has aborted while this replica is still the leader. */
+  failAbortedTransfers(): void {
     const { core } = this.#options;
     if (core.role !== 'leader' || core.transferTarget !== null) return;
-    for (const { from, target, answer } of this.#waiting) {
+    for (const { from, target, settle } of this.#waiters) {
       if (target === null || from.term !== core.term) continue;
       const message = `${toNodeId(target)} did not become the leader in time, because it does not answer or is too far behind: retry later, or choose another node`;
-      answer(new QuorateError('unavailable', message));
+      settle(new QuorateError('unavailable', message));
     }
   }
 
-  /** This replica stops: rejects everything that waits. */
+  /** Rejects all waiters, because the replica is stopping. */
   close(error: QuorateError): void {
     this.#closed = true;
-    for (const { answer } of [...this.#waiting]) answer(error);
+    for (const { settle } of [...this.#waiters]) settle(error);
   }
 }
 
-const refusals: Readonly<Record<Exclude<TransferResult, 'begun'>, readonly [ErrorCode, string]>> = {
+const transferErrors: Readonly<Record<Exclude<TransferResult, 'begun'>, readonly [ErrorCode, string]>> = {
   'not-leader': ['unavailable', 'this node is no longer the leader. Retry'],
   'leads-already': ['conflict', 'it is the leader already'],
   'not-a-voter': ['conflict', 'only voters can become the leader'],
   'under-way': ['conflict', 'another hand-over is in progress. Retry in a second'],
 };
 
-/** Why a hand-over to `target` was not begun. */
-function refused(result: Exclude<TransferResult, 'begun'>, target: ReplicaId): QuorateError {
-  const [code, reason] = refusals[result];
+function createTransferError(result: Exclude<TransferResult, 'begun'>, target: ReplicaId): QuorateError {
+  const [code, reason] = transferErrors[result];
   return new QuorateError(code, `${toNodeId(target)} does not become the leader: ${reason}`);
 }

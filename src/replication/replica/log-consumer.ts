@@ -1,22 +1,25 @@
-/** A part of a node that follows the log, each at its own place. The trace index is the first consumer. */
+/** A component that consumes committed entries and tracks its own position in the log, such as the trace index. */
 import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
 
 export interface LogConsumer {
-  /** For sentences: "this node is rebuilding its NAME". */
+  /** Used in messages: "this node is rebuilding its NAME". */
   readonly name: string;
-  /** The last entry that the consumer has. null: it keeps nothing, and gets what is applied from this start on. */
+  /**
+   * The last entry that the consumer has applied. Null if it persists nothing, and only receives entries applied since
+   * startup.
+   */
   readonly applied: LogIndex | null;
   /** While this is true, the node is not ready. */
   readonly rebuilding?: boolean;
-  /** Called with every committed entry, in the order of the log. */
+  /** Called with every committed entry, in log order. */
   apply(entry: Entry): void;
-  /** The log begins after entry `base` now. The consumer has had that entry. */
+  /** Called after the log has been trimmed up to `base`, an entry that the consumer has already applied. */
   trimTo(base: LogIndex): void;
-  /** The log begins after a base that came from another node. The consumer gets no more entries up to there. */
+  /** Called after a base from another node has been installed. The consumer will not receive the entries up to it. */
   installBase(base: LogPosition): void;
-  /** Writes to disk if it is time. Called several times a second while the disk has space. */
+  /** Flushes to disk if a flush is due. Called several times per second while the disk has space. */
   maybeFlush?(): Promise<void>;
-  /** The node stops. `close` follows once no more entries are applied. */
+  /** Called when the node stops. `close` follows once no more entries are being applied. */
   stop?(): void;
   close(): Promise<void>;
 }

@@ -22,30 +22,33 @@ export interface ReplicaOptions {
   readonly logger: Logger;
   readonly log: BlockLog;
   readonly hardState: HardStateFile;
-  /** Where the terms of the log begin: `BlockLog.readTermRuns`. */
+  /** The index at which each term starts in the log. See `BlockLog.readTermRuns`. */
   readonly terms: readonly TermRun[];
   /**
-   * The time for a new entry: the leader's clock, as far as the other nodes confirm it. `beforeMs`: the last entry
-   * (rule E3).
+   * Returns the timestamp for a new entry: the leader's clock, bounded by those of the other voters. `previousMs` is
+   * the timestamp of the last entry (rule E3).
    */
-  readonly entryTimeMs: (beforeMs: number) => number;
-  /** Reads the log, and waits while a damaged entry is repaired. Its owner closes it when the replica stops. */
+  readonly entryTimeMs: (previousMs: number) => number;
+  /** Reads the log, waiting for corrupt entries to be repaired. Its owner closes it when the replica stops. */
   readonly entries: LogReader;
-  /** They get every committed entry. After a restart, the replica continues after the last one that all of them have. */
+  /**
+   * Receive every committed entry. After a restart, the replica resumes after the last entry that all of them have
+   * applied.
+   */
   readonly consumers: readonly LogConsumer[];
-  /** The facts of the log at the last entry that the consumers have, or later (rule H3). */
-  readonly facts: LogMetadataTracker;
-  /** The end of the own log on disk, for the hard state; null while there is none (rule H12). */
-  readonly ownEnd: () => LogPosition | null;
-  /** Another configuration is in force. */
-  readonly membersChanged: () => void;
-  /** There is another leader, or none. */
-  readonly leaderChanged: (leader: ReplicaId | null, term: Term) => void;
-  /** The format level was raised, and that is committed. */
-  readonly formatLevelChanged: (level: number) => void;
+  /** The log metadata as of the last entry that the consumers have applied, or later (rule H3). */
+  readonly metadata: LogMetadataTracker;
+  /** Returns the durable end of the local log for the hard state, or null if there is no local log (rule H12). */
+  readonly getLocalLogEnd: () => LogPosition | null;
+  /** Called when a new configuration takes effect. */
+  readonly onMembershipChange: () => void;
+  /** Called when the leader changes or is lost. */
+  readonly onLeaderChange: (leader: ReplicaId | null, term: Term) => void;
+  /** Called when an increase of the format level is committed. */
+  readonly onFormatLevelChange: (level: number) => void;
   readonly link: Pick<PeerLink, 'send'>;
-  /** Whether a leader may take blocks into its log now. Without this option, it always may. */
-  readonly takesBlocks?: () => boolean;
-  /** The node must stop: a write failed or an invariant broke (rule A5). Called at most once. */
+  /** Whether the leader may append blocks right now. Defaults to always. */
+  readonly canAcceptBlocks?: () => boolean;
+  /** Stops the node after a failed write or a violated invariant (rule A5). Called at most once. */
   readonly fatal: (error: Error) => void;
 }

@@ -1,13 +1,13 @@
 /**
- * Drives one `Raft`, the core: only this class connects it to the disk, the network and time.
+ * Drives the Raft core, and is its only connection to the disk, the network and the clock.
  *
- * The order of effects (rules A1, C7):
+ * Effects happen in this order (rules A1, C7):
  *
- *   write and sync the log -> write and sync the hard state, which promises it -> send what depends on both
+ *   sync the log -> sync the hard state, which records the log's durable tail -> send what depends on both
  *
- * A message leaves once its ballot (term and vote) is durable. An acknowledgement leaves once the entries and the
- * promise are durable. One batch of the log is written at a time; later writes join the next batch. That batch does not
- * wait for the hard state of the one before.
+ * A message is sent once the term and vote are durable. An acknowledgement is sent once the entries and the durable
+ * tail are on disk. One log batch is written at a time, and later writes join the next batch, which does not wait for
+ * the previous batch's hard state.
  *
  *   applied <= commit <= last
  */
@@ -34,64 +34,65 @@ import { decodeTrim } from '../../store/log/trim-record.ts';
 import { AppendSender } from './append-sender.ts';
 import { Applier } from './applier.ts';
 import { ControlProposer } from './control-proposer.ts';
-import { FollowedWrite } from './followed-write.ts';
-import { type ArrivedBlock, Inbox } from './inbox.ts';
+import { WriteSampler } from './write-sampler.ts';
+import { type ReceivedBlock, Inbox } from './inbox.ts';
 import { LeaderChanges } from './leader-changes.ts';
 import type { LogConsumer } from './log-consumer.ts';
-import { Proposals, type ProposalOutcome, writeUnavailable } from './proposals.ts';
-import { ReadGate } from './read-gate.ts';
+import { Proposals, type ProposalOutcome, createWriteUnavailableError } from './proposals.ts';
+import { ReadIndexQueue } from './read-index-queue.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 import { restoreCore } from './restore-core.ts';
 import { WriteTimes } from './write-times.ts';
 
 export class Replica {
   /**
-   * One turn of the loop. Messages, ticks, reads and blocks go into the core as they come. Each asks for a turn with
-   * `#wake`, and so does the disk when entries are durable.
+   * One iteration of the loop. Messages, ticks, reads and blocks enter the core as they arrive. Each schedules an
+   * iteration with `#wake`, as does the disk when entries become durable.
    */
-  #turn(): void {
+  #processReady(): void {
     const ready = this.#core.ready();
-    // Begin to save: term and vote in the hard state; entries in the log, and then their promise in the hard state.
+    // Start persisting: the term and vote to the hard state, and the entries to the log, followed by the new durable
+    // tail.
     this.#persist(ready);
-    // Send. Messages of a new term wait until the hard state has that term. New entries leave at once. The core gives out
-    // their acknowledgements in a later turn, after their promise.
+    // Messages of a new term wait until the hard state records that term. New entries are sent immediately. The core
+    // emits their acknowledgements in a later iteration, once the durable tail covers them.
     this.#send(ready.messages);
-    for (const { requestId, index } of ready.reads) this.#reads.answered(requestId, index);
-    this.#announce();
-    // Give the index and the other consumers what is committed. That also resolves the proposals of this node.
+    for (const { requestId, index } of ready.reads) this.#reads.onResponse(requestId, index);
+    this.#notify();
+    // Apply committed entries to the index and the other consumers. This also resolves this node's proposals.
     this.#applier.apply();
   }
 
-  /** Hands the lead over. Also for callers that wait until another replica leads. */
+  /** Transfers leadership, and lets callers wait for a new leader. */
   readonly leaderChanges: LeaderChanges;
-  /** The blocks of this node. */
+  /** The uncommitted blocks that this node has built. */
   readonly proposals: Proposals;
   readonly control: ControlProposer;
   readonly writeTimes: WriteTimes;
-  /** As leader, a recent write on its way to the disks. */
-  readonly followedWrite: FollowedWrite;
+  readonly writeSampler: WriteSampler;
   readonly #options: ReplicaOptions;
   readonly #core: Raft;
-  readonly #reads: ReadGate;
+  readonly #reads: ReadIndexQueue;
   readonly #applier: Applier;
   readonly #inbox: Inbox;
   readonly #sender: AppendSender;
-  /** Messages that wait for their ballot to be durable. */
-  #held: { readonly ballot: number; readonly message: OutgoingMessage }[] = [];
-  #ballot = 0;
-  #ballotDurable = 0;
+  /** Messages that are waiting for their term and vote to be durable. */
+  #heldMessages: { readonly termVoteVersion: number; readonly message: OutgoingMessage }[] = [];
+  /** Incremented whenever the term or vote changes. */
+  #termVoteVersion = 0;
+  #durableTermVoteVersion = 0;
   #durableTail: LogPosition;
   #baseSeen: LogIndex;
   #configurationSeen: LogIndex | null = null;
   #formatLevelSeen: number;
   readonly #caughtUpAtMs = new Map<ReplicaId, number>();
-  /** A turn was asked for, and has not begun. */
-  #isAwake = false;
+  /** Whether an iteration is scheduled but has not started. */
+  #isScheduled = false;
   #flushing: Promise<void> | null = null;
   #stopped = false;
   #caughtUp = false;
-  #announced: Announced | null = null;
-  /** When the last leader was lost; null while there is one. */
+  #knownLeader: KnownLeader | null = null;
+  /** When the last leader was lost, or null while there is a leader. */
   #leaderlessSinceMs: number | null;
   #cancelTick: () => void = () => undefined;
 
@@ -99,18 +100,23 @@ export class Replica {
     this.#options = options;
     this.#core = core;
     this.writeTimes = new WriteTimes(options.clock);
-    this.followedWrite = new FollowedWrite(options.clock);
+    this.writeSampler = new WriteSampler(options.clock);
     this.#leaderlessSinceMs = options.clock.monotonicMs();
     this.#durableTail = options.log.last;
     this.#baseSeen = options.log.durableBase;
     this.#formatLevelSeen = core.formatLevel;
     options.entries.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
     this.#sender = new AppendSender({ ...options, core });
-    this.#inbox = new Inbox({ ...options, core, isWriting: () => this.#flushing !== null, due: this.#appendBlocks });
+    this.#inbox = new Inbox({
+      ...options,
+      core,
+      isWriting: () => this.#flushing !== null,
+      onBatchReady: this.#appendBlocks,
+    });
     this.proposals = new Proposals({ ...options, inbox: this.#inbox });
     this.leaderChanges = new LeaderChanges({ ...options, core, wake: this.#wake });
-    const applied = appliedBy(options.consumers);
-    this.#reads = new ReadGate({ ...options, core, wake: this.#wake }, applied);
+    const applied = getMinApplied(options.consumers);
+    this.#reads = new ReadIndexQueue({ ...options, core, wake: this.#wake }, applied);
     const deps = { ...options, core, isStopped: () => this.#stopped, wake: this.#wake };
     this.#applier = new Applier(
       {
@@ -125,14 +131,15 @@ export class Replica {
     this.control = new ControlProposer({ ...deps, applier: this.#applier });
   }
 
-  /** Starts a replica of a founded cluster on an opened log and hard state. */
+  /** Starts a replica of a bootstrapped cluster from an open log and hard state. */
   static async start(options: ReplicaOptions): Promise<Replica> {
-    const applied = appliedBy(options.consumers);
-    options.facts.resumeAfter(applied);
+    const applied = getMinApplied(options.consumers);
+    options.metadata.resumeAfter(applied);
     const replica = new Replica(options, await restoreCore(options, applied));
-    // After a crash the log may hold a batch that was not promised. Promise it before it is acknowledged.
+    // After a crash, the log may extend beyond the recorded durable tail. Record the new tail before acknowledging it.
     await replica.#writeHardState();
-    // A damaged disk can lose the base record of a trim that the index has already passed, and that is never replayed (rule F1).
+    // A faulty disk can lose the base record of a trim that the index has already passed, and that would never be
+    // replayed (rule F1).
     const trim = options.log.opened.trims.findLast(({ index }) => index <= applied);
     if (trim !== undefined) replica.#core.trimTo(decodeTrim(trim.payload));
     replica.#scheduleTick();
@@ -146,8 +153,11 @@ export class Replica {
     return { role, leader, term, commit, applied, last, transferTarget, lostTail, configuration, formatLevel };
   }
 
-  /** Another replica has applied a trim. This one cannot: an entry before it is damaged here, and expired elsewhere. */
-  learnBase(base: LogBase): void {
+  /**
+   * Adopts a trim that a peer has applied. This replica cannot reach the trim entry, because an earlier entry is
+   * corrupt here and has expired elsewhere.
+   */
+  adoptBase(base: LogBase): void {
     this.#guard(() => {
       const { index, term } = base.position;
       if (index > this.#core.commit || this.#core.termAt(index) !== term) return;
@@ -156,25 +166,25 @@ export class Replica {
     });
   }
 
-  /** The base: the log begins after it. */
+  /** The base, after which the log starts. */
   get base(): LogBase {
     return this.#core.base;
   }
 
   /**
-   * Whether this replica has applied everything that was committed before it met its leader, or became the leader. Its
-   * own disk cannot know what was committed while the node was away (bug d8).
+   * Whether this replica has applied everything that was committed before it learned of the current leader. Its own
+   * disk cannot reveal what was committed while the node was down (bug d8).
    */
-  get caughtUp(): boolean {
+  get isCaughtUp(): boolean {
     return this.#caughtUp;
   }
 
-  /** The configuration in force here, committed or not. */
+  /** The configuration in effect on this replica, whether or not it is committed. */
   get configuration(): IndexedConfiguration {
     return this.#core.configuration;
   }
 
-  /** Begins a change of the members, as leader; see `Raft.changeConfiguration`. */
+  /** Starts a membership change on the leader. See `Raft.changeConfiguration`. */
   changeConfiguration(change: ConfigurationChange, expected: LogIndex): ChangeResult {
     if (this.#stopped) return { outcome: 'not-leader' };
     const result = this.#core.changeConfiguration(change, expected);
@@ -183,20 +193,20 @@ export class Replica {
   }
 
   /**
-   * Sends an own block to the leader, which may be this replica. `after` is the own block before it, or null if that
-   * is in the log for certain. Returns false if the block cannot be sent now. It may also be lost on the way: the caller
-   * sends it again until it is applied (rule H2).
+   * Sends a local block to the leader, which may be this replica. `after` is its predecessor, or null if that is known
+   * to be in the log. Returns false if the block cannot be sent now. It may also be lost in transit, so the caller
+   * retransmits it until it is applied (rule H2).
    */
-  sendOwnBlock(payload: Uint8Array, after: LocalPosition | null): boolean {
+  sendLocalBlock(payload: Uint8Array, after: LocalPosition | null): boolean {
     return !this.#stopped && this.#inbox.send(this.#core.term, payload, after);
   }
 
-  /** Writes the hard state again, because the end of the own log has moved (rule H12). */
+  /** Rewrites the hard state, for example because the end of the local log has advanced (rule H12). */
   saveHardState(): void {
     this.#guard(() => void this.#writeHardState().catch(this.#fatal));
   }
 
-  /** Raises the format level, as leader; see `Raft.raiseFormatLevel`. */
+  /** Raises the format level on the leader. See `Raft.raiseFormatLevel`. */
   raiseFormatLevel(level: number): RaiseResult {
     if (this.#stopped) return 'not-leader';
     const result = this.#core.raiseFormatLevel(level);
@@ -204,105 +214,110 @@ export class Replica {
     return result;
   }
 
-  /** As leader, how far each replica holds the log; otherwise null. */
+  /** The replication progress of each replica, or null unless this replica is the leader. */
   get followers(): ReadonlyMap<ReplicaId, FollowerStatus> | null {
     const { progress, durable } = this.#core;
     if (progress === null) return null;
     const nowMs = this.#options.clock.monotonicMs();
-    const own = [this.#options.self, { match: durable, lagMs: 0 }] as const;
+    const selfStatus = [this.#options.self, { match: durable, lagMs: 0 }] as const;
     const others = [...progress].map(([peer, { match }]) => {
       const caughtUpAt = this.#caughtUpAtMs.get(peer);
       const lagMs = match >= this.#core.commit ? 0 : caughtUpAt === undefined ? null : Math.round(nowMs - caughtUpAt);
       return [peer, { match, lagMs }] as const;
     });
-    return new Map([own, ...others]);
+    return new Map([selfStatus, ...others]);
   }
 
-  /** Notes which followers hold everything that is committed now. */
-  #noteFollowers(): void {
+  /** Records which followers currently have all committed entries. */
+  #recordCaughtUpFollowers(): void {
     for (const [peer, { match }] of this.#core.progress ?? []) {
       if (match >= this.#core.commit) this.#caughtUpAtMs.set(peer, this.#options.clock.monotonicMs());
     }
   }
 
-  /** A message from a peer. */
+  /** Handles a Raft message from a peer. */
   receive(message: Message): void {
     this.#guard(() => {
       this.#core.step(message);
       if (message.type === 'append-reply' && message.result.accepted)
-        this.followedWrite.onDisk(message.from, message.result.match);
+        this.writeSampler.onDurable(message.from, message.result.match);
       this.#wake();
     });
   }
 
-  /** A block for the leader of its term. Any other replica drops it, and the sender notices (rules C2, H2). */
-  receiveBlock(block: ArrivedBlock): void {
+  /**
+   * Accepts a block if this replica is the leader of its term. Otherwise drops it, and the sender retries (rules C2,
+   * H2).
+   */
+  receiveBlock(block: ReceivedBlock): void {
     if (!this.#stopped) this.#inbox.receive(block);
   }
 
-  /** As leader, makes entries of the blocks in the inbox. */
+  /** On the leader, appends the blocks in the inbox to the log. */
   readonly #appendBlocks = (): void =>
     this.#guard(() => {
-      if (this.#inbox.append(this.#applier.appliedTerm)) this.followedWrite.appended(this.#core.last.index);
+      if (this.#inbox.append(this.#applier.appliedTerm)) this.writeSampler.onAppend(this.#core.last.index);
       this.#wake();
     });
 
-  /** The connection to `node` broke. */
-  disconnected(node: NodeId): void {
+  /** Called when the connection to `node` is lost. */
+  onDisconnect(node: NodeId): void {
     for (const peer of this.#core.progress?.keys() ?? []) {
       if (toNodeId(peer) === node) this.#core.reportUnreachable(peer);
     }
   }
 
-  /** Whether there has been no leader for longer than an election takes. Then requests fail without waiting. */
+  /** Whether there has been no leader for longer than an election takes, in which case requests fail immediately. */
   get isLeaderless(): boolean {
     const sinceMs = this.#leaderlessSinceMs;
     return sinceMs !== null && this.#options.clock.monotonicMs() - sinceMs >= limits.leaderlessMs;
   }
 
-  /** Proposes a block. Resolves once it is committed, or with `unknown`: at the write deadline, or without a leader. */
+  /**
+   * Proposes a block. Resolves once it is committed, or with `unknown` at the write deadline or if there is no leader.
+   */
   propose(blockId: string, payload: Uint8Array): Promise<ProposalOutcome> {
     if (this.#stopped || this.isLeaderless) return Promise.resolve('unknown');
     return this.proposals.submit(blockId, payload);
   }
 
   /**
-   * Resolves once this replica has applied everything committed before the call (rule D1). Rejects at the read deadline, or
-   * without a leader.
+   * Resolves once this replica has applied everything that was committed before the call (rule D1). Rejects at the read
+   * deadline or if there is no leader.
    */
   linearize(): Promise<LogIndex> {
-    if (this.isLeaderless) return Promise.reject(this.#reads.unavailable);
+    if (this.isLeaderless) return Promise.reject(this.#reads.unavailableError);
     return this.#reads.pass();
   }
 
-  /** Why a write could not be confirmed, for the client. */
-  unavailable(): QuorateError {
-    return writeUnavailable(this.#core);
+  /** Creates the client error for a write that could not be confirmed. */
+  createUnavailableError(): QuorateError {
+    return createWriteUnavailableError(this.#core);
   }
 
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#cancelTick();
-    this.#inbox.endWait();
+    this.#inbox.cancelDelay();
     this.#sender.stop();
     this.proposals.abandon();
     this.#reads.close();
     this.leaderChanges.close(new QuorateError('not-ready', 'this node is stopping: ask another node'));
   }
 
-  /** Resolves when the log is neither being written nor applied. After `stop`, neither begins again. */
+  /** Resolves once no log write or apply is in progress. Neither starts again after `stop`. */
   async idle(): Promise<void> {
     await Promise.all([this.#flushing, this.#applier.applying]);
   }
 
   #scheduleTick(): void {
     const { clock, executor } = this.#options;
-    const due = clock.monotonicMs() + limits.tickMs;
+    const dueMs = clock.monotonicMs() + limits.tickMs;
     this.#cancelTick = clock.after(limits.tickMs, () => {
-      // After a pause of this process, first take in the messages that arrived meanwhile (rule G1).
-      const late = clock.monotonicMs() - due > limits.tickMs;
-      void (late ? executor.nextTurn().then(() => executor.nextTurn()) : Promise.resolve()).then(() => this.#tick());
+      // After a process pause, handle the messages that arrived in the meantime before ticking (rule G1).
+      const isLate = clock.monotonicMs() - dueMs > limits.tickMs;
+      void (isLate ? executor.nextTurn().then(() => executor.nextTurn()) : Promise.resolve()).then(() => this.#tick());
     });
   }
 
@@ -315,79 +330,79 @@ export class Replica {
         this.proposals.abandon();
         this.#reads.abandon();
       }
-      this.#noteFollowers();
+      this.#recordCaughtUpFollowers();
       this.#wake();
     });
     this.#scheduleTick();
   }
 
-  /** Asks for a turn, once all messages that are here now were taken in. */
+  /** Schedules an iteration, to run after the messages that have already arrived are handled. */
   readonly #wake = (): void => {
-    if (this.#isAwake || this.#stopped) return;
-    this.#isAwake = true;
+    if (this.#isScheduled || this.#stopped) return;
+    this.#isScheduled = true;
     void Promise.resolve().then(() => {
-      this.#isAwake = false;
-      this.#guard(() => this.#turn());
+      this.#isScheduled = false;
+      this.#guard(() => this.#processReady());
     });
   };
 
   #persist(ready: Ready): void {
     if (ready.termAndVote !== null) {
-      this.#ballot += 1;
-      const ballot = this.#ballot;
+      this.#termVoteVersion += 1;
+      const termVoteVersion = this.#termVoteVersion;
       this.#writeHardState().then(() => {
-        this.#ballotDurable = Math.max(this.#ballotDurable, ballot);
+        this.#durableTermVoteVersion = Math.max(this.#durableTermVoteVersion, termVoteVersion);
         this.#releaseHeld();
       }, this.#fatal);
     }
     for (const write of ready.writes) this.#options.log.stage(write);
-    if (ready.writes.length > 0) this.writeTimes.waits();
-    // Do this even without new writes: one may have been staged while the last flush was ending.
+    if (ready.writes.length > 0) this.writeTimes.recordQueued();
+    // Check even without new writes, because one may have been staged while the last flush was finishing.
     if (this.#options.log.hasStaged)
       this.#flushing ??= this.#flush()
         .catch(this.#fatal)
         .finally(() => {
           this.#flushing = null;
-          this.#guard(() => this.#inbox.gather());
+          this.#guard(() => this.#inbox.scheduleAppend());
         });
   }
 
-  /** Writes the log, batch after batch, each followed by the hard state that promises it. */
+  /** Writes the log in batches, each followed by a hard state that records the new durable tail. */
   async #flush(): Promise<void> {
     while (this.#options.log.hasStaged && !this.#stopped) {
-      // A start reads the hard state first, so an old binary stops before it meets entries that it cannot read
+      // Startup reads the hard state first, so an old binary exits before it encounters entries that it cannot read
       // (rule B4).
-      if (!this.#isFormatMarked) {
+      if (!this.#isFormatLevelRecorded) {
         await this.#writeHardState();
         continue;
       }
       const { position, sequence } = await this.writeTimes.measure(() => this.#options.log.flush());
       if (this.#stopped) return;
-      this.#announceBase();
+      this.#notifyBase();
       this.#durableTail = position;
       this.#writeHardState().then(() => {
         this.#guard(() => this.#core.onLogDurable(position.index, sequence));
-        this.#applier.saveErased();
-        this.followedWrite.onDisk(this.#options.self, position.index);
+        this.#applier.persistTombstoneCommit();
+        this.writeSampler.onDurable(this.#options.self, position.index);
         this.#wake();
       }, this.#fatal);
-      if (!this.#inbox.joinsNextWrite) continue;
+      if (!this.#inbox.isReadyForNextWrite) continue;
       this.#appendBlocks();
-      // Without a turn now, these blocks would miss the next batch.
-      this.#guard(() => this.#turn());
+      // Run an iteration now, or these blocks would miss the next batch.
+      this.#guard(() => this.#processReady());
     }
   }
 
-  /** Whether the hard state on disk names the highest format level that the log may hold. */
-  get #isFormatMarked(): boolean {
+  /** Whether the hard state on disk records the highest format level that the log may contain. */
+  get #isFormatLevelRecorded(): boolean {
     return (this.#options.hardState.state?.formatLevelWritten ?? 0) >= this.#core.formatLevelWritten;
   }
 
   /**
-   * The end of the log that the next hard state promises. While the replica is recovering, a shorter log never replaces
-   * the promise (rule A2). A log that has caught up is promised before it is acknowledged.
+   * Returns the durable tail for the next hard state. While the replica is recovering, a shorter log never replaces the
+   * lost tail (rule A2). A log that has caught up is recorded before it is acknowledged.
    */
-  #promise(): LogPosition {
+  #getTailToRecord(): LogPosition {
     const { lostTail } = this.#core;
     return lostTail === null || RaftLog.isUpToDate(this.#durableTail, lostTail) ? this.#durableTail : lostTail;
   }
@@ -396,53 +411,56 @@ export class Replica {
     const { hardState } = this.#options;
     const { state } = hardState;
     if (state === null) return Promise.reject(new Error('hard state is gone'));
-    // Not the index of the durable tail: it may include entries that are about to be replaced by committed ones.
+    // Do not use the durable tail's index, which may include entries that are about to be replaced by committed ones.
     const commit = asIndex(Math.max(state.commit, Math.min(this.#core.commit, this.#core.durable)));
-    const inForce = this.#core.configurationAsOf(commit);
-    // Write the configuration even when the base names it: the base may not be on disk yet. Never write an older one
-    // than a write that is under way.
-    const kept = hardState.requested?.configuration ?? null;
-    const isNewer = inForce.index <= commit && inForce.index > (kept?.index ?? 0);
+    const committedConfiguration = this.#core.configurationAsOf(commit);
+    // Write the configuration even if the base contains it, because the base may not be durable yet. Never write an
+    // older configuration than that of a write in progress.
+    const recordedConfiguration = hardState.requested?.configuration ?? null;
+    const isNewer =
+      committedConfiguration.index <= commit && committedConfiguration.index > (recordedConfiguration?.index ?? 0);
     return hardState.write({
       ...state,
       term: this.#core.term,
       vote: this.#core.vote,
-      promised: this.#promise(),
+      promised: this.#getTailToRecord(),
       commit,
-      modeEpoch: Math.max(state.modeEpoch, this.#options.facts.current.modeEpoch),
-      own: this.#options.ownEnd() ?? state.own,
-      configuration: isNewer ? inForce : kept,
+      modeEpoch: Math.max(state.modeEpoch, this.#options.metadata.current.modeEpoch),
+      own: this.#options.getLocalLogEnd() ?? state.own,
+      configuration: isNewer ? committedConfiguration : recordedConfiguration,
       formatLevel: Math.max(state.formatLevel, this.#core.formatLevel),
       formatLevelWritten: Math.max(state.formatLevelWritten, this.#core.formatLevelWritten),
     });
   }
 
-  /** Sends messages once their ballot is durable. */
+  /** Sends messages once their term and vote are durable. */
   #send(messages: readonly OutgoingMessage[]): void {
-    for (const message of messages) this.#held.push({ ballot: this.#ballot, message });
+    for (const message of messages) this.#heldMessages.push({ termVoteVersion: this.#termVoteVersion, message });
     this.#releaseHeld();
   }
 
   #releaseHeld(): void {
-    const released = this.#held.findIndex(({ ballot }) => ballot > this.#ballotDurable);
-    const messages = this.#held.splice(0, released < 0 ? this.#held.length : released);
+    const firstHeld = this.#heldMessages.findIndex(
+      ({ termVoteVersion }) => termVoteVersion > this.#durableTermVoteVersion,
+    );
+    const messages = this.#heldMessages.splice(0, firstHeld < 0 ? this.#heldMessages.length : firstHeld);
     for (const { message } of messages) {
       if (message.type === 'append') this.#sender.send(message);
       else this.#options.link.send(toNodeId(message.to), { kind: 'raft', message });
     }
   }
 
-  /** Tells all that follow the core what has changed. */
-  #announce(): void {
-    this.followedWrite.committed(this.#core.commit);
-    this.#inbox.noteCommit();
-    this.#announceLeader();
-    this.#announceConfiguration();
-    this.#announceFormatLevel();
-    this.leaderChanges.noteGivenUp();
+  /** Notifies the components that depend on the core's state. */
+  #notify(): void {
+    this.writeSampler.onCommit(this.#core.commit);
+    this.#inbox.onCommit();
+    this.#notifyLeader();
+    this.#notifyConfiguration();
+    this.#notifyFormatLevel();
+    this.leaderChanges.failAbortedTransfers();
   }
 
-  #announceBase(): void {
+  #notifyBase(): void {
     const { durableBase } = this.#options.log;
     if (durableBase === this.#baseSeen) return;
     this.#baseSeen = durableBase;
@@ -450,49 +468,51 @@ export class Replica {
     for (const consumer of this.#options.consumers) consumer.trimTo(durableBase);
   }
 
-  #announceConfiguration(): void {
+  #notifyConfiguration(): void {
     const { index, configuration } = this.#core.configuration;
     if (this.#configurationSeen === index) return;
     const isFirst = this.#configurationSeen === null;
     this.#configurationSeen = index;
     if (!isFirst) this.#options.logger.info({ index, ...configuration }, 'the members of the cluster changed');
-    this.#options.membersChanged();
+    this.#options.onMembershipChange();
   }
 
-  #announceFormatLevel(): void {
+  #notifyFormatLevel(): void {
     const { formatLevel } = this.#core;
     const before = this.#formatLevelSeen;
     if (before === formatLevel) return;
     this.#formatLevelSeen = formatLevel;
     this.#options.logger.info({ level: formatLevel, before }, 'the format level was raised');
-    this.#options.formatLevelChanged(formatLevel);
+    this.#options.onFormatLevelChange(formatLevel);
   }
 
-  /** Tells all waiting requests that there is another leader, or none. */
-  #announceLeader(): void {
+  /** Notifies all waiting requests when the leader changes or is lost. */
+  #notifyLeader(): void {
     const { term, leader, role } = this.#core;
-    if (this.#announced?.term === term && this.#announced.leader === leader) return;
-    this.#announced = { term, leader };
+    if (this.#knownLeader?.term === term && this.#knownLeader.leader === leader) return;
+    this.#knownLeader = { term, leader };
     this.#options.logger.info({ term, role, leader }, leader === null ? 'no leader' : 'leader');
     this.#leaderlessSinceMs = leader === null ? (this.#leaderlessSinceMs ?? this.#options.clock.monotonicMs()) : null;
-    this.#options.leaderChanged(leader, term);
-    if (role !== 'leader') this.followedWrite.forget();
-    this.proposals.leaderChanged(leader === null ? null : term);
+    this.#options.onLeaderChange(leader, term);
+    if (role !== 'leader') this.writeSampler.reset();
+    this.proposals.onLeaderChange(leader === null ? null : term);
     this.#caughtUp = false;
     if (leader === null) return;
     this.#reads.retry();
-    this.leaderChanges.announced(term, leader);
-    void this.#catchUp(this.#announced);
+    this.leaderChanges.onLeaderElected(term, leader);
+    void this.#catchUp(this.#knownLeader);
   }
 
-  /** Catches up by a read: that asks the leader how far the log is committed, and waits until all of it is applied. */
-  async #catchUp(met: Announced): Promise<void> {
-    while (!this.#stopped && this.#announced === met && !this.#caughtUp) {
-      const passed = await this.linearize().then(
+  /**
+   * Catches up through a linearizable read, which gets the commit index from the leader and waits until it is applied.
+   */
+  async #catchUp(knownLeader: KnownLeader): Promise<void> {
+    while (!this.#stopped && this.#knownLeader === knownLeader && !this.#caughtUp) {
+      const succeeded = await this.linearize().then(
         () => true,
         () => false,
       );
-      if (this.#announced === met) this.#caughtUp = passed;
+      if (this.#knownLeader === knownLeader) this.#caughtUp = succeeded;
     }
   }
 
@@ -512,7 +532,7 @@ export class Replica {
   };
 }
 
-const appliedBy = (consumers: readonly LogConsumer[]): LogIndex =>
+const getMinApplied = (consumers: readonly LogConsumer[]): LogIndex =>
   asIndex(Math.min(...consumers.map(({ applied }) => applied ?? Infinity)));
 
 type CoreStatus = Pick<
@@ -526,14 +546,14 @@ export interface ReplicaStatus extends Readonly<CoreStatus> {
 }
 
 export interface FollowerStatus {
-  /** The index up to which the replica holds the log durably. */
+  /** The index up to which the replica's log is durable. */
   readonly match: LogIndex;
-  /** How long ago the replica last held everything that was committed; null when it never did under this leader. */
+  /** The time since the replica last had all committed entries, or null if it never has under this leader. */
   readonly lagMs: number | null;
 }
 
-/** The leader that was announced last. */
-interface Announced {
+/** The term and leader of which the components were last notified. */
+interface KnownLeader {
   readonly term: Term;
   readonly leader: ReplicaId | null;
 }

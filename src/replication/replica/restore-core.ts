@@ -1,6 +1,6 @@
 /**
- * Rebuilds the Raft core from the log and the hard state at startup. If the log has lost entries that the hard state promised, the core
- * starts in recovery and only applied entries count as committed (rule A2).
+ * Rebuilds the Raft core from the log and the hard state at startup. If the log no longer reaches the durable tail in
+ * the hard state, the core starts in recovery, and only applied entries count as committed (rule A2).
  */
 import { limits } from '../../common/limits.ts';
 import { decodeFormatLevel, type StoredFormatLevel } from '../../raft/format-level.ts';
@@ -13,15 +13,15 @@ import type { HardState } from '../../store/log/hard-state.ts';
 import type { OpenedLog } from '../../store/log/log-recovery.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
-/** The core as it goes on after a start, from the log and the hard state on disk. `applied`: what all consumers have. */
+/** `applied` is the last entry that all consumers have applied. */
 export async function restoreCore(options: ReplicaOptions, applied: LogIndex): Promise<Raft> {
   const { log, hardState, random, logger } = options;
   const { base } = log;
   const { state } = hardState;
   if (base === null || state === null) throw new Error('a replica starts only after its cluster is founded');
-  const kept = await log.contains(state.promised);
-  // A log that lost promised entries may end in old entries, in whose place others were committed. The commit index
-  // of the hard state does not hold for those. Applied entries are right: they were compared by hash.
+  const hasTail = await log.contains(state.promised);
+  // A log that has lost its tail may end in stale entries that were replaced by committed ones, so the hard state's
+  // commit index does not apply to it. Applied entries are safe, because they were compared by hash.
   const core = new Raft({
     self: options.self,
     boot: options.boot,
@@ -30,11 +30,11 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
       base,
       last: log.last,
       runs: options.terms,
-      configurations: configurationsOf(base, state, log.opened),
-      formatLevel: formatLevelOf(base, state, log.opened),
-      commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
+      configurations: restoreConfigurations(base, state, log.opened),
+      formatLevel: restoreFormatLevel(base, state, log.opened),
+      commit: hasTail ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
     },
-    lostTail: kept ? null : state.promised,
+    lostTail: hasTail ? null : state.promised,
     minElectionTicks: limits.electionTicksMin,
     maxElectionTicks: limits.electionTicksMax,
     inflightLimits: { maxMessages: limits.inflightMessagesMax, maxBytes: limits.inflightBytesMax },
@@ -60,22 +60,25 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   return core;
 }
 
-/** The configurations that may be in force: the newest one known to be committed, and the later ones in the log. */
-function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog): IndexedConfiguration[] {
+/**
+ * Returns the configurations that may be in effect: the newest one known to be committed, and all later ones in the
+ * log.
+ */
+function restoreConfigurations(base: BaseRecord, state: HardState, opened: OpenedLog): IndexedConfiguration[] {
   const { configuration, configurationIndex } = base;
-  const kept = state.configuration;
+  const recorded = state.configuration;
   const committed =
-    kept !== null && kept.index > configurationIndex ? kept : { index: configurationIndex, configuration };
-  const found = opened.configurations.map((entry) => ({
+    recorded !== null && recorded.index > configurationIndex ? recorded : { index: configurationIndex, configuration };
+  const inLog = opened.configurations.map((entry) => ({
     index: entry.index,
     configuration: decodeConfiguration(entry.payload).configuration,
   }));
-  const known = Math.max(committed.index, state.commit);
-  return [committed, ...found.filter(({ index }) => index > known)];
+  const committedIndex = Math.max(committed.index, state.commit);
+  return [committed, ...inLog.filter(({ index }) => index > committedIndex)];
 }
 
-/** The format level that is known to be committed, and the entries that may have raised it since. */
-function formatLevelOf(base: BaseRecord, state: HardState, { formatLevelEntries }: OpenedLog): StoredFormatLevel {
+/** Returns the format level that is known to be committed, and the entries that may have raised it since. */
+function restoreFormatLevel(base: BaseRecord, state: HardState, { formatLevelEntries }: OpenedLog): StoredFormatLevel {
   return {
     level: Math.max(base.formatLevel, state.formatLevel),
     written: Math.max(base.formatLevel, state.formatLevelWritten),

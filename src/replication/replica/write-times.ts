@@ -1,6 +1,6 @@
 /**
- * How long recent writes of the log took: the wait for the write before, and the synced write itself (rules F4, G3). A
- * write that hangs counts with its age, so a disk that does not answer at all is known to be slow.
+ * Tracks the latency of recent log writes, split into queueing behind the previous write and the synced write itself
+ * (rules F4, G3). A write that hangs counts with its current age, so an unresponsive disk is detected as slow.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
@@ -18,19 +18,19 @@ interface Sample {
   readonly syncMs: number;
 }
 
-/** Long enough that a compaction does not decide the median, short enough to notice soon that a disk has recovered. */
+/** Long enough that one compaction does not dominate the median, and short enough to detect a recovery quickly. */
 const windowMs = 10_000;
-const samplesMax = 512;
+const maxSamples = 512;
 
 export class WriteTimes {
-  /** Since the node started. A write that hangs is only counted when it ends. */
-  readonly queues = new LatencyHistogram();
-  readonly syncs = new LatencyHistogram();
+  /** Cumulative since startup. A write that hangs is counted only when it finishes. */
+  readonly queueLatency = new LatencyHistogram();
+  readonly syncLatency = new LatencyHistogram();
   readonly #clock: Clock;
   #samples: Sample[] = [];
-  /** Since when entries wait to be written; null when none do. */
+  /** When entries started waiting to be written, or null if none are waiting. */
   #waitingSinceMs: number | null = null;
-  /** Since when a write is under way. */
+  /** When the current write started, or null if none is in progress. */
   #writingSinceMs: number | null = null;
   #count = 0;
 
@@ -38,17 +38,17 @@ export class WriteTimes {
     this.#clock = clock;
   }
 
-  /** Writes so far. */
+  /** The number of writes since startup. */
   get count(): number {
     return this.#count;
   }
 
-  /** Notes that entries wait to be written. */
-  waits(): void {
+  /** Records that entries are waiting to be written. */
+  recordQueued(): void {
     this.#waitingSinceMs ??= this.#clock.monotonicMs();
   }
 
-  /** Runs `write` and measures it. One at a time. */
+  /** Runs and times `write`. Calls must not overlap. */
   async measure<Result>(write: () => Promise<Result>): Promise<Result> {
     const startMs = this.#clock.monotonicMs();
     const queueMs = startMs - (this.#waitingSinceMs ?? startMs);
@@ -58,14 +58,14 @@ export class WriteTimes {
     this.#writingSinceMs = null;
     const atMs = this.#clock.monotonicMs();
     this.#count += 1;
-    this.queues.add(queueMs);
-    this.syncs.add(atMs - startMs);
+    this.queueLatency.add(queueMs);
+    this.syncLatency.add(atMs - startMs);
     this.#samples.push({ atMs, queueMs, syncMs: atMs - startMs });
-    if (this.#samples.length > samplesMax) this.#samples.shift();
+    if (this.#samples.length > maxSamples) this.#samples.shift();
     return result;
   }
 
-  /** The times of the last ten seconds; null when nothing was written. */
+  /** The percentiles of the last ten seconds, or null if nothing was written. */
   get recent(): WriteSummary | null {
     const nowMs = this.#clock.monotonicMs();
     const first = this.#samples.findIndex(({ atMs }) => nowMs - atMs <= windowMs);
@@ -73,7 +73,7 @@ export class WriteTimes {
     const queue = new Float64Array(this.#samples.map(({ queueMs }) => queueMs)).sort();
     let sync = new Float64Array(this.#samples.map(({ syncMs }) => syncMs)).sort();
     const ageMs = this.#writingSinceMs === null ? 0 : nowMs - this.#writingSinceMs;
-    // A write that has just begun says nothing yet.
+    // A write that has only just started is no evidence of a slow disk.
     if (ageMs > Math.max(percentile(sync, 50), 1)) sync = Float64Array.of(...sync, Math.max(ageMs, sync.at(-1) ?? 0));
     if (sync.length === 0) return null;
     return {

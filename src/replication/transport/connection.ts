@@ -1,22 +1,22 @@
 /**
- * One pipe that carries frames. It reads them and answers pings. It closes when nothing has moved for too long, or when
- * the peer sends something malformed. `closed` is called once, with the reason, whichever side closed the connection.
+ * A framed connection over one pipe. It reads frames and responds to pings, and closes after an idle timeout or on
+ * malformed input. `closed` is called exactly once with the reason, whichever side closed the connection.
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Pipe } from '../../platform/pipe.ts';
 import { FrameReader, type Frame } from './frame.ts';
-import { decodeSignal, encodeSignal, handshakeBytesMax, type Signal } from './handshake.ts';
-import type { Refusal } from './transport.ts';
-import { FrameError } from './fields.ts';
+import { decodeSignal, encodeSignal, maxHandshakeBytes, type Signal } from './handshake.ts';
+import type { PeerRejection } from './transport.ts';
+import { FrameError } from './frame-header.ts';
 
 export interface ConnectionEvents {
   /** May throw a FrameError, which closes the connection. */
   signal(signal: Signal): void;
   /** May throw a FrameError, which closes the connection. */
   message(frame: Frame): void;
-  /** @param cutOff whether this node closed it because of what the peer sent */
-  closed(reason: string, cutOff: boolean): void;
+  /** @param isProtocolError whether this node closed the connection because of invalid input from the peer */
+  closed(reason: string, isProtocolError: boolean): void;
 }
 
 const ping = encodeSignal({ signal: 'ping' });
@@ -29,17 +29,17 @@ export class Connection {
   readonly #events: ConnectionEvents;
   #open = true;
   #admitted = false;
-  #movedMs: number;
+  #lastActivityMs: number;
   #lastCheckMs: number;
-  #lastQueued = 0;
+  #lastQueuedBytes = 0;
   #cancelTimer: () => void;
 
   constructor(pipe: Pipe, clock: Clock, events: ConnectionEvents) {
     this.#pipe = pipe;
     this.#clock = clock;
     this.#events = events;
-    this.#reader = new FrameReader({ frameBytesMax: handshakeBytesMax, onFrame: (frame) => this.#take(frame) });
-    this.#movedMs = this.#lastCheckMs = clock.monotonicMs();
+    this.#reader = new FrameReader({ maxFrameBytes: maxHandshakeBytes, onFrame: (frame) => this.#handleFrame(frame) });
+    this.#lastActivityMs = this.#lastCheckMs = clock.monotonicMs();
     this.#cancelTimer = clock.after(limits.connectTimeoutMs, () =>
       this.close('the other side did not identify itself in time'),
     );
@@ -51,43 +51,43 @@ export class Connection {
     return this.#pipe.queuedBytes;
   }
 
-  /** The peer is admitted: takes large frames from now on, and begins to measure silence. */
-  admit(options: { readonly silenceMs: number; readonly pings: boolean }): void {
+  /** Marks the peer as admitted, which allows large frames and starts the idle timer. */
+  admit(options: { readonly idleTimeoutMs: number; readonly sendsPings: boolean }): void {
     this.#admitted = true;
-    this.#reader.allow(limits.frameBytesMax);
+    this.#reader.setMaxFrameBytes(limits.maxFrameBytes);
     this.#cancelTimer();
-    this.#movedMs = this.#lastCheckMs = this.#clock.monotonicMs();
-    this.#watch(options.silenceMs, options.pings);
+    this.#lastActivityMs = this.#lastCheckMs = this.#clock.monotonicMs();
+    this.#scheduleIdleCheck(options.idleTimeoutMs, options.sendsPings);
   }
 
-  send(pieces: readonly Uint8Array[]): void {
-    if (this.#open) this.#pipe.write(pieces);
+  send(chunks: readonly Uint8Array[]): void {
+    if (this.#open) this.#pipe.write(chunks);
   }
 
   sendSignal(signal: Signal): void {
     this.send(encodeSignal(signal));
   }
 
-  /** Sends the refusal, and lets the peer close the connection: closing it here could lose the refusal. */
-  refuse({ code, sentence: message }: Refusal): void {
+  /** Sends a rejection and lets the peer close the connection, because closing it here could discard the rejection. */
+  reject({ code, sentence: message }: PeerRejection): void {
     this.sendSignal({ signal: 'refuse', code, sentence: message });
     this.#reader.stop();
     this.#cancelTimer();
     this.#cancelTimer = this.#clock.after(limits.connectTimeoutMs, () => this.close(message));
   }
 
-  close(reason: string, cutOff = false): void {
+  close(reason: string, isProtocolError = false): void {
     if (!this.#open) return;
     this.#open = false;
     this.#cancelTimer();
     this.#reader.stop();
     this.#pipe.close();
-    this.#events.closed(reason, cutOff);
+    this.#events.closed(reason, isProtocolError);
   }
 
   #receive(bytes: Uint8Array): void {
     if (!this.#open) return;
-    this.#movedMs = this.#clock.monotonicMs();
+    this.#lastActivityMs = this.#clock.monotonicMs();
     try {
       this.#reader.push(bytes);
     } catch (error) {
@@ -96,7 +96,7 @@ export class Connection {
     }
   }
 
-  #take(frame: Frame): void {
+  #handleFrame(frame: Frame): void {
     const signal = decodeSignal(frame);
     if (signal === null) {
       if (!this.#admitted) throw new FrameError('a message before it said who it is');
@@ -105,23 +105,24 @@ export class Connection {
     else if (signal.signal !== 'pong') this.#events.signal(signal);
   }
 
-  #watch(silenceMs: number, pings: boolean): void {
+  #scheduleIdleCheck(idleTimeoutMs: number, sendsPings: boolean): void {
     this.#cancelTimer = this.#clock.after(limits.pingMs, () => {
       const nowMs = this.#clock.monotonicMs();
       const queued = this.#pipe.queuedBytes;
-      // A shrinking queue shows that the peer reads. After a late check, count anew: this process paused, not the peer.
-      if (queued < this.#lastQueued || nowMs - this.#lastCheckMs > 2 * limits.pingMs) this.#movedMs = nowMs;
-      this.#lastQueued = queued;
+      // A shrinking queue shows that the peer is reading. A late check means that this process was paused, not the
+      // peer, so it also resets the idle timer.
+      if (queued < this.#lastQueuedBytes || nowMs - this.#lastCheckMs > 2 * limits.pingMs) this.#lastActivityMs = nowMs;
+      this.#lastQueuedBytes = queued;
       this.#lastCheckMs = nowMs;
-      if (nowMs - this.#movedMs > silenceMs) {
-        this.close(`nothing came for ${silenceMs} ms`);
+      if (nowMs - this.#lastActivityMs > idleTimeoutMs) {
+        this.close(`nothing came for ${idleTimeoutMs} ms`);
         return;
       }
-      if (pings) this.send(ping);
-      this.#watch(silenceMs, pings);
+      if (sendsPings) this.send(ping);
+      this.#scheduleIdleCheck(idleTimeoutMs, sendsPings);
     });
   }
 }
 
-/** How long a connection of this channel may be silent. */
-export const silenceMsOf = { control: limits.controlSilenceMs, bulk: limits.bulkSilenceMs } as const;
+/** The idle timeout of each channel. */
+export const idleTimeoutsMs = { control: limits.controlSilenceMs, bulk: limits.bulkSilenceMs } as const;

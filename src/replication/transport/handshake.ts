@@ -1,8 +1,8 @@
 /**
- * The signals that open a connection and keep it alive (rule B3). The dialer sends `hello`. The other node answers
- * `welcome` or `refuse`. After a `welcome`, the dialer may still `refuse`. A node refuses a peer that speaks another
- * protocol, belongs to another cluster, has the same name, or is not the expected node. It also refuses when one of the
- * two cannot read the format level of the other.
+ * The signals that open a connection and keep it alive (rule B3). The dialer sends `hello`, and the other node responds
+ * with `welcome` or `refuse`. The dialer may still send `refuse` after a `welcome`. A node rejects a peer that speaks
+ * another protocol version, belongs to another cluster, has the same ID or is not the expected node, or if either side
+ * cannot read the other's format level.
  */
 import { formatCertificateNames } from '../../platform/certificates.ts';
 import type { TlsIdentity } from '../../platform/pipe.ts';
@@ -10,102 +10,103 @@ import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
 import { formatReleases } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
 import { oneOf, nodeId, nullable, type Read, shortString, variants } from '../../store/shape.ts';
-import { packFields, FrameError, readHeader } from './fields.ts';
-import { encodeFrame, type Frame, fieldsOf } from './frame.ts';
-import { hello, type Hello, type Refusal, refusalCodes, longText } from './transport.ts';
+import { packFields, FrameError, readHeader } from './frame-header.ts';
+import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
+import { hello, type Hello, type PeerRejection, rejectionCodes, longText } from './transport.ts';
 import { manualPage } from '../../common/program-files.ts';
 
 export type Signal = Read<typeof anySignal>;
 const anySignal = variants('signal', {
-  /** `to` is the node that the dialer expects at this address; null at the address of `--join`, where any may be. */
-  hello: { to: nullable(nodeId), channel: oneOf(['control', 'bulk']), hello: validHello },
-  welcome: { hello: validHello },
-  refuse: { code: refusalCode, sentence: longText },
+  /**
+   * `to` is the node that the dialer expects at this address. It is null for the `--join` address, where any member may
+   * respond.
+   */
+  hello: { to: nullable(nodeId), channel: oneOf(['control', 'bulk']), hello: readValidHello },
+  welcome: { hello: readValidHello },
+  refuse: { code: readRejectionCode, sentence: longText },
   ping: {},
   pong: {},
 });
 
-function validHello(value: unknown): Hello {
-  const read = hello(value);
-  // The log shows it on a terminal, even if it is that of a stranger.
-  if (!isNodeId(read.node)) throw new FrameError('a name that no node can have');
-  if (toNodeId(read.replica) !== read.node) throw new FrameError('a hello whose replica belongs to another node');
-  return read;
+function readValidHello(value: unknown): Hello {
+  const parsed = hello(value);
+  // The ID is logged even for unknown peers, so it must be safe to print on a terminal.
+  if (!isNodeId(parsed.node)) throw new FrameError('a name that no node can have');
+  if (toNodeId(parsed.replica) !== parsed.node) throw new FrameError('a hello whose replica belongs to another node');
+  return parsed;
 }
 
-function refusalCode(value: unknown): Refusal['code'] {
+function readRejectionCode(value: unknown): PeerRejection['code'] {
   const code = shortString(value);
-  return refusalCodes.find((one) => one === code) ?? 'other';
+  return rejectionCodes.find((known) => known === code) ?? 'other';
 }
 
-/** The largest frame that is taken from a peer before it is admitted. */
-export const handshakeBytesMax = 4 * 1024;
-/** It has the same numbers for format levels, and other meanings. */
-const earlyBuild = '0.2.0-dev';
+/** The maximum frame size before a peer is admitted. */
+export const maxHandshakeBytes = 4 * 1024;
+/** This build uses the same format level numbers with different meanings. */
+const incompatibleBuild = '0.2.0-dev';
 
 export function encodeSignal(signal: Signal): Uint8Array[] {
   return encodeFrame(packFields(signal));
 }
 
-/** The signal in a frame, or null when it is a message. Throws `FrameError`. */
+/** Returns the signal in a frame, or null if the frame holds a message. Throws `FrameError`. */
 export function decodeSignal(frame: Frame): Signal | null {
-  // A message has `kind` where a signal has `signal`; both decoders check all they use.
-  const fields = fieldsOf(frame);
+  // A message has a `kind` field where a signal has `signal`. Each decoder validates all the fields that it uses.
+  const fields = getHeaderFields(frame);
   if (!fields.has('signal')) return null;
   if (frame.body.length > 0) throw new FrameError('a signal with a body');
   return readHeader(() => anySignal(fields));
 }
 
 /**
- * Why `own` refuses `theirs`, in a sentence for both sides; null when it does not.
- * @param expected the node that should answer; null when any node may
+ * Checks that two nodes are compatible. Returns a rejection whose message suits both sides, or null.
+ * @param expected the node that should be at this address, or null for any node
  */
-export function refusalOf(own: Hello, theirs: Hello, expected: NodeId | null): Refusal | null {
-  if (theirs.protocol !== own.protocol) {
-    const message = `${own.node} and ${theirs.node} run versions that cannot talk to each other (protocol ${own.protocol} and ${theirs.protocol}): run the same version on both`;
+export function checkPeerCompatibility(ours: Hello, theirs: Hello, expected: NodeId | null): PeerRejection | null {
+  if (theirs.protocol !== ours.protocol) {
+    const message = `${ours.node} and ${theirs.node} run versions that cannot talk to each other (protocol ${ours.protocol} and ${theirs.protocol}): run the same version on both`;
     return { code: 'protocol', sentence: message };
   }
-  if (theirs.version === earlyBuild) {
-    const message = `${theirs.node} runs Quorate ${theirs.version}, which cannot be in one cluster with Quorate ${own.version}: stop all nodes, then start Quorate ${own.version} on all of them`;
+  if (theirs.version === incompatibleBuild) {
+    const message = `${theirs.node} runs Quorate ${theirs.version}, which cannot be in one cluster with Quorate ${ours.version}: stop all nodes, then start Quorate ${ours.version} on all of them`;
     return { code: 'protocol', sentence: message };
   }
-  if (theirs.node === own.node) {
-    const message = `${own.node} was reached by a node of the same name, or by itself; give each node its own id and address in --cluster`;
+  if (theirs.node === ours.node) {
+    const message = `${ours.node} was reached by a node of the same name, or by itself; give each node its own id and address in --cluster`;
     return { code: 'same-name', sentence: message };
   }
   if (expected !== null && theirs.node !== expected) {
-    return misdirected(theirs.node, expected, own.node);
+    return createMisdirectedRejection(theirs.node, expected, ours.node);
   }
-  return findClusterMismatch(own, theirs) ?? formatRefusalOf(own, theirs) ?? formatRefusalOf(theirs, own);
+  return findClusterMismatch(ours, theirs) ?? checkFormatLevel(ours, theirs) ?? checkFormatLevel(theirs, ours);
 }
 
-/**
- * Why `node` cannot be in the cluster of `member`: its version does not read the format level in force. Otherwise null.
- */
-export function formatRefusalOf(member: Hello, node: Hello): Refusal | null {
+/** Returns a rejection if `node` cannot read the format level of `member`'s cluster, or null if it can. */
+export function checkFormatLevel(member: Hello, node: Hello): PeerRejection | null {
   const level = member.formatLevel;
   if (level === null || (level >= node.formats.oldest && level <= node.formats.newest)) return null;
-  const runs = `${node.node} runs Quorate ${node.version}, and the cluster of ${member.node} is at format level ${level}`;
+  const context = `${node.node} runs Quorate ${node.version}, and the cluster of ${member.node} is at format level ${level}`;
   const message =
     level > node.formats.newest
-      ? `${runs}: start ${node.node} with Quorate ${formatReleases[level] ?? member.version} or newer`
-      : `${runs}: upgrade the cluster to a version in between first (${manualPage('upgrade')})`;
+      ? `${context}: start ${node.node} with Quorate ${formatReleases[level] ?? member.version} or newer`
+      : `${context}: upgrade the cluster to a version in between first (${manualPage('upgrade')})`;
   return { code: 'format-level', sentence: message };
 }
 
-/** Why the other side is refused before it has said anything; null when it may speak. */
-export const strangerOf = (proof: TlsIdentity | undefined): Refusal | null =>
-  proof?.kind === 'refused' ? { code: 'certificate', sentence: proof.reason } : null;
+/** Returns a rejection if TLS authentication failed, or null if the handshake may proceed. */
+export const checkTlsAuthentication = (identity: TlsIdentity | undefined): PeerRejection | null =>
+  identity?.kind === 'refused' ? { code: 'certificate', sentence: identity.reason } : null;
 
-/** Why a node that says it is `node` is refused, by what TLS has proved about it; null when it may be `node`. */
-export function impostureOf(proof: TlsIdentity | undefined, node: NodeId): Refusal | null {
-  if (proof?.kind !== 'certificate' || proof.isAnyNode || proof.names.includes(node)) return null;
-  const message = `it says that it is ${node}, but its certificate is for ${formatCertificateNames(proof.names)}: give each node a certificate with its own id`;
+/** Returns a rejection if the peer claims to be `node` but its certificate names another node, or null otherwise. */
+export function checkCertificateName(identity: TlsIdentity | undefined, node: NodeId): PeerRejection | null {
+  if (identity?.kind !== 'certificate' || identity.isAnyNode || identity.names.includes(node)) return null;
+  const message = `it says that it is ${node}, but its certificate is for ${formatCertificateNames(identity.names)}: give each node a certificate with its own id`;
   return { code: 'certificate', sentence: message };
 }
 
-/** The refusal of `asks`, which expects the node `expected` at an address and finds `answers` there. */
-export function misdirected(answers: NodeId, expected: NodeId, asks: NodeId): Refusal {
-  const message = `${answers} answers at the address where ${asks} expects ${expected}: correct the addresses in --cluster`;
+/** Creates the rejection for when `dialer` expects the node `expected` at an address but reaches `responder`. */
+export function createMisdirectedRejection(responder: NodeId, expected: NodeId, dialer: NodeId): PeerRejection {
+  const message = `${responder} answers at the address where ${dialer} expects ${expected}: correct the addresses in --cluster`;
   return { code: 'misdirected', sentence: message };
 }

@@ -1,12 +1,12 @@
 /**
- * The format level that a node must read to take a message (rule B4). A node with an older version would close the
- * connection. So transports drop a message that the peer cannot read, as they do when a queue is full, and a sender
- * that waits for an answer asks another node. A kind of message that comes with a newer level gets its case here.
+ * Determines the format level that a node needs in order to read a message (rule B4). An older node would close the
+ * connection, so transports drop messages that the peer cannot read, just as they do when a queue is full. A sender
+ * that is waiting for a response then tries another node. Add each new message kind here with its level.
  */
 import { formatLevelOfTakeOver, formatRange, getRequiredFormatLevel } from '../../raft/format-level.ts';
 import type { PeerMessage } from './transport.ts';
 
-const fromLevel2: ReadonlySet<PeerMessage['kind']> = new Set([
+const level2Kinds: ReadonlySet<PeerMessage['kind']> = new Set([
   'early',
   'change-mode',
   'mode-changed',
@@ -16,20 +16,20 @@ const fromLevel2: ReadonlySet<PeerMessage['kind']> = new Set([
   'settle',
 ]);
 
-const fromLevel4: ReadonlySet<PeerMessage['kind']> = new Set([
+const level4Kinds: ReadonlySet<PeerMessage['kind']> = new Set([
   'change-archive',
   'archive-changed',
   'write-archive',
   'archive-written',
 ]);
 
-const fromLevel5: ReadonlySet<PeerMessage['kind']> = new Set(['erase-traces', 'traces-erased']);
+const level5Kinds: ReadonlySet<PeerMessage['kind']> = new Set(['erase-traces', 'traces-erased']);
 
-export function levelOfMessage(message: PeerMessage): number {
+export function getMessageFormatLevel(message: PeerMessage): number {
   if (message.kind === 'change-archive' && message.change.what === 'take-over') return formatLevelOfTakeOver;
-  if (fromLevel5.has(message.kind)) return 5;
-  if (fromLevel4.has(message.kind)) return 4;
-  if (fromLevel2.has(message.kind)) return 2;
+  if (level5Kinds.has(message.kind)) return 5;
+  if (level4Kinds.has(message.kind)) return 4;
+  if (level2Kinds.has(message.kind)) return 2;
   if (message.kind === 'fetched') return getRequiredFormatLevel(message.entry);
   const entries = message.kind === 'raft' && message.message.type === 'append' ? message.message.entries : [];
   return entries.reduce((level, entry) => Math.max(level, getRequiredFormatLevel(entry)), formatRange.oldest);

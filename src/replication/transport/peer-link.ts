@@ -1,28 +1,27 @@
 /**
- * Connects the parts of a node to its peers. Each part registers the kinds of messages that it answers. A message of a
- * kind that is not registered yet is dropped, as if the network had lost it.
+ * Connects a node's components to its peers. Each component registers handlers for the message kinds that it serves. A
+ * message without a handler is dropped, as if the network had lost it.
  */
 import type { NodeId } from '../../raft/types.ts';
 import type { Channel, Hello, PeerMessage, Transport } from './transport.ts';
 
 type Kind = PeerMessage['kind'];
 
-/** Functions that answer messages, by kind. */
-export type Answers = {
-  readonly [Each in Kind]?: (message: PeerMessage & { readonly kind: Each }, from: Hello) => void;
+export type MessageHandlers = {
+  readonly [Name in Kind]?: (message: PeerMessage & { readonly kind: Name }, from: Hello) => void;
 };
 
 export class PeerLink {
   readonly #transport: Pick<Transport, 'send'>;
-  readonly #answers: Answers = {};
+  readonly #handlers: MessageHandlers = {};
 
   constructor(transport: Pick<Transport, 'send'>) {
     this.#transport = transport;
   }
 
-  /** Registers answers. For a kind that is registered already, the new answer replaces the old one. */
-  answer(answers: Answers): void {
-    Object.assign(this.#answers, answers);
+  /** Registers handlers, replacing any existing ones for the same kinds. */
+  register(handlers: MessageHandlers): void {
+    Object.assign(this.#handlers, handlers);
   }
 
   /** See `Transport.send`. */
@@ -31,7 +30,7 @@ export class PeerLink {
   }
 
   receive(from: Hello, message: PeerMessage): void {
-    const answer = this.#answers[message.kind] as ((message: PeerMessage, from: Hello) => void) | undefined;
-    answer?.(message, from);
+    const handler = this.#handlers[message.kind] as ((message: PeerMessage, from: Hello) => void) | undefined;
+    handler?.(message, from);
   }
 }

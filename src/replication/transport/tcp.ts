@@ -1,9 +1,9 @@
 /**
- * The default transport: two connections to every peer, control and bulk, over byte streams.
+ * The default transport, which keeps a control and a bulk connection to every peer.
  *
- * Each node dials every peer. It sends only on the connections that it dialed; on those that it accepted, it only reads
- * and answers pings. So two nodes have four pipes between them, and it does not matter if both dial at once. When the
- * network fails in one direction, only the messages in that direction stop.
+ * Each node dials every peer and sends only on the connections that it dialed. On accepted connections it only reads
+ * and responds to pings. Two nodes therefore have four pipes between them, and simultaneous dials do not conflict. If
+ * the network fails in one direction, only the messages in that direction stop.
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -11,7 +11,7 @@ import { formatCertificateNames } from '../../platform/certificates.ts';
 import { unresolvedNameMessage, allInterfaces } from '../../platform/hosts.ts';
 import {
   type Address,
-  addressIn,
+  parseHostPort,
   type Pipe,
   type PipeListener,
   type PipeNetwork,
@@ -19,56 +19,65 @@ import {
 } from '../../platform/pipe.ts';
 import type { Random } from '../../platform/random.ts';
 import type { NodeId } from '../../raft/types.ts';
-import { decodeMessage, encodeMessage, payloadBytesOf } from './codec.ts';
-import { Connection, silenceMsOf } from './connection.ts';
-import { FrameError } from './fields.ts';
-import { impostureOf, misdirected, refusalOf, type Signal, strangerOf } from './handshake.ts';
-import { Outgoing } from './outgoing.ts';
-import { levelOfMessage } from './message-level.ts';
-import type { Channel, Hello, PeerMessage, Refusal, Transport, TransportHandlers } from './transport.ts';
+import { decodeMessage, encodeMessage, getPayloadBytes } from './codec.ts';
+import { Connection, idleTimeoutsMs } from './connection.ts';
+import { FrameError } from './frame-header.ts';
+import {
+  checkCertificateName,
+  createMisdirectedRejection,
+  checkPeerCompatibility,
+  type Signal,
+  checkTlsAuthentication,
+} from './handshake.ts';
+import { OutboundConnection } from './outbound-connection.ts';
+import { getMessageFormatLevel } from './message-level.ts';
+import type { Channel, Hello, PeerMessage, PeerRejection, Transport, TransportHandlers } from './transport.ts';
 
 export interface TcpTransportOptions {
   readonly self: NodeId;
-  /** Port 0 takes any free port; `address` says which. */
+  /** Port 0 picks any free port, which `address` then reports. */
   readonly listen: Address;
-  /** The member at `--join`. It is asked for the other members while `reach` has named none. */
+  /** The `--join` address. It is dialed to discover the members while `setPeers` has provided none. */
   readonly join?: Address;
   readonly network: PipeNetwork;
   readonly clock: Clock;
   readonly random: Random;
   readonly log?: (line: string) => void;
-  /** Lines about connections that prove no node. Anybody can cause any number of them. Absent: `log` gets them, too. */
-  readonly logStranger?: (line: string) => void;
+  /** Receives messages about unidentified connections, which anyone can trigger at any rate. Defaults to `log`. */
+  readonly logUnknownPeer?: (line: string) => void;
 }
 
-/** The wait before connections are renewed, so that bytes written just before still leave. */
-const renewDelayMs = 10;
-/** Whom a line in the log is about if nothing proves that it is a node. */
-const strangers = 'strangers';
+/** The delay before reconnecting, which lets recently written bytes be sent. */
+const reconnectDelayMs = 10;
+/** The log subject for all connections that have not been identified as a node. */
+const unknownPeers = 'strangers';
 
-type Running = { readonly hello: () => Hello; readonly handlers: TransportHandlers };
+type RunningState = { readonly hello: () => Hello; readonly handlers: TransportHandlers };
 
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
   #peers: ReadonlyMap<NodeId, readonly string[]> = new Map();
-  readonly #outgoing = new Map<NodeId, Record<Channel, Outgoing>>();
-  #joining: Outgoing | null = null;
-  /** Admitted connections by `channel node`, and connections whose peer has not said yet which node it is. */
-  readonly #incoming = new Map<string, Connection>();
-  readonly #strangers = new Set<Connection>();
-  /** Admitted control connections of nodes that `reach` did not name. */
-  readonly #visitors = new Map<string, Hello>();
-  #running: Running | null = null;
+  readonly #outbound = new Map<NodeId, Record<Channel, OutboundConnection>>();
+  #joinConnection: OutboundConnection | null = null;
+  /** Admitted inbound connections, keyed by channel and node. */
+  readonly #inbound = new Map<string, Connection>();
+  /** Inbound connections whose peer has not identified itself yet. */
+  readonly #unidentified = new Set<Connection>();
+  /** Admitted control connections from nodes that are not in the peer list. */
+  readonly #unlisted = new Map<string, Hello>();
+  #running: RunningState | null = null;
   #listener: PipeListener | null = null;
-  #cancelRenew: (() => void) | null = null;
-  /** The last line that was logged about each peer that this node dials, each that dials it, and unknown peers. */
-  readonly #said = new Map<string, string>();
+  #cancelReconnect: (() => void) | null = null;
+  /**
+   * The last message logged for each subject: each outbound peer, each inbound peer, and all unknown peers together.
+   */
+  readonly #lastLogged = new Map<string, string>();
 
   constructor(options: TcpTransportOptions) {
     this.#options = options;
   }
 
-  /** Where this node listens, with the real port; null before `start`. */
+  /** The bound address, with the actual port. Null before `start`. */
   get address(): Address | null {
     return this.#listener?.address ?? null;
   }
@@ -80,93 +89,93 @@ export class TcpTransport implements Transport {
     const accept = (pipe: Pipe): void => this.#accept(pipe);
     this.#listener = await network.listen(listen, accept).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EADDRNOTAVAIL') throw error;
-      // No interface has this address. It may belong to a router or a cloud that leads here: listen everywhere.
+      // No interface has this address. It may be a NAT address that routes here, so listen on all interfaces.
       return network.listen({ ...listen, host: allInterfaces }, accept);
     });
     this.#dialAll();
   }
 
-  reach(peers: ReadonlyMap<NodeId, readonly string[]>): void {
+  setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void {
     this.#peers = new Map([...peers].filter(([peer]) => peer !== this.#options.self));
     if (this.#listener !== null && this.#running !== null) this.#dialAll();
   }
 
   #dialAll(): void {
-    for (const [peer, pair] of this.#outgoing) {
+    for (const [peer, pair] of this.#outbound) {
       if (this.#peers.has(peer)) continue;
-      this.#outgoing.delete(peer);
+      this.#outbound.delete(peer);
       closePair(pair, `${peer} is no longer a member`);
     }
     for (const peer of this.#peers.keys()) {
-      if (this.#outgoing.has(peer)) continue;
-      const pair = { control: this.#dialer(peer, 'control'), bulk: this.#dialer(peer, 'bulk') };
-      this.#outgoing.set(peer, pair);
+      if (this.#outbound.has(peer)) continue;
+      const pair = { control: this.#createOutbound(peer, 'control'), bulk: this.#createOutbound(peer, 'bulk') };
+      this.#outbound.set(peer, pair);
       pair.control.dial();
       pair.bulk.dial();
     }
     const { join } = this.#options;
     if (join === undefined) return;
     if (this.#peers.size > 0) {
-      this.#joining?.close('the members are known');
-      this.#joining = null;
-    } else if (this.#joining === null) {
-      this.#joining = this.#dialer(null, 'control');
-      this.#joining.dial();
+      this.#joinConnection?.close('the members are known');
+      this.#joinConnection = null;
+    } else if (this.#joinConnection === null) {
+      this.#joinConnection = this.#createOutbound(null, 'control');
+      this.#joinConnection.dial();
     }
   }
 
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean {
-    const outgoing = this.#outgoing.get(to)?.[channel];
-    // Do not encode a message only to drop it: a broken connection would cost more than a working one.
-    if (outgoing === undefined || !outgoing.hasRoom(payloadBytesOf(message))) return false;
+    const outbound = this.#outbound.get(to)?.[channel];
+    // Avoid encoding a message that would be dropped. Otherwise a broken connection would cost more than a working one.
+    if (outbound === undefined || !outbound.hasRoom(getPayloadBytes(message))) return false;
     // The peer cannot read this message and would close the connection, which also carries messages that it can read.
-    if (levelOfMessage(message) > (outgoing.welcome?.formats.newest ?? 0)) return false;
-    return outgoing.send(encodeMessage(message));
+    if (getMessageFormatLevel(message) > (outbound.peerHello?.formats.newest ?? 0)) return false;
+    return outbound.send(encodeMessage(message));
   }
 
-  helloChanged(): void {
-    if (this.#running === null || this.#cancelRenew !== null) return;
-    this.#cancelRenew = this.#options.clock.after(renewDelayMs, () => {
-      this.#cancelRenew = null;
+  onHelloChanged(): void {
+    if (this.#running === null || this.#cancelReconnect !== null) return;
+    this.#cancelReconnect = this.#options.clock.after(reconnectDelayMs, () => {
+      this.#cancelReconnect = null;
       const reason = 'this node connects again, to announce a change';
-      for (const connection of [...this.#incoming.values()]) connection.close(reason);
-      for (const { control, bulk } of this.#outgoing.values()) {
-        control.renew(reason);
-        bulk.renew(reason);
+      for (const connection of [...this.#inbound.values()]) connection.close(reason);
+      for (const { control, bulk } of this.#outbound.values()) {
+        control.reconnect(reason);
+        bulk.reconnect(reason);
       }
-      this.#joining?.renew(reason);
+      this.#joinConnection?.reconnect(reason);
     });
   }
 
   async close(): Promise<void> {
     this.#running = null;
-    this.#cancelRenew?.();
-    for (const pair of this.#outgoing.values()) closePair(pair, 'this node is stopping');
-    this.#joining?.close('this node is stopping');
-    for (const connection of [...this.#incoming.values(), ...this.#strangers])
+    this.#cancelReconnect?.();
+    for (const pair of this.#outbound.values()) closePair(pair, 'this node is stopping');
+    this.#joinConnection?.close('this node is stopping');
+    for (const connection of [...this.#inbound.values(), ...this.#unidentified])
       connection.close('this node is stopping');
     await this.#listener?.close();
   }
 
-  #dialer(peer: NodeId | null, channel: Channel): Outgoing {
+  #createOutbound(peer: NodeId | null, channel: Channel): OutboundConnection {
     const { network, clock, random, join } = this.#options;
     const name = peer ?? 'the node at --join';
-    return new Outgoing({
+    return new OutboundConnection({
       peer,
       channel,
       addresses: () => {
         if (peer === null) return join === undefined ? [] : [join];
-        return (this.#peers.get(peer) ?? []).flatMap((text) => addressIn(text) ?? []);
+        return (this.#peers.get(peer) ?? []).flatMap((text) => parseHostPort(text) ?? []);
       },
       network,
       clock,
       random,
       hello: () => this.#hello(),
-      refusal: (hello) => this.#refusal(hello, peer),
-      onUp: (hello, proof) => {
+      checkHello: (hello) => this.#checkHello(hello, peer),
+      onUp: (hello, identity) => {
         if (channel === 'bulk') return;
-        const without = proof?.kind === 'plain' ? ` without TLS (${proof.reason})` : '';
-        this.#log(name, `connected to ${hello.node}${without}`);
+        const plaintextNote = identity?.kind === 'plain' ? ` without TLS (${identity.reason})` : '';
+        this.#log(name, `connected to ${hello.node}${plaintextNote}`);
         this.#running?.handlers.onUp(hello);
       },
       onDown: (reason) => {
@@ -176,11 +185,11 @@ export class TcpTransport implements Transport {
       },
       onFailed: (reason) => {
         if (channel === 'bulk') return;
-        this.#log(name, `this node cannot reach ${name} (${reason}). It keeps trying; ${adviceFor(reason, name)}`);
+        this.#log(name, `this node cannot reach ${name} (${reason}). It keeps trying; ${suggestFix(reason, name)}`);
       },
-      onRefused: ({ code, sentence: message }, byPeer) => {
+      onRejected: ({ code, sentence: message }, byPeer) => {
         this.#log(name, byPeer ? `${name} refused this node: ${message}` : `this node refused ${name}: ${message}`);
-        if (byPeer && peer !== null) this.#running?.handlers.onRefused(peer, { code, sentence: message });
+        if (byPeer && peer !== null) this.#running?.handlers.onRejected(peer, { code, sentence: message });
       },
     });
   }
@@ -190,9 +199,9 @@ export class TcpTransport implements Transport {
     return this.#running.hello();
   }
 
-  #refusal(theirs: Hello, expected: NodeId | null): Refusal | null {
+  #checkHello(theirs: Hello, expected: NodeId | null): PeerRejection | null {
     if (this.#running === null) return { code: 'busy', sentence: `${this.#options.self} is stopping` };
-    return refusalOf(this.#hello(), theirs, expected) ?? this.#running.handlers.admit(theirs);
+    return checkPeerCompatibility(this.#hello(), theirs, expected) ?? this.#running.handlers.admit(theirs);
   }
 
   #accept(pipe: Pipe): void {
@@ -200,20 +209,21 @@ export class TcpTransport implements Transport {
       pipe.close();
       return;
     }
-    // A node says at once who it is. So whoever has said nothing for longest gives way, and no crowd keeps a node out.
-    const [oldest] = this.#strangers;
-    if (this.#strangers.size >= limits.strangersMax) oldest?.close('too many others connect');
+    // A real node identifies itself immediately, so evicting the oldest pending connection keeps a flood from locking
+    // it out.
+    const [oldest] = this.#unidentified;
+    if (this.#unidentified.size >= limits.strangersMax) oldest?.close('too many others connect');
     let peer: { readonly hello: Hello; readonly name: string } | null = null;
     const connection = new Connection(pipe, this.#options.clock, {
       signal: (signal) => {
         if (peer === null && signal.signal === 'refuse' && pipe.identity?.kind === 'certificate') {
           this.#log(
-            strangers,
+            unknownPeers,
             `the node ${formatCertificateNames(pipe.identity.names)} refused this node: ${signal.sentence}`,
           );
           connection.close(signal.sentence);
-        } else if (peer === null) peer = this.#greet(connection, signal, pipe.identity);
-        else if (signal.signal === 'refuse') this.#refusedBy(peer.hello.node, connection, signal);
+        } else if (peer === null) peer = this.#handleHello(connection, signal, pipe.identity);
+        else if (signal.signal === 'refuse') this.#onRejectedBy(peer.hello.node, connection, signal);
         else throw new FrameError(`a ${signal.signal} out of place`);
       },
       message: (frame) => {
@@ -224,115 +234,116 @@ export class TcpTransport implements Transport {
         }
         this.#running?.handlers.onMessage(peer.hello, message);
       },
-      closed: (reason, cutOff) => {
-        this.#strangers.delete(connection);
-        if (peer !== null && this.#incoming.get(peer.name) === connection) {
-          this.#incoming.delete(peer.name);
-          this.#visitorGone(peer.hello.node, peer.name);
+      closed: (reason, isProtocolError) => {
+        this.#unidentified.delete(connection);
+        if (peer !== null && this.#inbound.get(peer.name) === connection) {
+          this.#inbound.delete(peer.name);
+          this.#onUnlistedClosed(peer.hello.node, peer.name);
         }
-        if (cutOff)
+        if (isProtocolError)
           this.#log(
-            peer?.name ?? strangers,
+            peer?.name ?? unknownPeers,
             `this node closed the ${peer?.name ?? 'connection of an unknown program'}, because ${reason}`,
           );
       },
     });
-    this.#strangers.add(connection);
-    const refusal = strangerOf(pipe.identity);
-    if (refusal === null) return;
-    this.#log(strangers, `this node refused a connection: ${refusal.sentence}`);
-    connection.refuse(refusal);
+    this.#unidentified.add(connection);
+    const rejection = checkTlsAuthentication(pipe.identity);
+    if (rejection === null) return;
+    this.#log(unknownPeers, `this node refused a connection: ${rejection.sentence}`);
+    connection.reject(rejection);
   }
 
-  /** Answers the hello of a new connection. Returns the peer if it is admitted. */
-  #greet(
+  /** Handles the hello on a new connection. Returns the peer if it is admitted, or null. */
+  #handleHello(
     connection: Connection,
     signal: Signal,
-    proof: TlsIdentity | undefined,
+    identity: TlsIdentity | undefined,
   ): { readonly hello: Hello; readonly name: string } | null {
     if (signal.signal !== 'hello') throw new FrameError(`a ${signal.signal} before its hello`);
     const { hello, channel, to } = signal;
     const { self } = this.#options;
-    const isAstray = to !== null && to !== self && hello.node !== self;
-    const imposture = impostureOf(proof, hello.node);
-    const ownRefusal = imposture ?? this.#rivalry(hello) ?? this.#refusal(hello, null);
-    // The peer looked for another node, which may well admit it: so tell it only that the address is wrong.
-    const refusal = isAstray && imposture === null ? misdirected(self, to, hello.node) : ownRefusal;
-    if (refusal !== null) {
-      const about = this.#peers.has(hello.node) ? `from ${hello.node}` : strangers;
-      this.#log(about, `this node refused ${hello.node}: ${refusal.sentence}`);
-      connection.refuse(refusal);
+    const isWrongNode = to !== null && to !== self && hello.node !== self;
+    const certificateRejection = checkCertificateName(identity, hello.node);
+    const localRejection = certificateRejection ?? this.#checkDuplicateId(hello) ?? this.#checkHello(hello, null);
+    // The peer was dialing another node, which may well admit it, so report only that the address is wrong.
+    const rejection =
+      isWrongNode && certificateRejection === null ? createMisdirectedRejection(self, to, hello.node) : localRejection;
+    if (rejection !== null) {
+      const subject = this.#peers.has(hello.node) ? `from ${hello.node}` : unknownPeers;
+      this.#log(subject, `this node refused ${hello.node}: ${rejection.sentence}`);
+      connection.reject(rejection);
       return null;
     }
     const name = `${channel} connection of ${hello.node}`;
-    this.#strangers.delete(connection);
-    const former = this.#incoming.get(name);
-    this.#incoming.set(name, connection);
-    former?.close('a newer connection replaced it');
+    this.#unidentified.delete(connection);
+    const previous = this.#inbound.get(name);
+    this.#inbound.set(name, connection);
+    previous?.close('a newer connection replaced it');
     connection.sendSignal({ signal: 'welcome', hello: this.#hello() });
-    connection.admit({ silenceMs: silenceMsOf[channel], pings: false });
-    this.#meet(hello, channel);
-    // This node does not dial a node that `reach` does not name: this connection is the only sign that the node is up.
+    connection.admit({ idleTimeoutMs: idleTimeoutsMs[channel], sendsPings: false });
+    this.#ensureOutbound(hello, channel);
+    // This node does not dial nodes outside its peer list, so this connection is the only sign that the node is up.
     if (channel === 'control' && !this.#peers.has(hello.node)) {
-      this.#visitors.set(name, hello);
+      this.#unlisted.set(name, hello);
       this.#running?.handlers.onUp(hello);
     }
     return { hello, name };
   }
 
   /**
-   * Refuses a node while another process with its id still answers at another address: an id that was given twice must
-   * not push a member out. A node that moved is admitted as soon as its old connection is silent.
+   * Rejects a node while another process with the same ID is still connected at another address, so that a duplicate ID
+   * cannot displace a member. A node that has moved is admitted once its old connection times out.
    */
-  #rivalry(hello: Hello): Refusal | null {
+  #checkDuplicateId(hello: Hello): PeerRejection | null {
     const { node, boot, peer } = hello;
-    const present = this.#outgoing.get(node)?.control.welcome;
-    if (present == null || present.boot === boot || present.peer === peer) return null;
-    // A node of another cluster gets that refusal instead.
-    if (refusalOf(this.#hello(), hello, null) !== null) return null;
+    const existing = this.#outbound.get(node)?.control.peerHello;
+    if (existing == null || existing.boot === boot || existing.peer === peer) return null;
+    // An incompatible node, such as one from another cluster, gets the more specific rejection instead.
+    if (checkPeerCompatibility(this.#hello(), hello, null) !== null) return null;
     const message =
-      `${node} is still connected from ${present.peer}, and the process at ${peer} has the same id. ` +
+      `${node} is still connected from ${existing.peer}, and the process at ${peer} has the same id. ` +
       'Give each node its own id. If the node moved, wait until its old connection ends';
     return { code: 'busy', sentence: message };
   }
 
-  #visitorGone(node: NodeId, name: string): void {
-    if (this.#visitors.delete(name) && !this.#peers.has(node)) this.#running?.handlers.onDown(node);
+  #onUnlistedClosed(node: NodeId, name: string): void {
+    if (this.#unlisted.delete(name) && !this.#peers.has(node)) this.#running?.handlers.onDown(node);
   }
 
   /**
-   * A peer has just dialed this node, so it is up. If this node has no connection of its own to the peer, it dials the
-   * peer now. If it has one to an earlier run of the peer, it closes that connection and dials again.
+   * An inbound connection proves that the peer is up. Dials the peer immediately if there is no outbound connection,
+   * and reconnects if the existing one leads to an earlier boot of the peer.
    */
-  #meet(hello: Hello, channel: Channel): void {
-    const outgoing = this.#outgoing.get(hello.node)?.[channel];
-    if (outgoing === undefined) return;
-    if (outgoing.welcome === null) outgoing.met();
-    else if (outgoing.welcome.boot !== hello.boot) outgoing.renew(`${hello.node} was restarted`);
+  #ensureOutbound(hello: Hello, channel: Channel): void {
+    const outbound = this.#outbound.get(hello.node)?.[channel];
+    if (outbound === undefined) return;
+    if (outbound.peerHello === null) outbound.redialNow();
+    else if (outbound.peerHello.boot !== hello.boot) outbound.reconnect(`${hello.node} was restarted`);
   }
 
-  #refusedBy(node: NodeId, connection: Connection, { code, sentence: message }: Refusal): void {
+  #onRejectedBy(node: NodeId, connection: Connection, { code, sentence: message }: PeerRejection): void {
     this.#log(`from ${node}`, `${node} refused this node: ${message}`);
     connection.close(message);
-    this.#running?.handlers.onRefused(node, { code, sentence: message });
+    this.#running?.handlers.onRejected(node, { code, sentence: message });
   }
 
-  /** Logs the same line about a peer only once: a refused peer comes back every two seconds. */
-  #log(about: string, line: string): void {
-    if (this.#running === null || this.#said.get(about) === line) return;
-    this.#said.set(about, line);
-    const { log, logStranger = log } = this.#options;
-    (about === strangers ? logStranger : log)?.(line);
+  /** Suppresses repeated messages about a subject, because a rejected peer retries every two seconds. */
+  #log(subject: string, line: string): void {
+    if (this.#running === null || this.#lastLogged.get(subject) === line) return;
+    this.#lastLogged.set(subject, line);
+    const { log, logUnknownPeer = log } = this.#options;
+    (subject === unknownPeers ? logUnknownPeer : log)?.(line);
   }
 }
 
-function adviceFor(reason: string, name: string): string {
+function suggestFix(reason: string, name: string): string {
   if (reason.includes(unresolvedNameMessage)) return 'check DNS and /etc/hosts of this machine';
   if (/\b(certificate|TLS)\b/.test(reason)) return 'check the files of --peer-tls on both nodes';
   return `check that ${name} runs, and the network`;
 }
 
-function closePair({ control, bulk }: Record<Channel, Outgoing>, reason: string): void {
+function closePair({ control, bulk }: Record<Channel, OutboundConnection>, reason: string): void {
   control.close(reason);
   bulk.close(reason);
 }

@@ -1,7 +1,9 @@
 /**
- * Carries messages between nodes. A transport may lose, delay and reorder messages, as networks do. It never changes a
- * message and never delivers one to another cluster. `tcp.ts` is the default; every implementation passes
+ * The messages between nodes, and the interface that carries them. A transport may lose, delay and reorder messages,
+ * but never modifies one or delivers it to another cluster. `tcp.ts` is the default, and every implementation must pass
  * test/replication/transport/contract.ts.
+ *
+ * The keys and tags in these schemas are the wire format, and must never be renamed. `sentence` holds an error message.
  */
 import { type ErrorCode, errorCodes } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -34,92 +36,98 @@ import {
   boolean,
 } from '../../store/shape.ts';
 
-/** The version of the handshake. The messages after it depend on the format level, so this number stays the same. */
+/** The version of the handshake. Later messages are versioned by the format level, so this number does not change. */
 export const protocolVersion = 1;
 
 export const longText = boundedString(1024);
 
-/** What a node says about itself when a connection opens (rule B3). */
+/** How a node identifies itself when a connection opens (rule B3). */
 export type Hello = Read<typeof hello>;
 export const hello = shape({
-  /** `protocolVersion` of the sender. A peer with another one is refused. */
+  /** The sender's `protocolVersion`. A peer with a different version is rejected. */
   protocol: wholeNumber,
   node: nodeId,
   replica: replicaId,
   boot: bootId,
-  /** null while the data directory is empty. */
+  /** Null while the data directory is empty. */
   clusterId: nullable(shortString),
-  /** Whether the node holds the founding record. False with a cluster id: the node is a member that lost its log. */
+  /**
+   * Whether the node has the bootstrap record. If false while `clusterId` is set, the node is a member that lost its
+   * log.
+   */
   founded: boolean,
   /**
-   * How many times the hard state had been written when the process started. Its own writes do not count: a start
-   * writes, too, and would hide a missing write. A replica that returns with a lower number has an old copy of its disk
-   * (rule A3).
+   * The number of hard state writes before this process started. The process's own writes are excluded, because they
+   * would mask a missing write. A replica that returns with a lower number is using an old copy of its disk (rule A3).
    */
   hardStateCounter: wholeNumber,
   /** Base URL of the node's HTTP API, for status pages. */
   http: longText,
-  /** Where the node listens for other nodes, `host:port`. */
+  /** The node's peer address, as `host:port`. */
   peer: longText,
-  /**
-   * The members that the node knows, and where they listen. A node that joins learns of the other members from this.
-   */
+  /** The known members and their peer addresses, from which a joining node discovers the cluster. */
   members: dictionary(nodeId, shortString),
   /** The release that the node runs. */
   version: shortString,
-  /** The format levels that the node reads (rule B4). */
+  /** The format levels that the node can read (rule B4). */
   formats: shape({ oldest: wholeNumber, newest: wholeNumber } satisfies ReadersOf<FormatRange>),
-  /** The format level of the cluster, as far as the node knows; null while the data directory is empty. */
+  /** The cluster's format level as the node last saw it. Null while the data directory is empty. */
   formatLevel: nullable(wholeNumber),
-  /** `--mode` of the node; null if it was not given, or the node runs Quorate 0.2 (rule H13). */
+  /** The node's `--mode` flag. Null if it is not set, or if the node runs Quorate 0.2 (rule H13). */
   mode: withDefault(nullable(oneOf(modes)), null),
 });
 
-/** The founding record: the id and the first voters of the cluster (rule B1). */
-export type Founding = Read<typeof founding>;
-const founding = shape({
+/** The cluster's ID and initial voters (rule B1). */
+export type BootstrapRecord = Read<typeof bootstrapRecord>;
+const bootstrapRecord = shape({
   clusterId: shortString,
   voters: list(replicaId, limits.votersMax),
-  /** The format level at the founding, which all voters could read (rule B4). */
+  /** The initial format level, which all initial voters could read (rule B4). */
   formatLevel: wholeNumber,
-  /** The first epoch of the mode: 0 for CP, 1 for AP (rule H9). */
+  /** The initial mode epoch: 0 for CP, 1 for AP (rule H9). */
   modeEpoch: withDefault(wholeNumber, 0),
 });
 
-/** A change of the members, as an operator asks for it. It names nodes; the leader knows their incarnations. */
+/** A membership change requested by an operator. It uses node IDs, which the leader resolves to incarnations. */
 export type MemberChange = Read<typeof memberChange>;
 const memberChange = shape({
   kind: oneOf(['add', 'remove']),
   node: nodeId,
-  /** The voter whose place the added node takes once it has caught up. */
+  /** The voter that the added node replaces once it has caught up. */
   replaces: nullable(nodeId),
-  /** The index of the configuration that the operator has seen; null accepts any. */
+  /** The index of the configuration that the operator last saw, for compare-and-swap. Null accepts any. */
   expected: nullable(logIndex),
-  /** Makes the change even if spans are lost that only the leaving node has (rule H11). */
+  /** Applies the change even if it loses the departing node's unreplicated spans (rule H11). */
   force: optional(boolean),
 });
 
-const refused = { code: oneOf(Object.keys(errorCodes) as ErrorCode[]), sentence: longText };
+const rejectionFields = { code: oneOf(Object.keys(errorCodes) as ErrorCode[]), sentence: longText };
 
 export type MemberChangeResult = Read<typeof memberChangeResult>;
 const memberChangeResult = variants('outcome', {
   begun: { index: logIndex },
-  /** A node that is to leave has spans that no other node has, and is sending them. Ask again soon. */
+  /** The departing node is still replicating spans that no other node has. Retry shortly. */
   waits: { sentence: longText },
-  refused,
+  refused: rejectionFields,
 });
 
-/** A change of the mode, as an operator asks for it. `expected`: the epoch that the operator has seen; null: any. */
+/**
+ * A mode change requested by an operator. `expected` is the epoch that the operator last saw, or null to accept any.
+ */
 export type ModeChange = Read<typeof modeChange>;
 const modeChange = shape({ mode: oneOf(modes), expected: nullable(wholeNumber) });
 
-/** `begun`: the epoch with the wanted mode. It may be in force already. */
+/** `begun` carries the epoch of the requested mode, which may already be in effect. */
 export type ModeChangeResult = Read<typeof modeChangeResult>;
-const modeChangeResult = variants('outcome', { begun: { epoch: wholeNumber }, refused });
+const modeChangeResult = variants('outcome', { begun: { epoch: wholeNumber }, refused: rejectionFields });
 
 /**
- * What an operator wants of the archive: to give up its next file, or all of it, or to hold a trace. `expected`: the log was archived up to
- * this entry when the operator looked. `seen`: the trace was there when this was the newest `archive` entry. `ticket`: null means the only one.
+ * An archive operation requested by an operator: skip the next file, stop archiving, place or release a hold, or take
+ * over an archive.
+ *
+ * - `expected` is the last archived entry that the operator saw.
+ * - `seen` is the newest `archive` entry at the time the trace was confirmed to exist.
+ * - A null `ticket` releases the trace's only hold.
  */
 export type ArchiveChange = Read<typeof archiveChange>;
 const archiveChange = variants('what', {
@@ -131,72 +139,82 @@ const archiveChange = variants('what', {
   'take-over': { from: nullable(shortString), inPlace: boolean, by: longText },
 });
 
-/** `begun`: the entry that says so. `waits`: another change is not applied yet. Ask again soon. */
+/**
+ * `begun` carries the index of the proposed entry. `waits` means that another change is still pending, so retry
+ * shortly.
+ */
 export type ArchiveChangeResult = Read<typeof archiveChangeResult>;
 const archiveChangeResult = variants('outcome', {
   begun: { index: logIndex },
   waits: { sentence: longText },
-  refused,
+  refused: rejectionFields,
 });
 
-/** `busy`: the leader cannot append the part now, or another one came first. The log tells. */
-export type EraseResult = Read<typeof eraseResult>;
-const eraseResult = variants('outcome', { begun: {}, busy: {}, refused });
+/**
+ * `busy` means that the leader cannot append this part now, or that another part came first. Check the log for the
+ * outcome.
+ */
+export type TombstoneResult = Read<typeof tombstoneResult>;
+const tombstoneResult = variants('outcome', { begun: {}, busy: {}, refused: rejectionFields });
 
 /**
- * Whether a node may stop now, and why, in words that go on after a colon. `term`: that of the leader that lets the node
- * stop; null: it must wait.
+ * The leader's decision on whether a node may stop. `term` is the granting leader's term, or null if the node must
+ * wait. `reason` is a clause to display after a colon.
  */
-export type StopAnswer = Read<typeof stopAnswer>;
-const stopAnswer = shape({ term: nullable(term), reason: longText });
+export type StopResponse = Read<typeof stopResponse>;
+const stopResponse = shape({ term: nullable(term), reason: longText });
 
-/** Acknowledged spans that are on the disk of one node alone, as far as that node knows. */
-export type Uncopied = Read<typeof uncopied>;
-const uncopied = shape({
+/** Acknowledged spans that exist only on one node's disk, according to that node. */
+export type UnreplicatedSpans = Read<typeof unreplicatedSpans>;
+const unreplicatedSpans = shape({
   blocks: wholeNumber,
   spans: wholeNumber,
   bytes: wholeNumber,
-  /** How long ago the oldest of them was acknowledged; 0 if there are none. */
+  /** The time since the oldest of them was acknowledged, or 0 if there are none. */
   ageMs: wholeNumber,
 });
-export const nothingUncopied: Uncopied = { blocks: 0, spans: 0, bytes: 0, ageMs: 0 };
+export const noUnreplicatedSpans: UnreplicatedSpans = { blocks: 0, spans: 0, bytes: 0, ageMs: 0 };
 
-/** More than any release sends, so that a later one may send more than this one. */
-const ackBucketsMax = 256;
+/** Larger than any release needs, so that a later release can send more buckets. */
+const maxAckBuckets = 256;
 
-/** No file of the node has a trace that was deleted up to the entry `cleanTo`, since `sinceMs` of its wall clock; null: that is not known. */
-type Clean = Read<typeof clean>;
-const clean = shape({ cleanTo: logIndex, sinceMs: nullable(wholeNumber) });
-export const neverClean: Clean = { cleanTo: emptyLog.index, sinceMs: null };
+/**
+ * Since the wall-clock time `sinceMs` (null if unknown), the node's files contain no trace that was deleted up to entry
+ * `cleanTo`.
+ */
+type PurgeStatus = Read<typeof purgeStatus>;
+const purgeStatus = shape({ cleanTo: logIndex, sinceMs: nullable(wholeNumber) });
+export const unknownPurgeStatus: PurgeStatus = { cleanTo: emptyLog.index, sinceMs: null };
 
-/** How a node is, for status pages. Nothing else depends on it. */
+/** A node's health indicators, used only for status pages. */
 export type Vitals = Read<typeof vitals>;
 const vitals = shape({
-  /** The entries on the disk of the node. */
+  /** The range of entries on the node's disk. */
   first: logIndex,
   last: logIndex,
   freeBytes: wholeNumber,
   totalBytes: wholeNumber,
-  /** Since when the node has led, by its wall clock; null: it does not lead. */
+  /** The wall-clock time at which the node became the leader, or null if it is not the leader. */
   leadsSinceMs: nullable(wholeNumber),
-  /** Its acknowledgements of the last seconds, by how long they took; see src/replication/membership/ack-times.ts. */
-  acks: shape({ overMs: wholeNumber, counts: list(wholeNumber, ackBucketsMax) }),
-  /** As leader, a recent write: how long until it was committed, and until it was on the disk of each node. */
+  /** A histogram of recent acknowledgement latencies. See src/replication/membership/ack-times.ts. */
+  acks: shape({ overMs: wholeNumber, counts: list(wholeNumber, maxAckBuckets) }),
+  /**
+   * On the leader, the timeline of a sampled write: the time until it was committed, and until it was durable on each
+   * node.
+   */
   write: nullable(
     shape({ index: logIndex, committedMicros: wholeNumber, onDiskMicros: dictionary(nodeId, wholeNumber) }),
   ),
 });
 
-/**
- * Why a leader handed over: an operator asked, the leader was stopping, or its disk was slow or nearly full (rule G3).
- */
-export const handOverReasons = ['asked', 'stopping', 'slow disk', 'low space'] as const;
-export type HandOverReason = (typeof handOverReasons)[number];
+/** The reasons for a leadership transfer: an operator's request, shutdown, or a slow or nearly full disk (rule G3). */
+export const transferReasons = ['asked', 'stopping', 'slow disk', 'low space'] as const;
+export type TransferReason = (typeof transferReasons)[number];
 
-/** The error codes of a leader that does not hand over. */
-export const handOverErrors = ['unavailable', 'not-ready', 'conflict'] as const;
+/** The error codes with which a leader rejects a leadership transfer. */
+export const transferErrorCodes = ['unavailable', 'not-ready', 'conflict'] as const;
 
-// These travel as bytes behind the header: `codec.ts` has read and checked them.
+// These fields travel in the frame body, which `codec.ts` has already decoded and verified.
 const payload = (value: unknown): Uint8Array => value as Uint8Array;
 const entry = (value: unknown): Entry => value as Entry;
 const entries = (value: unknown): readonly Entry[] => value as readonly Entry[];
@@ -209,7 +227,10 @@ const appendResult: Reader<AppendReply['result']> = (value) =>
 
 const envelope = { from: replicaId, to: replicaId, term, boot: bootId };
 
-/** The messages of the Raft library, which declares their types. The compiler asks for new ones, and for new fields. */
+/**
+ * Schemas for the Raft core's messages. The `satisfies` clause makes the compiler require one for every message and
+ * field.
+ */
 const raftMessage: Reader<Message> = variants(
   'type',
   {
@@ -239,99 +260,107 @@ const raftMessage: Reader<Message> = variants(
   envelope,
 );
 
-/** All messages between nodes. `raft` messages go to the Raft library, the others to the code around it. */
+/** All messages between nodes. `raft` messages go to the Raft core, and the rest go to the components around it. */
 export type PeerMessage = Read<typeof peerMessage>;
 export const peerMessage = variants('kind', {
   raft: { message: raftMessage },
-  /** A block on its way to the leader of `term` (rule C1). */
+  /** A block that is forwarded to the leader of `term` (rule C1). */
   forward: { term, payload },
-  /** The same for an own block. `after`: the one before it; null if that is in the log for certain (rule H2). */
+  /**
+   * A local block that is forwarded to the leader. `after` is its predecessor, or null if that is known to be in the
+   * log (rule H2).
+   */
   early: {
     term,
     after: nullable(shape({ start: wholeNumber, number: wholeNumber } satisfies ReadersOf<LocalPosition>)),
     payload,
   },
-  /** A founded member gives the founding record to a member with an empty data directory (rule B1). */
+  /** A bootstrapped member sends the bootstrap record to a member whose data directory is empty (rule B1). */
   found: {
-    founding,
-    /** The receiver, if it joined the cluster later; null when it is a voter of the founding record. */
+    founding: bootstrapRecord,
+    /** The receiver's replica ID if it was added later, or null if it is one of the initial voters. */
     admits: nullable(replicaId),
   },
-  /** The sender's copy of a committed entry is damaged: it asks for the entry with this hash (rule A4). */
+  /** Requests the entry with this hash, because the sender's copy of that committed entry is corrupt (rule A4). */
   fetch: { index: logIndex, hash },
-  /** The entry that was asked for. The receiver trusts only its hashes. */
+  /** The response to `fetch`. The receiver trusts the entry only if its hashes match. */
   fetched: { entry },
-  /** The sender cannot give the entry now: the receiver asks another node at once. */
+  /** The sender cannot provide the entry right now, so the receiver should try another node immediately. */
   lacking: { index: logIndex, hash },
   /**
-   * The entry has expired, and the log begins after this base. The damage kept the receiver from applying that trim.
+   * The requested entry has expired, and the log starts after this base. The corruption prevented the receiver from
+   * applying that trim.
    */
   trimmed: { base },
-  /** A follower passes an operator's change of the members to the leader (rule G4). */
+  /** A follower forwards an operator's membership change to the leader (rule G4). */
   'change-members': { requestId: shortString, change: memberChange },
   'members-changed': { requestId: shortString, result: memberChangeResult },
-  /** A follower passes an operator's change of the mode to the leader (rule H9). */
+  /** A follower forwards an operator's mode change to the leader (rule H9). */
   'change-mode': { requestId: shortString, change: modeChange },
   'mode-changed': { requestId: shortString, result: modeChangeResult },
-  /** A follower passes an operator's word about the archive to the leader. */
+  /** A follower forwards an operator's archive operation to the leader. */
   'change-archive': { requestId: shortString, change: archiveChange },
-  /** The leader has too many files to write, and asks a follower for the one with the entries [first, last]. It looks at those up to `seenTo`. */
+  /**
+   * A leader with a backlog delegates the archive file for the entries [first, last] to a follower, which may read
+   * entries up to `seenTo`.
+   */
   'write-archive': { first: logIndex, last: logIndex, seenTo: logIndex },
-  /** `payload`: the records of the files, in JSON; none: the sender cannot write them. The leader believes only what it finds in the archive. */
+  /**
+   * `payload` holds the files' records as JSON, or is empty if the sender cannot write them. The leader trusts only
+   * what it finds in the archive.
+   */
   'archive-written': { first: logIndex, last: logIndex, payload },
   'archive-changed': { requestId: shortString, result: archiveChangeResult },
-  /** A follower passes a part of a deletion to the leader. `payload`: that of an `erase` entry. */
+  /** A follower forwards one part of a deletion to the leader. `payload` is the payload of an `erase` entry. */
   'erase-traces': { requestId: shortString, payload },
-  'traces-erased': { requestId: shortString, result: eraseResult },
-  /** The sender is about to stop, and asks the leader whether it may; see src/replication/membership/stop-permits.ts. */
+  'traces-erased': { requestId: shortString, result: tombstoneResult },
+  /** The sender requests the leader's permission to stop. See src/replication/membership/stop-permits.ts. */
   'ask-to-stop': { requestId: shortString },
-  'stop-answered': { requestId: shortString, answer: stopAnswer },
-  /** An operator stops the whole cluster: no node waits for the others. */
+  'stop-answered': { requestId: shortString, answer: stopResponse },
+  /** An operator is stopping the whole cluster, so no node needs to wait for the others. */
   'all-may-stop': {},
-  /** The receiver is about to leave the cluster: for a while it acknowledges nothing alone (rule H11). */
+  /** The receiver is about to leave the cluster, and must temporarily stop acknowledging locally (rule H11). */
   settle: {},
-  /**
-   * An operator asked the sender for another leader: `to`, or any node if null. The leader hands over (thesis 3.10).
-   */
+  /** Forwards an operator's request to transfer leadership to `to`, or to any node if null (thesis 3.10). */
   'hand-over': { id: shortString, to: nullable(nodeId) },
-  /** Why the leader does not hand over. Success has no reply: every node sees the new leader. */
-  'not-handed-over': { id: shortString, code: oneOf(handOverErrors), reason: longText },
-  /** What a node tells the others about itself, a few times a second. Quorate 0.2 does not send the last seven. */
+  /** The leadership transfer failed. Success needs no response, because every node observes the new leader. */
+  'not-handed-over': { id: shortString, code: oneOf(transferErrorCodes), reason: longText },
+  /** A node's status, broadcast a few times per second. Quorate 0.2 omits the last seven fields. */
   report: {
     applied: logIndex,
     ready: boolean,
     recovering: boolean,
-    /** Durable writes of hard state so far (rule A3). */
+    /** The number of durable hard state writes so far (rule A3). */
     hardStateCounter: wholeNumber,
-    /** Median time of recent synced writes of the log; null: nothing was written (rule G3). */
+    /** The median latency of recent synced log writes, or null if there were none (rule G3). */
     writeMicros: nullable(wholeNumber),
     space: oneOf(spaceLevels),
-    /** The last hand-over that the node made since it started, as leader of `term`. */
-    handOver: nullable(shape({ term, to: nodeId, why: oneOf(handOverReasons), agoMs: wholeNumber })),
+    /** The node's most recent leadership transfer since it started, made as the leader of `term`. */
+    handOver: nullable(shape({ term, to: nodeId, why: oneOf(transferReasons), agoMs: wholeNumber })),
     /** The node's wall clock (rule E3). */
     clockMs: wholeNumber,
-    /** The epoch in the node's hard state, and whether it acknowledges alone at the moment (rule H6). */
+    /** The mode epoch in the node's hard state. `acksEarly` is whether it currently acknowledges locally (rule H6). */
     modeEpoch: withDefault(wholeNumber, 0),
     acksEarly: withDefault(boolean, false),
-    uncopied: withDefault(uncopied, nothingUncopied),
-    /** Whether the leader lets the node stop, so that it may be gone at any moment. */
+    uncopied: withDefault(unreplicatedSpans, noUnreplicatedSpans),
+    /** Whether the node holds a stop permit, and may therefore stop at any moment. */
     mayStop: withDefault(boolean, false),
-    /** null: the sender runs a release that does not tell. */
+    /** Null if the sender's release does not report vitals. */
     vitals: withDefault(nullable(vitals), null),
-    clean: withDefault(clean, neverClean),
-    /** The node knows after each start that the log is committed up to here. */
+    clean: withDefault(purgeStatus, unknownPurgeStatus),
+    /** The commit index in the node's hard state, which survives a restart. */
     committed: withDefault(logIndex, emptyLog.index),
   },
 });
 
-/** `control` carries votes, heartbeats and read rounds. They never wait behind bulk data (rule I4). */
+/** `control` carries votes, heartbeats and read rounds, so that they never queue behind bulk data (rule I4). */
 export type Channel = 'control' | 'bulk';
 
 /**
- * Why a node refuses a peer. A code that the peer does not know is read as `other`. Programs use the code; the sentence
- * is for operators, and may change.
+ * The reasons for rejecting a peer. An unknown code is read as `other`. Programs use the code, while the message is for
+ * operators and may change.
  */
-export const refusalCodes = [
+export const rejectionCodes = [
   'protocol',
   'same-name',
   'misdirected',
@@ -345,35 +374,36 @@ export const refusalCodes = [
   'other',
 ] as const;
 
-export interface Refusal {
-  readonly code: (typeof refusalCodes)[number];
+export interface PeerRejection {
+  readonly code: (typeof rejectionCodes)[number];
   readonly sentence: string;
 }
 
 export interface TransportHandlers {
-  /** null admits the peer; a refusal is sent to it and logged on both sides. */
-  admit(hello: Hello): Refusal | null;
-  /** The control connection to a peer is up (again), or a node that `reach` does not name has connected to this one. */
+  /** Returns null to admit the peer. A rejection is sent to the peer and logged on both sides. */
+  admit(hello: Hello): PeerRejection | null;
+  /** Called when the control connection to a peer is established, or when a node outside the peer list connects. */
   onUp(hello: Hello): void;
   onDown(node: NodeId): void;
   onMessage(from: Hello, message: PeerMessage): void;
-  /** The peer refused this node, and says why. */
-  onRefused(node: NodeId, refusal: Refusal): void;
+  /** Called when the peer has rejected this node. */
+  onRejected(node: NodeId, rejection: PeerRejection): void;
 }
 
 export interface Transport {
   /**
-   * Starts listening and connecting. `hello` is called anew for every connection, because its content changes. Rejects
-   * when the node cannot listen at its address.
+   * Starts listening and connecting. `hello` is called for every connection, because its content changes. Rejects if
+   * the node cannot bind its address.
    */
   start(hello: () => Hello, handlers: TransportHandlers): Promise<void>;
   /**
-   * Queues a message. False when it was dropped: there is no connection, the queue is full, or the peer cannot read it.
+   * Queues a message. Returns false if it was dropped because there is no connection, the queue is full, or the peer
+   * cannot read it.
    */
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean;
-  /** Names the other nodes to connect to, each with every `host:port` where it may listen, the likeliest first. */
-  reach(peers: ReadonlyMap<NodeId, readonly string[]>): void;
-  /** This node's hello has changed, for example because its cluster was founded: opens all connections anew. */
-  helloChanged(): void;
+  /** Sets the nodes to connect to, each with its candidate `host:port` addresses, most likely first. */
+  setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void;
+  /** Reopens all connections to announce a changed hello, for example after the cluster was bootstrapped. */
+  onHelloChanged(): void;
   close(): Promise<void>;
 }

@@ -24,7 +24,7 @@ import {
   type TombstoneRecord,
 } from '../../store/log/tombstone-record.ts';
 import { getArchiveState } from '../../store/log/log-metadata.ts';
-import type { EraseResult } from '../../replication/transport/transport.ts';
+import type { TombstoneResult } from '../../replication/transport/transport.ts';
 import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';
 
 export type { SearchBarrier };
@@ -65,7 +65,7 @@ export interface NodeDeletionStatus {
 type UnlinkedRecord = Omit<TombstoneRecord, 'previous' | 'deletion'>;
 
 const pollIntervalMs = 20;
-const busy: EraseResult = { outcome: 'busy' };
+const busy: TombstoneResult = { outcome: 'busy' };
 
 export class Deletions {
   readonly #node: RaftNode;
@@ -79,7 +79,7 @@ export class Deletions {
   constructor(node: RaftNode) {
     this.#node = node;
     const { link } = node.parts;
-    link.answer({
+    link.register({
       'erase-traces': ({ requestId, payload }, from) =>
         link.send(from.node, { kind: 'traces-erased', requestId, result: this.#proposeAsLeader(payload) }),
     });
@@ -160,7 +160,7 @@ export class Deletions {
     const payload = encodeTombstoneRecord(record);
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (;;) {
-      const result = await this.#node.requireGroup().requests.ask<EraseResult>({
+      const result = await this.#node.requireGroup().requests.ask<TombstoneResult>({
         here: () => this.#proposeAsLeader(payload),
         message: (requestId) => ({ kind: 'erase-traces', requestId, payload }),
         channel: 'bulk',
@@ -184,7 +184,7 @@ export class Deletions {
   }
 
   /** Proposes a part, or returns `busy` if this node is not the leader. */
-  #proposeAsLeader(payload: Uint8Array): EraseResult {
+  #proposeAsLeader(payload: Uint8Array): TombstoneResult {
     const { group, parts } = this.#node;
     if (group?.replica.status.role !== 'leader') return busy;
     const { deletion, traceIds, isLast, ticket } = decodeTombstoneRecord(payload);
@@ -193,7 +193,7 @@ export class Deletions {
     // A hold may have been placed on a trace of an earlier part in the meantime.
     const held = findHolds([...earlierParts, traceIds], holds);
     if (held.length > 0) return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(held) };
-    const result = group.replica.control.proposeErase(payload);
+    const result = group.replica.control.proposeTombstone(payload);
     if (result !== 'appended') return busy;
     parts.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
     return { outcome: 'begun' };
@@ -211,7 +211,7 @@ export class Deletions {
   }
 
   /**
-   * Returns the current holds, or null while this node is still loading them. `proposeErase` waits for pending changes
+   * Returns the current holds, or null while this node is still loading them. `proposeTombstone` waits for pending changes
    * to them.
    */
   #getHolds(group: LogGroup): readonly Hold[] | null {

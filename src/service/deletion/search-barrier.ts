@@ -9,7 +9,7 @@ import type { RaftNode } from '../../replication/raft-node.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import { type NodeId, toNodeId } from '../../raft/types.ts';
-import type { Uncopied } from '../../replication/transport/transport.ts';
+import type { UnreplicatedSpans } from '../../replication/transport/transport.ts';
 
 export interface SearchBarrier {
   /** True if no leader confirmed that this node's log is current. Only possible in mode ap. */
@@ -77,5 +77,5 @@ function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean 
  * A busy node always has some unreplicated spans, so it is enough that all are younger than `ageMs`. An age of 0 means
  * unknown.
  */
-const isOnlyRecent = (backlog: Uncopied, ageMs: number): boolean =>
+const isOnlyRecent = (backlog: UnreplicatedSpans, ageMs: number): boolean =>
   backlog.blocks === 0 || (backlog.ageMs > 0 && backlog.ageMs < ageMs);

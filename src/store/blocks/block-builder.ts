@@ -6,7 +6,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { runToCompletion } from '../../platform/executor.ts';
+import { runSync } from '../../platform/executor.ts';
 import { formatBlockId, sectionTags } from './block-format.ts';
 import { encodeBlock } from './block-encoding.ts';
 import { growArray } from './columns.ts';
@@ -219,7 +219,7 @@ export class BlockBuilder {
    * current time, and `format` must be readable by all nodes (see `getSummaryFormat`).
    */
   seal(counter: number, timeMs: number, format: SummaryFormat = 1): SealedBlock {
-    return runToCompletion(this.sealIncrementally(counter, timeMs, format));
+    return runSync(this.sealIncrementally(counter, timeMs, format));
   }
 
   /**

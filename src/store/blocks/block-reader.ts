@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Codec } from '../../platform/codec.ts';
 import { crc32 } from '../../platform/digest.ts';
-import { runToCompletion } from '../../platform/executor.ts';
+import { runSync } from '../../platform/executor.ts';
 import {
   type BlockHeader,
   frameRecordBytes,
@@ -232,7 +232,7 @@ export class BlockReader {
 
   /** Computes the summary from the spans. Defaults to the latest format, which is the most detailed. */
   summarize(summarizer: Summarizer, timeMs: number, format: SummaryFormat = latestSummaryFormat): BlockSummary {
-    return runToCompletion(this.summarizeIncrementally(summarizer, timeMs, format));
+    return runSync(this.summarizeIncrementally(summarizer, timeMs, format));
   }
 
   /** Like `summarize`, but yields after each frame. */

@@ -9,7 +9,7 @@
  * spans.
  */
 import type { Codec } from '../../platform/codec.ts';
-import { runToCompletion } from '../../platform/executor.ts';
+import { runSync } from '../../platform/executor.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { digestBytes } from '../../platform/digest.ts';
 import { getUint64, toHex, toDataView } from '../record.ts';
@@ -49,7 +49,7 @@ export function mayContainTraces(payload: Uint8Array, traces: TraceSet, codec: C
  * Returns the block without these traces, or `payload` itself if it contains none of them. Throws `CorruptionError`.
  */
 export function withoutTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Uint8Array {
-  return runToCompletion(removeTraces(payload, traces, codec));
+  return runSync(removeTraces(payload, traces, codec));
 }
 
 /** Like `withoutTraces`, but yields after each frame. */

@@ -5,7 +5,7 @@
  */
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { runToCompletion } from '../../platform/executor.ts';
+import { runSync } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, zeroHash } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
@@ -264,7 +264,7 @@ async function readWindows(
 /** The digest is independent of row order, because backfilled blocks are appended last. */
 function digestRollups(rollups: WindowRollups): string {
   const digest = new IndexDigest();
-  runToCompletion(digest.addRollups(rollups));
+  runSync(digest.addRollups(rollups));
   const longestUs = rollups.columns.longestUs.reduce((sum, value) => sum + value, 0);
   return `${digest.rollupDigest} ${longestUs}`;
 }

@@ -7,7 +7,7 @@
  */
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import { runToCompletion } from '../../platform/executor.ts';
+import { runSync } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { type BaseRecord, decodeBaseRecord } from './base-record.ts';
@@ -148,7 +148,7 @@ export class LogVerifier {
     try {
       const reader = new BlockReader(entry.payload, codec);
       reader.verifyFrames();
-      if (entry.index % summaryCheckInterval === 0 && !runToCompletion(reader.verifySummary(this.#summarizer)))
+      if (entry.index % summaryCheckInterval === 0 && !runSync(reader.verifySummary(this.#summarizer)))
         this.#report(
           entry.index,
           'the summary of its block is not that of its spans, so searches can miss some of them',

@@ -3,7 +3,7 @@ import { ConversationPage } from '../../../src/api/mcp/conversation.ts';
 import { formatAttributePage } from '../../../src/api/mcp/quotation.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
 import type { DecodedSpan } from '../../../src/otlp/read-trace.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import type { FormName } from '../../support/agents/forms.ts';
 import { spansOf } from '../../support/agents/read-spans.ts';
 import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
@@ -18,7 +18,7 @@ function pageOf(traces: readonly Pick<TurnTrace, 'body'>[], from = 1): string {
   const said = new Conversation();
   for (const trace of traces) {
     const spans = spansOf(trace);
-    page.add(spans, runToCompletion(said.readSteps(spans)), null);
+    page.add(spans, runSync(said.readSteps(spans)), null);
   }
   return page.text([]);
 }

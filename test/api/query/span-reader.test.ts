@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { SpanReaderFactory } from '../../../src/api/query/span-reader.ts';
 import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { TraceReads } from '../../../src/service/trace-store.ts';
 import { Talk } from '../../support/agents/talk.ts';
@@ -11,7 +11,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const clock = new ManualClock();
-const readers = new SpanReaderFactory({ clock, executor: { run: async (job) => runToCompletion(job) } });
+const readers = new SpanReaderFactory({ clock, executor: { run: async (job) => runSync(job) } });
 
 /** A trace with one of these turns on each page. */
 async function traceOf(pages: readonly Uint8Array[]): Promise<FullTraceReader> {

@@ -12,7 +12,7 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 import { anyMessage } from '../../replication/transport/samples.ts';
 import { mutateBytes, reduceBytes } from '../mutate-bytes.ts';
 import type { Finding, Target } from '../target.ts';
-import { FrameError } from '../../../src/replication/transport/fields.ts';
+import { FrameError } from '../../../src/replication/transport/frame-header.ts';
 
 /** Far below the production limit, so that a corrupt length cannot cause a large allocation. */
 const maxFrameBytes = 1 << 16;
@@ -66,7 +66,7 @@ interface ReadResult {
 function readFrames(chunks: readonly Uint8Array[]): ReadResult {
   const messages: PeerMessage[] = [];
   const reader = new FrameReader({
-    frameBytesMax: maxFrameBytes,
+    maxFrameBytes,
     onFrame: (frame) => messages.push(decodeMessage(frame)),
   });
   try {

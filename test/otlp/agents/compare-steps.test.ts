@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { type ComparedSteps, compareSteps } from '../../../src/otlp/agents/compare-steps.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
 import { toTurnSteps, type TurnStep } from '../../../src/otlp/agents/turn.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { type FormName, formNames } from '../../support/agents/forms.ts';
 import { spansOf } from '../../support/agents/read-spans.ts';
 import { Talk } from '../../support/agents/talk.ts';
@@ -12,7 +12,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const stepsOf = (form: FormName): TurnStep[][] =>
   new Talk(form, new SeededRandom(1), { startMs: 1_798_000_000_000 }).all().map((trace) => {
     const spans = spansOf(trace);
-    return [...toTurnSteps(spans, runToCompletion(new Conversation().readSteps(spans)).steps)];
+    return [...toTurnSteps(spans, runSync(new Conversation().readSteps(spans)).steps)];
   });
 
 const toolsIn = (compared: ComparedSteps | null): (string | undefined)[] =>

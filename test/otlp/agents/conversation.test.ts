@@ -1,7 +1,7 @@
 /** The same conversation in the forms of ten SDKs: each must give the same steps, and the tokens that were really used. */
 import { expect, test } from 'vitest';
 import { Conversation, type Step, type TracedSpan, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { type FormName, formNames } from '../../support/agents/forms.ts';
 import { spansOf } from '../../support/agents/read-spans.ts';
 import { stepText } from '../../support/agents/step-text.ts';
@@ -13,7 +13,7 @@ const turnsOf = (form: FormName): TurnTrace[] => new Talk(form, new SeededRandom
 
 function stepsOf(traces: readonly TurnTrace[]): TraceSteps[] {
   const conversation = new Conversation();
-  return traces.map((trace) => runToCompletion(conversation.readSteps(spansOf(trace))));
+  return traces.map((trace) => runSync(conversation.readSteps(spansOf(trace))));
 }
 
 test.each(formNames)('%s: tokens count once', (form) => {
@@ -108,7 +108,7 @@ function rewrittenBy(...histories: readonly (readonly string[])[]): (Step['rewri
     const job = conversation.readSteps([
       { ...span, name: 'chat', attributes, events: [], status: { code: 0, message: '' } },
     ]);
-    return runToCompletion(job).steps[0]?.rewritten;
+    return runSync(job).steps[0]?.rewritten;
   });
 }
 
@@ -134,6 +134,6 @@ test('client and server of a tool are one step, and a failure below it is named'
     ...{ name: 'x', attributes: tool === null ? [] : [['gen_ai.tool.name', tool]], status: { code, message: '' } },
   });
   const spans = [span('1', '', 'pay', 2), span('2', '1', 'pay', 2), span('3', '2', null, 2), span('4', '3', null, 2)];
-  const { steps } = runToCompletion(new Conversation().readSteps([...spans, span('5', '2', null)]));
+  const { steps } = runSync(new Conversation().readSteps([...spans, span('5', '2', null)]));
   expect(steps).toMatchObject([{ spanId: '1', tool: { name: 'pay' }, failedBelow: '4' }]);
 });

@@ -1,7 +1,7 @@
 /** Evaluations stand beside the answer that they are about, wherever SDKs write them. */
 import { expect, test } from 'vitest';
 import { Conversation, type TracedSpan } from '../../../src/otlp/agents/conversation.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 
 const span = (spanId: string, parentSpanId: string, more: Partial<TracedSpan>): TracedSpan => ({
   ...{
@@ -26,7 +26,7 @@ test('of an agent, they are about its last answer', () => {
     ] as const,
   };
   const agent = span('1', '', { attributes: [['gen_ai.operation.name', 'invoke_agent']], events: [judged] });
-  const { steps } = runToCompletion(
+  const { steps } = runSync(
     new Conversation().readSteps([agent, span('2', '1', {}), span('3', '1', {}), span('4', '', {})]),
   );
   const evaluation = { name: 'politeness', score: '0.95', label: 'pass', explanation: null };
@@ -41,7 +41,7 @@ test('OpenInference writes them as attributes', () => {
     ['evaluations.1.evaluation.name', 'length'],
     ['evaluations.1.evaluation.score', 12n],
   ] as const;
-  const { steps } = runToCompletion(new Conversation().readSteps([span('1', '', { attributes })]));
+  const { steps } = runSync(new Conversation().readSteps([span('1', '', { attributes })]));
   expect(steps[0]?.evaluations).toEqual([
     { name: 'truth', score: null, label: null, explanation: 'It has a source.' },
     { name: 'length', score: '12', label: null, explanation: null },

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Conversation, type TracedSpan, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
 import type { AttributeValue } from '../../../src/otlp/read-trace.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 
 type Attribute = readonly [key: string, value: AttributeValue];
 
@@ -17,7 +17,7 @@ const span = (id: number, parent: number, attributes: readonly Attribute[]): Tra
   ...{ name: 'x', events: [], status: { code: 0, message: '' }, attributes },
 });
 const chat: Attribute = ['gen_ai.operation.name', 'chat'];
-const read = (...spans: readonly TracedSpan[]): TraceSteps => runToCompletion(new Conversation().readSteps(spans));
+const read = (...spans: readonly TracedSpan[]): TraceSteps => runSync(new Conversation().readSteps(spans));
 
 test('messages that were cut off stay a text', () => {
   const text = '[{"role":"user","parts":[{"type":"text","content":"Where is';

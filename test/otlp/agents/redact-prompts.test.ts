@@ -6,7 +6,7 @@ import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { formNames } from '../../support/agents/forms.ts';
 import { Talk } from '../../support/agents/talk.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -16,9 +16,7 @@ const rules = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, 
 
 function redacted(request: Uint8Array): Uint8Array {
   const redactor = new Redactor(rules);
-  const { request: bytes, walked } = runToCompletion(
-    redactor.redact({ request, walked: walkExportSync(request, limits) }),
-  );
+  const { request: bytes, walked } = runSync(redactor.redact({ request, walked: walkExportSync(request, limits) }));
   const { spanCount, spans } = walked;
   return exportOf(...Array.from({ length: spanCount }, (_, row) => bytes.subarray(spans.start[row], spans.end[row])));
 }
@@ -40,7 +38,7 @@ test.each(formNames)('%s', (form) => {
       'Thanks!',
     ];
     expect(said.filter((text) => bytes.includes(text))).toEqual([]);
-    const { tokens, steps } = runToCompletion(new Conversation().readSteps(readTrace(bytes)));
+    const { tokens, steps } = runSync(new Conversation().readSteps(readTrace(bytes)));
     expect([tokens.read, tokens.written]).toEqual([truth.input, truth.output]);
     expect(steps.filter(({ tool }) => tool !== null)).toHaveLength(truth.tools);
   }

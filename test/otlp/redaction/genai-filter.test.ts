@@ -10,7 +10,7 @@ import {
   type RedactionRules,
 } from '../../../src/otlp/redaction/redaction-rules.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, doubleField, type Encoded, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { spanFields, spanIdA, traceIdA, walk } from '../bytes.ts';
@@ -49,7 +49,7 @@ function redact({ span = [], scope = [], resource = [] }: Parts, rules = prompts
     messageField(1, resource),
     messageField(2, [messageField(1, scope), bytesField(2, spanFields(...span))]),
   ]);
-  const { request, walked } = runToCompletion(new Redactor(rules).redact({ request: sent, walked: walk(sent) }));
+  const { request, walked } = runSync(new Redactor(rules).redact({ request: sent, walked: walk(sent) }));
   expect(walked.spanCount).toBe(1);
   return {
     span: Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0])),

@@ -1,6 +1,6 @@
 /** How long calls usually take, against plain counts of the same spans. */
 import { expect, test } from 'vitest';
-import { joinedDurations, countShorterThan, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
+import { mergeDurations, countShorterThan, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import type { OperationBaseline } from '../../../src/common/api-types.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
@@ -92,7 +92,7 @@ test('at most a twentieth of the calls of each operation are slow, and none of t
 test('requests to a slow server are not slow for their kind', () => {
   const callsTo = (to: string, ms: number): OperationBaseline => ({
     ...{ service: 'loans', name: 'GET', kind: 'client', to, calls: 100 },
-    fineDurations: joinedDurations(Array.from({ length: 100 }, (_, at) => toSingleValueHistogram(ms * (1 + at) * 1e6))),
+    fineDurations: mergeDurations(Array.from({ length: 100 }, (_, at) => toSingleValueHistogram(ms * (1 + at) * 1e6))),
   });
   const textOf = (...operations: readonly OperationBaseline[]): string =>
     formatQuery({ traces: { kind: 'some', spans: buildSlowCallCondition(operations) }, lastMs: null });

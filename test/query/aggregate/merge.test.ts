@@ -1,6 +1,6 @@
 /** The answers of several cells, joined to one. */
 import { expect, test } from 'vitest';
-import { joinedDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
+import { mergeDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
 import { mergeCountAccuracy } from '../../../src/query/aggregate/merge.ts';
 import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
@@ -23,7 +23,7 @@ test('durations of several cells are as if one had counted them all', () => {
     calls: [ns.length],
     errors: [0],
     durations: [[]],
-    fineDurations: [joinedDurations(ns.map(toSingleValueHistogram))],
+    fineDurations: [mergeDurations(ns.map(toSingleValueHistogram))],
   });
   const cell = (series: CallSeries) => ({ series: [series], counted: 'all' as const, summarisedFrom: null });
   const [one, other] = [

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
 import { ScannedRollups } from '../../../src/query/aggregate/scanned-rollups.ts';
@@ -22,7 +22,7 @@ function rowsOf(request: Uint8Array): ScannedRollups {
   builder.add(request, walkExportSync(request, limits));
   const rows = new ScannedRollups();
   const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
-  runToCompletion(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
+  runSync(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
   return rows;
 }
 

@@ -12,7 +12,7 @@ import {
 } from '../../../cluster/sample/protobuf-writer.ts';
 import { encodeAttribute } from '../../../cluster/sample/span-fields.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
-import { joinedDurations, toSingleValueHistogram, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import { mergeDurations, toSingleValueHistogram, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import type { GroupsResponse } from '../../../src/common/api-types.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
@@ -172,7 +172,7 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
 /** The operations that customers ask for, as a node counts them. */
 const operationsOf = (traces: readonly BankTrace[]): Pick<GroupsResponse, 'groups'> => ({
   groups: [...Map.groupBy(traces, ({ root }) => root.name)].map(([value, its]) => {
-    const fineDurations = joinedDurations(its.map(({ durationNs }) => toSingleValueHistogram(Number(durationNs))));
+    const fineDurations = mergeDurations(its.map(({ durationNs }) => toSingleValueHistogram(Number(durationNs))));
     const [p50Ns, p95Ns] = [computeQuantileNs(fineDurations, 0.5), computeQuantileNs(fineDurations, 0.95)];
     const query = `root operation:${JSON.stringify(value)}`;
     const { longestNs } = fineDurations;

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
 import { compilePruner } from '../../../src/query/filter/pruning.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -37,7 +37,7 @@ test('attribute names that look the same once they are decoded can be different 
   window.add(asIndex(1), { columns, filter: { salt: 0, bytes: new Uint8Array(64).fill(0xff) } });
   const isText = { kind: 'prefix', text: 'a' } as const;
   const pruner = compilePruner({ kind: 'attribute', key: '\ufffd', test: isText });
-  expect(runToCompletion(pruner.findCandidates(window, null))).toHaveLength(1);
+  expect(runSync(pruner.findCandidates(window, null))).toHaveLength(1);
 });
 
 test('"others" of a service can be of any operation, and of no other service', () => {
@@ -54,7 +54,7 @@ test('"others" of a service can be of any operation, and of no other service', (
   expect(others).toMatchObject({ service: 'cart' });
   const named = (kind: 'service' | 'operation', text: string): [verdict: boolean | null, candidates: number] => {
     const pruner = compilePruner({ kind, test: { kind: 'equals', text } });
-    return [pruner.evaluate(others), runToCompletion(pruner.findCandidates(window, null)).length];
+    return [pruner.evaluate(others), runSync(pruner.findCandidates(window, null)).length];
   };
   expect(named('operation', 'operation 1099')).toEqual([null, 1]);
   expect(named('operation', 'none has it')).toEqual([null, 1]);

@@ -17,7 +17,7 @@ test('who waits for a block that is damaged hears that it is lost, and never tha
   const drain = new Drain({
     ...machine.platform,
     own: own as LocalLog,
-    replica: { sendOwnBlock: () => true },
+    replica: { sendLocalBlock: () => true },
     facts: new LogMetadataTracker(),
     logger: silentLogger,
     fatal: (error) => {

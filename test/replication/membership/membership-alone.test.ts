@@ -9,7 +9,7 @@ import { MemberAddresses } from '../../../src/replication/membership/member-addr
 import { Membership } from '../../../src/replication/membership/membership.ts';
 import { Peers } from '../../../src/replication/membership/peers.ts';
 import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
-import { nothingUncopied } from '../../../src/replication/transport/transport.ts';
+import { noUnreplicatedSpans } from '../../../src/replication/transport/transport.ts';
 import { Machine } from '../../store/machine.ts';
 import { helloOf } from '../transport/samples.ts';
 
@@ -69,7 +69,7 @@ test('a change whose place another one took was not made', async () => {
     replica,
     peers: new Peers({ node: asNodeId('n4'), clock, logger: silentLogger, addresses }),
     addresses,
-    localWrites: { modeEpoch: 0, uncopied: nothingUncopied, acksAlone: false, pause: () => undefined },
+    localWrites: { modeEpoch: 0, uncopied: noUnreplicatedSpans, acksAlone: false, pause: () => undefined },
     link,
     requests: new LeaderRequests({ self, clock, random, replica, link }),
   });

@@ -1,6 +1,6 @@
 /** Members that come back at other addresses: the real transport over simulated streams (rules B2, G4; invariant M6). */
 import { expect, test } from 'vitest';
-import { addressIn } from '../../../src/platform/pipe.ts';
+import { parseHostPort } from '../../../src/platform/pipe.ts';
 import { isJoint } from '../../../src/raft/configuration.ts';
 import type { Configuration } from '../../../src/raft/types.ts';
 import { TcpTransport } from '../../../src/replication/transport/tcp.ts';
@@ -8,7 +8,7 @@ import { SimPipeNetwork } from '../../sim/platform/pipe.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 
-const addressOf = (text: string) => addressIn(text) ?? { host: '', port: 0 };
+const addressOf = (text: string) => parseHostPort(text) ?? { host: '', port: 0 };
 
 class Stage {
   readonly #pipes: SimPipeNetwork;

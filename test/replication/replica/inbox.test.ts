@@ -5,7 +5,7 @@ import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import type { Proposal, ProposeResult } from '../../../src/raft/options.ts';
 import { asIndex, asReplicaId, asTerm, emptyLog, type Term } from '../../../src/raft/types.ts';
-import { type ArrivedBlock, Inbox } from '../../../src/replication/replica/inbox.ts';
+import { type ReceivedBlock, Inbox } from '../../../src/replication/replica/inbox.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { readBlockId, setLocalBlockId, readLocalBlockId } from '../../../src/store/blocks/block-format.ts';
 import { exportOf } from '../../store/exports.ts';
@@ -39,10 +39,10 @@ let inbox: Inbox;
 beforeEach(() => {
   core = new Core();
   const clock = new SimClock(new SimProcess(new SimScheduler()));
-  const facts = { current: { modeEpoch: 0, early: {} } };
+  const metadata = { current: { modeEpoch: 0, early: {} } };
   const link = { send: () => false };
-  const driver = { isWriting: () => false, due: () => undefined };
-  inbox = new Inbox({ self, core, link, clock, codec: realCodec, facts, ...driver });
+  const driver = { isWriting: () => false, onBatchReady: () => undefined };
+  inbox = new Inbox({ self, core, link, clock, codec: realCodec, metadata, ...driver });
 });
 
 function payloadOf(number: number): Uint8Array {
@@ -53,17 +53,17 @@ function payloadOf(number: number): Uint8Array {
 }
 
 /** What the leader appends in one turn, of blocks that arrive together. */
-function appended(blocks: readonly ArrivedBlock[], appliedTerm: Term = core.term): readonly Uint8Array[] {
+function appended(blocks: readonly ReceivedBlock[], appliedTerm: Term = core.term): readonly Uint8Array[] {
   core.proposed = [];
   for (const block of blocks) inbox.receive(block);
   inbox.append(appliedTerm);
-  inbox.noteCommit();
+  inbox.onCommit();
   return core.proposed.map(({ payload }) => payload);
 }
 
 describe('a block', () => {
-  const block = (number: number, term = core.term): ArrivedBlock => ({ term, payload: payloadOf(number), sender });
-  const taken = (...blocks: readonly ArrivedBlock[]): string[] => appended(blocks).map(readBlockId);
+  const block = (number: number, term = core.term): ReceivedBlock => ({ term, payload: payloadOf(number), sender });
+  const taken = (...blocks: readonly ReceivedBlock[]): string[] => appended(blocks).map(readBlockId);
   const idOf = (number: number): string => readBlockId(payloadOf(number));
 
   test('is taken once in a term, and again in another', () => {
@@ -90,12 +90,12 @@ describe('a block', () => {
 
 describe('own blocks', () => {
   /** Block `number` of the start `start`, sent behind the one before it, or behind what is in the log for certain. */
-  function own(number: number, { start = 1, first = false } = {}): ArrivedBlock {
+  function own(number: number, { start = 1, first = false } = {}): ReceivedBlock {
     const payload = payloadOf(number);
     setLocalBlockId(payload, { origin: 'ab'.repeat(8), start, number });
     return { term: core.term, payload, after: first ? null : { start, number: number - 1 }, sender };
   }
-  const taken = (...blocks: readonly ArrivedBlock[]): unknown[] =>
+  const taken = (...blocks: readonly ReceivedBlock[]): unknown[] =>
     appended(blocks).map((payload) => readLocalBlockId(payload)?.number);
 
   test('come in their order, each once, however they arrive', () => {

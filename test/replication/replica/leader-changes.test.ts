@@ -36,22 +36,22 @@ const pass = (ms: number): Promise<void> => scheduler.run({ untilMs: scheduler.n
 test('another one in a later term: everybody who waits is told, once', async () => {
   wait();
   wait();
-  changes.announced(asTerm(4), two);
-  changes.announced(asTerm(5), one);
+  changes.onLeaderElected(asTerm(4), two);
+  changes.onLeaderElected(asTerm(5), one);
   await pass(2_000);
   expect(told).toEqual(['n2#b leads 4', 'n2#b leads 4']);
 });
 
 test('the leader of the same term, heard of again, is no change', async () => {
   wait();
-  changes.announced(asTerm(3), one);
+  changes.onLeaderElected(asTerm(3), one);
   await pass(10);
   expect(told).toEqual([]);
 });
 
 test('the same one in a later term: that is no other leader', async () => {
   wait();
-  changes.announced(asTerm(5), one);
+  changes.onLeaderElected(asTerm(5), one);
   await pass(10);
   expect(told).toEqual(['unavailable: n1 was elected again, in term 5: retry']);
 });
@@ -78,17 +78,17 @@ test('a failure reaches the one it is for; the end of the node all others', asyn
 });
 
 test('a hand-over fails when the core gives it up, and not once another replica leads', async () => {
-  const outcomeOf = (): Promise<unknown> => changes.handOver(two).catch((error: unknown) => String(error));
+  const outcomeOf = (): Promise<unknown> => changes.transfer(two).catch((error: unknown) => String(error));
   const failed = outcomeOf();
   core.transferTarget = two;
-  changes.noteGivenUp();
+  changes.failAbortedTransfers();
   core.transferTarget = null;
-  changes.noteGivenUp();
+  changes.failAbortedTransfers();
   expect(await failed).toContain('n2 did not become the leader in time');
   const taken = outcomeOf();
   core.role = 'follower';
-  changes.noteGivenUp();
-  changes.announced(asTerm(4), two);
+  changes.failAbortedTransfers();
+  changes.onLeaderElected(asTerm(4), two);
   expect(await taken).toEqual({ leader: two, term: 4 });
   changes.close(new QuorateError('not-ready', 'stopping'));
   expect(await outcomeOf()).toContain('this node is no longer the leader');

@@ -32,43 +32,43 @@ const pass = (ms: number): Promise<void> => scheduler.run({ untilMs: scheduler.n
 test('waits for a leader, goes to it, and is committed when it is applied here', async () => {
   submit('a');
   expect(sent).toEqual([]);
-  proposals.leaderChanged(t1);
+  proposals.onLeaderChange(t1);
   expect(sent).toEqual([t1]);
-  proposals.applied(t1, ['a']);
-  proposals.applied(t1, ['a']);
+  proposals.onApplied(t1, ['a']);
+  proposals.onApplied(t1, ['a']);
   await pass(10_000);
   expect(outcomes).toEqual([['a', 'committed']]);
 });
 
 test('bug l12: a block that an entry of a later term overtook is lost for certain, and goes to the new leader by itself', async () => {
-  proposals.leaderChanged(t1);
+  proposals.onLeaderChange(t1);
   submit('a');
-  proposals.leaderChanged(null);
-  proposals.leaderChanged(t2);
+  proposals.onLeaderChange(null);
+  proposals.onLeaderChange(t2);
   // Not yet: the leader of term 1 may have got it into the log.
   expect(sent).toEqual([t1]);
-  proposals.applied(t1, ['somebody else']);
+  proposals.onApplied(t1, ['somebody else']);
   expect(sent).toEqual([t1]);
-  proposals.applied(t2, []);
+  proposals.onApplied(t2, []);
   expect(sent).toEqual([t1, t2]);
-  proposals.applied(t2, ['a']);
+  proposals.onApplied(t2, ['a']);
   await pass(10_000);
   expect(outcomes).toEqual([['a', 'committed']]);
 });
 
 test('a block that was met in an older term before the later term began is committed, not sent again', async () => {
-  proposals.leaderChanged(t1);
+  proposals.onLeaderChange(t1);
   submit('a');
-  proposals.leaderChanged(t3);
-  proposals.applied(t1, ['a']);
-  proposals.applied(t3, []);
+  proposals.onLeaderChange(t3);
+  proposals.onApplied(t1, ['a']);
+  proposals.onApplied(t3, []);
   await pass(0);
   expect(sent).toEqual([t1]);
   expect(outcomes).toEqual([['a', 'committed']]);
 });
 
 test('is sent again to the leader of the same term while it does not show up', async () => {
-  proposals.leaderChanged(t1);
+  proposals.onLeaderChange(t1);
   submit('a');
   await pass(300);
   proposals.tick();
@@ -80,10 +80,10 @@ test('is sent again to the leader of the same term while it does not show up', a
 });
 
 test('is unknown at its deadline, and stays so', async () => {
-  proposals.leaderChanged(t1);
+  proposals.onLeaderChange(t1);
   submit('a');
   await pass(5_001);
-  proposals.applied(t1, ['a']);
+  proposals.onApplied(t1, ['a']);
   await pass(0);
   expect(outcomes).toEqual([['a', 'unknown']]);
   expect(proposals.size).toBe(0);

@@ -14,7 +14,7 @@ class Stage {
 
   /** One that waited so long before it began. */
   async write(syncMs: number, queueMs = 0): Promise<void> {
-    this.times.waits();
+    this.times.recordQueued();
     this.nowMs += queueMs;
     await this.times.measure(async () => (this.nowMs += syncMs));
   }
@@ -38,10 +38,10 @@ test('the time in the queue and the time of the sync are told apart', async () =
 
 test('what comes in while a write is under way waits from then on', async () => {
   const stage = new Stage();
-  stage.times.waits();
+  stage.times.recordQueued();
   await stage.times.measure(async () => {
     stage.nowMs += 10;
-    stage.times.waits();
+    stage.times.recordQueued();
     stage.nowMs += 5;
   });
   await stage.write(1);

@@ -7,9 +7,14 @@ import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { encodeEntry } from '../../../src/store/log/entry.ts';
 import { decodeMessage, encodeMessage } from '../../../src/replication/transport/codec.ts';
-import { packFields, FrameError } from '../../../src/replication/transport/fields.ts';
+import { packFields, FrameError } from '../../../src/replication/transport/frame-header.ts';
 import { encodeFrame, FrameReader, type Frame } from '../../../src/replication/transport/frame.ts';
-import { decodeSignal, encodeSignal, refusalOf, type Signal } from '../../../src/replication/transport/handshake.ts';
+import {
+  decodeSignal,
+  encodeSignal,
+  checkPeerCompatibility,
+  type Signal,
+} from '../../../src/replication/transport/handshake.ts';
 import type { PeerMessage } from '../../../src/replication/transport/transport.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { anyMessage, chain, helloOf, n2, reportOf } from './samples.ts';
@@ -20,11 +25,11 @@ const join = (pieces: readonly Uint8Array[]): Uint8Array => new Uint8Array(Buffe
 function read(
   stream: Uint8Array,
   sizes: readonly number[] = [Infinity],
-  frameBytesMax: number = limits.frameBytesMax,
+  maxFrameBytes: number = limits.maxFrameBytes,
 ): Frame[] {
   const frames: Frame[] = [];
   const reader = new FrameReader({
-    frameBytesMax,
+    maxFrameBytes,
     onFrame: ({ header, body }) => frames.push({ header: header.slice(), body: body.slice() }),
   });
   for (let at = 0, turn = 0; at < stream.length; turn++) {
@@ -81,7 +86,7 @@ describe('messages', () => {
   });
 
   it('a message larger than any node takes is not encoded', () => {
-    const payload = new Uint8Array(limits.frameBytesMax);
+    const payload = new Uint8Array(limits.maxFrameBytes);
     expect(() => encodeMessage({ kind: 'forward', term: asTerm(1), payload })).toThrow(RangeError);
   });
 
@@ -343,8 +348,8 @@ describe('signals', () => {
   });
 
   it('whoever answers must be the one who was expected', () => {
-    expect(refusalOf(helloOf('n1'), helloOf('n2'), n2)).toBeNull();
-    expect(refusalOf(helloOf('n1'), helloOf('n3'), n2)).toEqual({
+    expect(checkPeerCompatibility(helloOf('n1'), helloOf('n2'), n2)).toBeNull();
+    expect(checkPeerCompatibility(helloOf('n1'), helloOf('n3'), n2)).toEqual({
       code: 'misdirected',
       sentence: 'n3 answers at the address where n1 expects n2: correct the addresses in --cluster',
     });

@@ -9,7 +9,7 @@ import type {
   Channel,
   Hello,
   PeerMessage,
-  Refusal,
+  PeerRejection,
   Transport,
   TransportHandlers,
 } from '../../../src/replication/transport/transport.ts';
@@ -31,7 +31,7 @@ export class Party implements TransportHandlers {
   readonly events: string[] = [];
   readonly up = new Map<NodeId, Hello>();
   readonly received: { readonly from: Hello; readonly message: PeerMessage }[] = [];
-  admit: (hello: Hello) => Refusal | null = () => null;
+  admit: (hello: Hello) => PeerRejection | null = () => null;
 
   constructor(transport: Transport, hello: Hello) {
     this.transport = transport;
@@ -56,7 +56,7 @@ export class Party implements TransportHandlers {
     this.received.push({ from, message });
   }
 
-  onRefused(node: NodeId, { code, sentence: message }: Refusal): void {
+  onRejected(node: NodeId, { code, sentence: message }: PeerRejection): void {
     this.events.push(`${node} refused (${code}): ${message}`);
   }
 }
@@ -220,7 +220,7 @@ export function transportContract(name: string, open: () => TransportSubject): v
     story('a changed hello reaches those who knew the old one', async (stage) => {
       const [left, right] = await pair(stage, { clusterId: null }, { clusterId: null });
       left.hello = { ...left.hello, clusterId: 'cluster-new' };
-      left.transport.helloChanged();
+      left.transport.onHelloChanged();
       await until(stage.clock, () => right.up.get(n1)?.clusterId === 'cluster-new' && left.up.has(n2));
       left.transport.send(n2, 'control', founded('a'));
       await until(stage.clock, () => right.received.length === 1);
@@ -232,8 +232,8 @@ export function transportContract(name: string, open: () => TransportSubject): v
       left: Partial<Hello>,
       right: Partial<Hello>,
       sentence: RegExp,
-      leftIsTold: Refusal['code'],
-      rightIsTold?: Refusal['code'],
+      leftIsTold: PeerRejection['code'],
+      rightIsTold?: PeerRejection['code'],
     ][] = [
       [
         'another cluster',

@@ -1,14 +1,14 @@
 /** Who is refused for the format levels that it can read, and which messages need one (rules B3, B4). */
 import { describe, expect, test } from 'vitest';
 import { encodeFormatLevel } from '../../../src/raft/format-level.ts';
-import { formatRefusalOf, refusalOf } from '../../../src/replication/transport/handshake.ts';
-import { levelOfMessage } from '../../../src/replication/transport/message-level.ts';
+import { checkFormatLevel, checkPeerCompatibility } from '../../../src/replication/transport/handshake.ts';
+import { getMessageFormatLevel } from '../../../src/replication/transport/message-level.ts';
 import { chain, helloOf } from './samples.ts';
 
 test('an entry that raises the level is for who reads the new one', () => {
   const [raise] = chain([encodeFormatLevel(3)], undefined, 'format-level');
   const [block] = chain([Uint8Array.of(3)]);
-  expect([raise, block].map((entry) => entry && levelOfMessage({ kind: 'fetched', entry }))).toEqual([3, 1]);
+  expect([raise, block].map((entry) => entry && getMessageFormatLevel({ kind: 'fetched', entry }))).toEqual([3, 1]);
 });
 
 describe('a node that cannot read the format level of a cluster', () => {
@@ -23,19 +23,19 @@ describe('a node that cannot read the format level of a cluster', () => {
     const [member, old] = [at(2, 1, 2, '0.3.0'), other(1, 1, 1, '0.2.0')];
     const message =
       'n2 runs Quorate 0.2.0, and the cluster of n1 is at format level 2: start n2 with Quorate 0.3.0 or newer';
-    expect(refusalOf(member, old, null)).toEqual({ code: 'format-level', sentence: message });
-    expect(refusalOf(old, member, null)).toEqual({ code: 'format-level', sentence: message });
+    expect(checkPeerCompatibility(member, old, null)).toEqual({ code: 'format-level', sentence: message });
+    expect(checkPeerCompatibility(old, member, null)).toEqual({ code: 'format-level', sentence: message });
     // The first release that reads the level, where that is known here.
-    expect(formatRefusalOf(at(1, 1, 2, '0.3.0'), other(null, 0, 0, '0.0.1'))?.sentence).toBe(
+    expect(checkFormatLevel(at(1, 1, 2, '0.3.0'), other(null, 0, 0, '0.0.1'))?.sentence).toBe(
       'n2 runs Quorate 0.0.1, and the cluster of n1 is at format level 1: start n2 with Quorate 0.2.0 or newer',
     );
-    expect(refusalOf(at(1, 1, 2, '0.3.0'), other(null, 2, 3, '0.4.0'), null)?.sentence).toBe(
+    expect(checkPeerCompatibility(at(1, 1, 2, '0.3.0'), other(null, 2, 3, '0.4.0'), null)?.sentence).toBe(
       'n2 runs Quorate 0.4.0, and the cluster of n1 is at format level 1: upgrade the cluster to a version in between first (docs/upgrade.md)',
     );
   });
 
   test('0.2.0-dev is refused whatever it reads, as its levels have the same numbers and other meanings', () => {
-    expect(refusalOf(at(2, 1, 2, '0.3.0'), other(2, 1, 2, '0.2.0-dev'), null)).toEqual({
+    expect(checkPeerCompatibility(at(2, 1, 2, '0.3.0'), other(2, 1, 2, '0.2.0-dev'), null)).toEqual({
       code: 'protocol',
       sentence:
         'n2 runs Quorate 0.2.0-dev, which cannot be in one cluster with Quorate 0.3.0: stop all nodes, then start Quorate 0.3.0 on all of them',
@@ -43,8 +43,8 @@ describe('a node that cannot read the format level of a cluster', () => {
   });
 
   test('and whoever can is not: old and new at level 1, empty ones, levels that one has yet to hear of', () => {
-    expect(refusalOf(at(1, 1, 2, '0.3.0'), other(1, 1, 1, '0.2.0'), null)).toBeNull();
-    expect(refusalOf(at(null, 1, 2, '0.3.0'), other(null, 1, 1, '0.2.0'), null)).toBeNull();
-    expect(refusalOf(at(2, 1, 2, '0.3.0'), other(1, 1, 2, '0.3.0'), null)).toBeNull();
+    expect(checkPeerCompatibility(at(1, 1, 2, '0.3.0'), other(1, 1, 1, '0.2.0'), null)).toBeNull();
+    expect(checkPeerCompatibility(at(null, 1, 2, '0.3.0'), other(null, 1, 1, '0.2.0'), null)).toBeNull();
+    expect(checkPeerCompatibility(at(2, 1, 2, '0.3.0'), other(1, 1, 2, '0.3.0'), null)).toBeNull();
   });
 });

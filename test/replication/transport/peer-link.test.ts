@@ -6,9 +6,9 @@ import { helloOf } from './samples.ts';
 test('a message goes to the part of the node that answers its kind last, and is dropped where none does', () => {
   const link = new PeerLink({ send: () => false });
   const heard: string[] = [];
-  link.answer({ forward: ({ term }, from) => heard.push(`forward of term ${term} from ${from.node}`) });
-  link.answer({ 'hand-over': () => heard.push('the first'), found: () => heard.push('found') });
-  link.answer({ 'hand-over': ({ id }) => heard.push(`hand-over ${id}`) });
+  link.register({ forward: ({ term }, from) => heard.push(`forward of term ${term} from ${from.node}`) });
+  link.register({ 'hand-over': () => heard.push('the first'), found: () => heard.push('found') });
+  link.register({ 'hand-over': ({ id }) => heard.push(`hand-over ${id}`) });
   const from = helloOf('n2');
   link.receive(from, { kind: 'forward', term: asTerm(3), payload: new Uint8Array(0) });
   link.receive(from, { kind: 'members-changed', requestId: 'r', result: { outcome: 'begun', index: asIndex(1) } });

@@ -69,7 +69,7 @@ async function start(
   id: string,
   certificate: KeyPair | null,
   settings: TlsSettings = {},
-  logStranger?: (line: string) => void,
+  logUnknownPeer?: (line: string) => void,
 ): Promise<Node> {
   const log: string[] = [];
   const transport = new TcpTransport({
@@ -79,7 +79,7 @@ async function start(
     clock: realClock,
     random: realRandom,
     log: (line) => log.push(line),
-    ...(logStranger && { logStranger }),
+    ...(logUnknownPeer && { logUnknownPeer }),
   });
   const party = new Party(transport, helloOf(id));
   open.push(party);
@@ -89,7 +89,7 @@ async function start(
 
 /** `from` connects to `to`, which does not connect back. */
 const lead = (from: Node, to: Node, as: NodeId = to.hello.node): void =>
-  from.transport.reach(new Map([[as, [formatAddress(to.address)]]]));
+  from.transport.setPeers(new Map([[as, [formatAddress(to.address)]]]));
 
 const logged = (node: Node, text: string): Promise<unknown> =>
   vi.waitFor(() => expect(node.log.join('\n')).toContain(text), { timeout: hangTimeoutMs });

@@ -19,10 +19,10 @@ import {
 import { spaceLevels } from '../../../src/platform/disk-space.ts';
 import { hashPayload, sealEntry } from '../../../src/store/log/entry.ts';
 import {
-  handOverErrors,
-  handOverReasons,
-  neverClean,
-  nothingUncopied,
+  transferErrorCodes,
+  transferReasons,
+  unknownPurgeStatus,
+  noUnreplicatedSpans,
   protocolVersion,
   type Hello,
   type PeerMessage,
@@ -67,10 +67,10 @@ export const reportOf = (change: Partial<Report> = {}): Report => ({
   clockMs: 0,
   modeEpoch: 0,
   acksEarly: false,
-  uncopied: nothingUncopied,
+  uncopied: noUnreplicatedSpans,
   mayStop: false,
   vitals: null,
-  clean: neverClean,
+  clean: unknownPurgeStatus,
   committed: asIndex(0),
   ...change,
 });
@@ -281,7 +281,7 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({
     kind: fc.constant('not-handed-over' as const),
     id: text,
-    code: fc.constantFrom(...handOverErrors),
+    code: fc.constantFrom(...transferErrorCodes),
     reason: text,
   }),
   fc.record({
@@ -293,7 +293,7 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     writeMicros: fc.option(number),
     space: fc.constantFrom(...spaceLevels),
     handOver: fc.option(
-      fc.record({ term, to: fc.constantFrom(n1, n2), why: fc.constantFrom(...handOverReasons), agoMs: number }),
+      fc.record({ term, to: fc.constantFrom(n1, n2), why: fc.constantFrom(...transferReasons), agoMs: number }),
     ),
     clockMs: number,
     modeEpoch: number,

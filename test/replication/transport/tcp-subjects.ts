@@ -62,11 +62,11 @@ export function openReal(networks: ReadonlyMap<NodeId, PipeNetwork> = new Map())
         },
         (address) => {
           addresses.set(self, address);
-          for (const each of made) each.reach(textsOf(addresses));
+          for (const each of made) each.setPeers(textsOf(addresses));
         },
       );
       made.push(transport);
-      transport.reach(textsOf(addresses));
+      transport.setPeers(textsOf(addresses));
       return transport;
     },
   };
@@ -112,7 +112,7 @@ export function openSim(seed: number | string = 1): SimSubject {
         random: random.fork(`${self} ${boots++}`),
         log: (line) => log.push(`${self}: ${line}`),
       });
-      transport.reach(textsOf(peers));
+      transport.setPeers(textsOf(peers));
       return transport;
     },
   };

@@ -6,7 +6,7 @@ import { realClock } from '../../../src/platform/real/clock.ts';
 import { realRandom } from '../../../src/platform/real/random.ts';
 import { asNodeId } from '../../../src/raft/types.ts';
 import { encodeMessage } from '../../../src/replication/transport/codec.ts';
-import { packFields } from '../../../src/replication/transport/fields.ts';
+import { packFields } from '../../../src/replication/transport/frame-header.ts';
 import { encodeFrame } from '../../../src/replication/transport/frame.ts';
 import { encodeSignal } from '../../../src/replication/transport/handshake.ts';
 import { founded, forward, Party, pause, transportContract, until } from './contract.ts';
@@ -64,10 +64,10 @@ describe('who may connect', () => {
     await until(subject.clock, () => home.up.has(asNodeId('n9')));
     expect(newcomer.transport.send(n1, 'control', founded('c'))).toBe(false);
     const members = Object.entries(newcomer.up.get(n1)?.members ?? {});
-    newcomer.transport.reach(new Map(members.map(([node, address]) => [asNodeId(node), [address]])));
+    newcomer.transport.setPeers(new Map(members.map(([node, address]) => [asNodeId(node), [address]])));
     await until(subject.clock, () => newcomer.transport.send(n1, 'control', founded('c')));
     await until(subject.clock, () => home.received.length > 0);
-    newcomer.transport.reach(new Map());
+    newcomer.transport.setPeers(new Map());
     await until(subject.clock, () => newcomer.events.includes('down n1'));
     await until(subject.clock, () => home.events.includes('down n9'));
     expect(newcomer.transport.send(n1, 'control', founded('c'))).toBe(false);
@@ -98,7 +98,7 @@ describe('who may connect', () => {
 
   story('a peer that refuses is heard, also where another node has its old address', async (subject) => {
     const [left, right, third] = [party(subject, 'n1'), party(subject, 'n2', new Map()), party(subject, 'n3')];
-    left.transport.reach(new Map([[n2, ['n3:4319', 'n2:4319']]]));
+    left.transport.setPeers(new Map([[n2, ['n3:4319', 'n2:4319']]]));
     right.admit = () => ({ code: 'disk-went-back', sentence: 'n1 is an old copy' });
     for (const each of [left, right, third]) await each.start();
     await until(subject.clock, () => left.events.some((event) => event.startsWith('n2 refused')));
@@ -115,7 +115,7 @@ describe('who may connect', () => {
       const network = subject.pipes.view('elsewhere', subject.processes.get(n1) ?? raise());
       const { clock } = subject;
       const transport = new TcpTransport({ self: n2, listen, network, clock, random: realRandom });
-      transport.reach(new Map([[n1, ['n1:4319']]]));
+      transport.setPeers(new Map([[n1, ['n1:4319']]]));
       const change = { clusterId: 'cluster-b', boot: helloOf('later').boot, peer: 'elsewhere:4319' };
       const namesake = new Party(transport, helloOf('n2', change));
       await namesake.start();
@@ -165,7 +165,7 @@ it.each([
   const listen = { host: 'n1', port: 4319 };
   const note = (line: string): void => void log.push(line);
   const transport = new TcpTransport({ self: n1, listen, network, clock, random: realRandom, log: note });
-  transport.reach(new Map([[n2, ['m2:4319']]]));
+  transport.setPeers(new Map([[n2, ['m2:4319']]]));
   await subject.drive(async () => {
     await new Party(transport, helloOf('n1')).start();
     await pause(clock, 10_000);

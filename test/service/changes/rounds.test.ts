@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { CallCounter } from '../../../src/service/changes/call-counter.ts';
 import { type CallChange, detectChanges } from '../../../src/service/changes/change-detection.ts';
 import { groupChangesByCause } from '../../../src/service/changes/change-groups.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { BankRound, roundMinutes, type RoundOptions, roundStartMs } from './bank-round.ts';
@@ -24,7 +24,7 @@ function linesOf(round: BankRound): readonly CallChange[] {
   for (const trace of round.traces()) counter.add(trace, trace[0]?.startMs ?? 0);
   const start = roundStartMs / minuteMs;
   const time = { start, end: start + roundMinutes };
-  const changes = runToCompletion(detectChanges({ table: counter.table, visibility: Visibility.all, ...time }));
+  const changes = runSync(detectChanges({ table: counter.table, visibility: Visibility.all, ...time }));
   return groupChangesByCause(changes, counter.callees, Visibility.all).map(({ primary }) => primary);
 }
 

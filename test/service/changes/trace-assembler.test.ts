@@ -11,7 +11,7 @@ import {
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -41,7 +41,7 @@ function send(open: TraceAssembler, sent: object, nowMs: number): void {
   const { request: body } = decodeJsonExport(Buffer.from(JSON.stringify(sent)), limits);
   builder.add(body, walkExportSync(body, limits));
   const block = new BlockReader(builder.seal(1, nowMs, 2).payload, realCodec);
-  runToCompletion(visitBlockSpans(block, Visibility.all, (span) => open.add(span, nowMs)));
+  runSync(visitBlockSpans(block, Visibility.all, (span) => open.add(span, nowMs)));
 }
 
 const usOf = (ms: number): number => Math.round(ms * 1_000);

@@ -4,7 +4,7 @@ import { WatchState } from '../../../src/service/changes/watcher.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { emptyLog } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -49,7 +49,7 @@ function watched(spans: readonly Sent[], times = 1): WatchState {
   // Only the time of the log says that no more spans of a trace are to come.
   for (const afterMs of [...Array<number>(times).fill(0), 60_000]) {
     const entry = entryAfter(last, { payload, timeMs: nowMs + afterMs });
-    runToCompletion(found.addEntry(entry, realCodec));
+    runSync(found.addEntry(entry, realCodec));
     last = entry;
   }
   return found;

@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
@@ -212,7 +212,7 @@ test.each([1, 2] as const)('the summary of a block in format %i is compared with
     return payload;
   };
   const isRight = (payload: Uint8Array): boolean =>
-    runToCompletion(new BlockReader(payload, realCodec).verifySummary(summariser));
+    runSync(new BlockReader(payload, realCodec).verifySummary(summariser));
   const requests = exportsOf(new SeededRandom(5), 6, 20, few);
   expect(isRight(payloadOf(requests))).toBe(true);
   // A summariser that overlooks the last frame.

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { runToCompletion } from '../../../src/platform/executor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { setLocalBlockId, readLocalBlockId } from '../../../src/store/blocks/block-format.ts';
@@ -60,7 +60,7 @@ test('a block keeps exactly the spans of all other traces, in their order, and i
       expect(reader.header.traceCount).toBe(new Set(reader.fingerprints()).size);
       expect(reader.exportList).toEqual(was.exportList);
       expect(reader.hasSummary).toBe(was.hasSummary);
-      expect(runToCompletion(reader.verifySummary(new Summarizer()))).toBe(true);
+      expect(runSync(reader.verifySummary(new Summarizer()))).toBe(true);
     }),
     { numRuns: 30 },
   );

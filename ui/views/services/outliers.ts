@@ -1,5 +1,5 @@
 /** Finds the services that fail most and that slowed down most, discounting small samples. */
-import { joinedDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { type SeriesSummary, sumValues } from './rates.ts';
 
 /** The z-score of a two-sided 95% confidence interval. */
@@ -49,8 +49,8 @@ export function findLargestSlowdown(rates: readonly SeriesSummary[]): Slowdown |
   const slowdowns = rates.flatMap(({ name, calls, fineDurations }) => {
     const steps = Math.round(calls.length * recentShare);
     if (steps === 0) return [];
-    const before = joinedDurations(fineDurations.slice(0, -steps));
-    const recent = joinedDurations(fineDurations.slice(-steps));
+    const before = mergeDurations(fineDurations.slice(0, -steps));
+    const recent = mergeDurations(fineDurations.slice(-steps));
     const sampleSize = Math.min(sumValues(calls.slice(0, -steps)), sumValues(calls.slice(-steps)));
     return [0.5, 0.95].flatMap((quantile) => {
       const beforeNs = computeQuantileNs(before, quantile);

@@ -1,6 +1,6 @@
 /** Rate, error and duration (RED) charts with a shared cursor. Dragging over a chart opens the matching traces. */
 import type { Signal } from '@preact/signals';
-import { joinedDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { navigate } from '../../router.ts';
 import { drawBars, drawCells, drawDecades, drawDurations } from '../../charts/draw-series.ts';
 import { buildHeatmapGrid, type DurationRange, getRowStartNs } from '../../charts/heatmap-grid.ts';
@@ -121,7 +121,7 @@ function describeErrors({ calls, errors }: Series): string {
 }
 
 function describeDurations({ fineDurations }: Series): string {
-  const merged = joinedDurations(fineDurations);
+  const merged = mergeDurations(fineDurations);
   const [p50, p95] = [computeQuantileNs(merged, 0.5), computeQuantileNs(merged, 0.95)];
   return p50 === null || p95 === null
     ? 'no call'

@@ -1,5 +1,5 @@
 /** Call counts, errors and durations of services and operations, from the node's statistics API (docs/http.md). */
-import { type DurationHistogram, joinedDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { pluralize, formatCount } from '../../format.ts';
 
@@ -106,7 +106,7 @@ export function toRatesPerSecond(counts: readonly number[], { stepMs, lengthMs }
 
 /** `periodMs` is the time over which the calls arrived. */
 export function summarizeSeries(series: Series, periodMs: number): SeriesSummary {
-  const merged = joinedDurations(series.fineDurations);
+  const merged = mergeDurations(series.fineDurations);
   const total = sumValues(series.calls);
   return {
     ...series,
@@ -126,7 +126,7 @@ export function mergeSeries(name: string, series: readonly Series[]): Series {
     calls: steps.map((step) => sumValues(series.map(({ calls }) => calls[step] ?? 0))),
     errors: steps.map((step) => sumValues(series.map(({ errors }) => errors[step] ?? 0))),
     durations: steps.map((step) => mergeHistograms(series.map(({ durations }) => durations[step] ?? []))),
-    fineDurations: steps.map((step) => joinedDurations(series.map(({ fineDurations }) => fineDurations[step] ?? null))),
+    fineDurations: steps.map((step) => mergeDurations(series.map(({ fineDurations }) => fineDurations[step] ?? null))),
   };
 }
 

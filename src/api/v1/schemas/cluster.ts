@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { spaceLevels } from '../../../platform/disk-space.ts';
 import { modes } from '../../../raft/types.ts';
-import { handOverReasons } from '../../../replication/transport/transport.ts';
+import { transferReasons } from '../../../replication/transport/transport.ts';
 import type { StatusOptions } from '../../api-options.ts';
 import { optionalArchiveStatus } from './archive.ts';
 import { boolean, integer, number, numbers, object, schemaFor, string, strings } from './object.ts';
@@ -10,7 +10,7 @@ import { boolean, integer, number, numbers, object, schemaFor, string, strings }
 type Cluster = StatusOptions['cluster'];
 
 const mode = z.enum(modes);
-const handOverReason = z.enum(handOverReasons);
+const handOverReason = z.enum(transferReasons);
 
 export const acknowledgments = object({
   perSecond: [number, 'The number of exports acknowledged per second.'],

@@ -1,8 +1,8 @@
 /** Formats the backlog of spans that, in AP mode, are still on only one node's disk. */
-import type { Uncopied } from '../../../replication/transport/transport.ts';
+import type { UnreplicatedSpans } from '../../../replication/transport/transport.ts';
 
 /** Returns a line such as `only on n2 so far: 0.8 MB, oldest 112 ms`, or null if there is no backlog. */
-export function formatUnreplicated(id: string, backlog: Uncopied | null | undefined): string | null {
+export function formatUnreplicated(id: string, backlog: UnreplicatedSpans | null | undefined): string | null {
   if (backlog == null || backlog.blocks === 0) return null;
   const { bytes, ageMs } = backlog;
   const age = ageMs < 10_000 ? `${ageMs} ms` : `${Math.round(ageMs / 1_000)} s`;

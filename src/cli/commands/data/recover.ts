@@ -5,7 +5,7 @@
  */
 import { type ResolvedSettings, recoverSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import { addressIn, formatAddress } from '../../../platform/pipe.ts';
+import { parseHostPort, formatAddress } from '../../../platform/pipe.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { RealPipeNetwork } from '../../../platform/real/pipe.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
@@ -120,7 +120,7 @@ const describeLaterChanges = ({ archive }: CarryOver): string =>
 async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSettings): Promise<void> {
   const nodes = [...new Set(plan.voters.map(toNodeId))];
   const addresses = nodes.map((node) => {
-    const address = cluster?.get(node) ?? addressIn(plan.addresses[node] ?? '');
+    const address = cluster?.get(node) ?? parseHostPort(plan.addresses[node] ?? '');
     if (address == null)
       throw new CommandError(
         `Nothing was changed. The log does not say where ${node} listens, so this command cannot check that ${node} is stopped. ` +

@@ -5,7 +5,7 @@ import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import {
   type DurationHistogram,
   fromPowerOfTwoBuckets,
-  joinedDurations,
+  mergeDurations,
   computeQuantileNs,
 } from '../../../common/duration-histogram.ts';
 import type { CountAccuracy } from '../../../common/api-types.ts';
@@ -117,7 +117,7 @@ interface Summary {
 }
 
 function summarizeSeries({ name, kind, calls, errors, durations, fineDurations }: Series, lastMs: number): Summary {
-  const histogram = joinedDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
+  const histogram = mergeDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
   const total = sumNumbers(calls);
   return {
     name,

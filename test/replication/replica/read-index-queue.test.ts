@@ -3,13 +3,13 @@ import { beforeEach, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { ReadGate } from '../../../src/replication/replica/read-gate.ts';
+import { ReadIndexQueue } from '../../../src/replication/replica/read-index-queue.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
 
 let scheduler: SimScheduler;
-let gate: ReadGate;
+let gate: ReadIndexQueue;
 let asked: string[];
 let seen: string[];
 
@@ -24,7 +24,7 @@ beforeEach(() => {
     entries: { getRepairError: () => null },
     wake: () => undefined,
   };
-  gate = new ReadGate(options, asIndex(5));
+  gate = new ReadIndexQueue(options, asIndex(5));
 });
 
 function read(name: string): void {
@@ -37,11 +37,11 @@ const pass = (ms: number): Promise<void> => scheduler.run({ untilMs: scheduler.n
 
 test('passes once the index is applied, not before', async () => {
   read('r');
-  gate.answered('boot:1', asIndex(7));
+  gate.onResponse('boot:1', asIndex(7));
   await pass(10);
   expect(seen).toEqual([]);
-  gate.appliedTo(asIndex(6));
-  gate.appliedTo(asIndex(8));
+  gate.onApplied(asIndex(6));
+  gate.onApplied(asIndex(8));
   await pass(10);
   expect(seen).toEqual(['r at 8']);
 });
@@ -50,11 +50,11 @@ test('who comes while a request is under way waits for the next one', async () =
   read('first');
   read('second');
   expect(asked).toEqual(['boot:1']);
-  gate.answered('boot:1', asIndex(5));
+  gate.onResponse('boot:1', asIndex(5));
   await pass(1);
   expect(seen).toEqual(['first at 5']);
   expect(asked).toEqual(['boot:1', 'boot:2']);
-  gate.answered('boot:2', asIndex(5));
+  gate.onResponse('boot:2', asIndex(5));
   await pass(1);
   expect(seen).toEqual(['first at 5', 'second at 5']);
 });
@@ -63,17 +63,17 @@ test('bug r2: a late answer to an earlier question serves nobody', async () => {
   read('r');
   gate.retry();
   expect(asked).toEqual(['boot:1', 'boot:2']);
-  gate.answered('boot:1', asIndex(5));
+  gate.onResponse('boot:1', asIndex(5));
   await pass(1);
   expect(seen).toEqual([]);
-  gate.answered('boot:2', asIndex(5));
+  gate.onResponse('boot:2', asIndex(5));
   await pass(1);
   expect(seen).toEqual(['r at 5']);
 });
 
 test('bug r8: an unanswered question is asked again, and given up at the deadline', async () => {
   read('r');
-  gate.answered('boot:1', null);
+  gate.onResponse('boot:1', null);
   await pass(160);
   expect(asked).toEqual(['boot:1', 'boot:2']);
   await pass(limits.readDeadlineMs);
@@ -86,14 +86,14 @@ test('bug r8: an unanswered question is asked again, and given up at the deadlin
 test('bug r6: after a pause of the process the deadline has passed, whatever is answered then', async () => {
   read('r');
   await pass(limits.readDeadlineMs + 1);
-  gate.answered(asked.at(-1) ?? '', asIndex(5));
+  gate.onResponse(asked.at(-1) ?? '', asIndex(5));
   await pass(1);
   expect(seen).toEqual(['r unavailable']);
 });
 
 test('closing gives everybody up, later readers too', async () => {
   read('waiting');
-  gate.answered('boot:1', asIndex(9));
+  gate.onResponse('boot:1', asIndex(9));
   read('asking');
   gate.close();
   read('late');
