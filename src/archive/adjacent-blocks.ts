@@ -8,7 +8,7 @@
  */
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import type { WindowInfo } from '../store/index/window-list.ts';
-import { spansFollow } from '../replication/maintenance/spans-follow.ts';
+import { hasBlockWithin } from '../replication/maintenance/archive-lookback.ts';
 import type { ArchiveRange } from './range-splitter.ts';
 
 export interface AdjacentBlockOptions {
@@ -29,7 +29,7 @@ export async function* readAdjacentBlocks(
   { marginMs, archiveStart, base, windows, read, blocks }: AdjacentBlockOptions,
 ): AsyncGenerator<readonly Entry[], void, undefined> {
   if (settings.keep.length === 0) return;
-  if (await spansFollow(first, last, marginMs, read)) {
+  if (await hasBlockWithin(first, last, marginMs, read)) {
     const fromMs = ((await read(first, first))[0]?.timeMs ?? 0) - marginMs;
     // Windows differ between nodes, so they are used only to skip reads and never affect the result.
     const skipTo = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;

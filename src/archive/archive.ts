@@ -194,10 +194,10 @@ export class Archive {
     const group = this.#node.requireGroup();
     await group.requests.change<ArchiveChangeResult>(
       {
-        here: () => proposeArchiveChange(this.#node, this.#archiver, change),
-        message: (requestId) => ({ kind: 'change-archive', requestId, change }),
-        noLeader: noLeaderRejection,
-        noAnswer: leaderTimeoutRejection,
+        executeLocally: () => proposeArchiveChange(this.#node, this.#archiver, change),
+        createMessage: (requestId) => ({ kind: 'change-archive', requestId, change }),
+        noLeaderResult: noLeaderRejection,
+        timeoutResult: leaderTimeoutRejection,
       },
       ({ index }) => group.replica.status.applied >= index,
       slowChangeMessage,

@@ -511,7 +511,7 @@ export class Archiver {
     return !hasEverListedFiles(this.#node.parts.journal.entries);
   }
 
-  #write(range: Omit<ArchiveRange, 'dueMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
+  #write(range: Omit<ArchiveRange, 'dueMs'>, isLowOnSpace: boolean): Promise<readonly ArchivedFile[]> {
     const { first, last, settings } = range;
     const { erased } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
@@ -527,7 +527,7 @@ export class Archiver {
       cleanTo: snapshot.newest,
       keep,
       proofs,
-      isUrgent,
+      isLowOnSpace,
       blocks,
       adjacentBlocks: () => this.#readAdjacentBlocks(range, snapshot),
     });

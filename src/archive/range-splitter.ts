@@ -64,7 +64,7 @@ export class RangeSplitter {
   }
   /**
    * The entry time that the next range is waiting for, or null if there are no entries. For a range without spans, this
-   * is the time after which it no longer needs the preceding margin, so that those spans can expire (spans-follow.ts).
+   * is the time after which it no longer needs the preceding margin, so that those spans can expire (archive-lookback.ts).
    */
   get awaitedTimeMs(): number | null {
     const marginEndMs = this.#firstEntryMs === null ? null : this.#firstEntryMs + this.#options.marginMs;

@@ -22,6 +22,6 @@ export interface DiskUsage {
   readonly ballastBytes: number;
 }
 
-/** Ordered from most to least free space. The levels are defined in src/replication/maintenance/space-marks.ts. */
+/** Ordered from most to least free space. The levels are defined in src/replication/maintenance/disk-watermarks.ts. */
 export const spaceLevels = ['ample', 'low', 'reserve'] as const;
 export type SpaceLevel = (typeof spaceLevels)[number];

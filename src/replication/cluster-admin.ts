@@ -2,8 +2,8 @@
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Leader } from './membership/leadership.ts';
-import type { ClusterPast } from './membership/cluster-history.ts';
-import { acksOf, memberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
+import type { HistorySnapshot } from './membership/cluster-history.ts';
+import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
 import type { StopAdvice } from './membership/stop-permits.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
 import {
@@ -23,9 +23,9 @@ import {
   noUnreplicatedSpans,
   type UnreplicatedSpans,
 } from './transport/transport.ts';
-import { retentionStatus } from './maintenance/expiry.ts';
+import { getRetentionStatus } from './maintenance/expiry.ts';
 import type { ScrubStatus } from './maintenance/scrub.ts';
-import type { SpaceStatus } from './maintenance/space-watch.ts';
+import type { SpaceStatus } from './maintenance/disk-space-monitor.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { DeletionList } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
@@ -148,7 +148,7 @@ export class ClusterAdmin {
       ready,
       waiting,
       replica: status,
-      members: memberStatuses({
+      members: buildMemberStatuses({
         self,
         nowMs: platform.clock.monotonicMs(),
         members: addresses.best,
@@ -158,18 +158,18 @@ export class ClusterAdmin {
       }),
       applicants: (group?.membership.applicants ?? []).map(({ node: id, peer }) => ({ id, peer })),
       lastHandOver: group?.leadership.lastHandOver ?? null,
-      retention: retentionStatus(retention, log),
+      retention: getRetentionStatus(retention, log),
       clockAlarm: group?.expiry.clockAlarm ?? null,
       leaderSinceMs: leader?.report?.vitals?.leadsSinceMs ?? null,
       stalledMs: group?.stalledMs ?? null,
-      acks: acksOf(nodes),
+      acks: summarizeClusterAcks(nodes),
       lastWrite: leader?.report?.vitals?.write ?? null,
     };
   }
 
   /** The last ten minutes, as this node saw them; null until the cluster is founded. */
-  get past(): ClusterPast | null {
-    return this.#node.group?.history.past ?? null;
+  get past(): HistorySnapshot | null {
+    return this.#node.group?.history.snapshot ?? null;
   }
 
   /** Asks the leader to change the members; see `Membership.change`. Rejects with `not-ready` without a replica. */
@@ -190,12 +190,12 @@ export class ClusterAdmin {
   async askToStop(): Promise<StopAdvice> {
     const { group, stopping } = this.#node;
     if (group === null || stopping !== null) return { okToStop: true, reason: 'the other nodes do not count on it' };
-    return group.stops.ask();
+    return group.stops.requestStop();
   }
 
   /** Lets every node stop, so that the whole cluster can. Returns the nodes that heard of it. */
   letAllStop(): NodeId[] {
-    return this.#node.requireGroup().stops.letAllStop();
+    return this.#node.requireGroup().stops.allowAllToStop();
   }
 
   /** Makes `to`, or else the node that is best able to lead, the leader; see `Leadership.transfer`. */

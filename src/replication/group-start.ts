@@ -3,7 +3,7 @@
  * a damaged entry was repaired. Any other node founds a cluster with the nodes of `--cluster`, or waits to be added to one.
  */
 import { toError } from '../common/errors.ts';
-import { Founder } from './membership/founding.ts';
+import { Bootstrapper } from './membership/bootstrap.ts';
 import { createVoterConfiguration } from '../raft/configuration.ts';
 import type { LogBase, Mode, NodeId, TermRun } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
@@ -29,7 +29,7 @@ export class GroupStart {
   readonly #tellPeers: () => void;
   #exports: LogGroupOptions['exports'] = { isBehind: false };
   #group: LogGroup | null = null;
-  #founder: Founder | null = null;
+  #founder: Bootstrapper | null = null;
   /** A founding or a repair, under way or complete. */
   #background: Promise<void> | null = null;
   #stopped = false;
@@ -98,12 +98,12 @@ export class GroupStart {
   }
 
   peerUp(hello: Hello): void {
-    this.#founder?.peerUp(hello);
+    this.#founder?.onPeerUp(hello);
     this.#group?.offerFounding(hello);
   }
 
   peerDown(node: NodeId): void {
-    this.#founder?.peerDown(node);
+    this.#founder?.onPeerDown(node);
     this.#group?.replica.onDisconnect(node);
   }
 
@@ -120,8 +120,8 @@ export class GroupStart {
     await this.#writeFounded(base);
   }
 
-  #newFounder(): Founder {
-    return new Founder({
+  #newFounder(): Bootstrapper {
+    return new Bootstrapper({
       ...this.#options,
       ...this.#parts,
       ...this.#parts.platform,
@@ -186,7 +186,7 @@ export class GroupStart {
 
   async #startGroup(terms: readonly TermRun[]): Promise<void> {
     const { consumers = [] } = this.#options;
-    const options = { terms, consumers, exports: this.#exports, tellPeers: this.#tellPeers };
+    const options = { terms, consumers, exports: this.#exports, broadcastReport: this.#tellPeers };
     this.#group = await LogGroup.start(this.#parts, options);
     // The node may have stopped meanwhile, and `stop` found no group.
     if (this.#stopped) return this.#group.stop();

@@ -9,7 +9,7 @@ import { toStoredMetadata } from '../store/log/log-metadata.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { encodeEntry } from '../store/log/entry.ts';
 import { encodeSegmentHeader } from '../store/log/log-segment.ts';
-import { baseAt } from './maintenance/base-at.ts';
+import { buildBase } from './maintenance/build-base.ts';
 import type { RaftNode } from './raft-node.ts';
 
 export interface LogCopy {
@@ -51,7 +51,7 @@ export async function copyLog(
   const start =
     first === base.position.index
       ? base
-      : await baseAt(first, { read: readOne, base, configuration, formatLevel }).catch((error: unknown) => {
+      : await buildBase(first, { read: readOne, base, configuration, formatLevel }).catch((error: unknown) => {
           if (!(error instanceof NotInLogError)) throw error;
           throw new QuorateError(
             'expired',

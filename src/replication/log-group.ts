@@ -7,14 +7,14 @@ import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import { raiseFormatLevel } from './membership/format-upgrade.ts';
-import { ClusterHistory, type Fact } from './membership/cluster-history.ts';
+import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
 import { LeaderHealth } from './membership/leader-health.ts';
 import { Leadership } from './membership/leadership.ts';
 import { LeaderRequests } from './membership/leader-requests.ts';
 import type { MemberAddresses } from './membership/member-addresses.ts';
 import { Membership } from './membership/membership.ts';
 import { ModeSwitch } from './membership/mode-switch.ts';
-import { whyNoLeader } from './membership/no-leader.ts';
+import { explainNoLeader } from './membership/no-leader.ts';
 import type { Peers } from './membership/peers.ts';
 import { StopPermits } from './membership/stop-permits.ts';
 import { waitUntil } from '../platform/timers.ts';
@@ -47,10 +47,10 @@ import type { LogReader } from '../store/log/log-reader.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { BootstrapRecord, Hello, Transport } from './transport/transport.ts';
 import { Expiry } from './maintenance/expiry.ts';
-import { windowBounds } from './maintenance/retention.ts';
+import { computeWindowBounds } from './maintenance/retention.ts';
 import { Scrub } from './maintenance/scrub.ts';
-import type { SpaceWatch } from './maintenance/space-watch.ts';
-import { TraceCleaner } from './maintenance/trace-cleaner.ts';
+import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
+import { TracePurger } from './maintenance/trace-purger.ts';
 import { version } from '../common/version.ts';
 import { Erasures } from './erasures.ts';
 import type { FilteredLog } from './shown-log.ts';
@@ -65,7 +65,7 @@ export interface NodeContext {
   readonly formats: FormatRange;
   readonly self: ReplicaId;
   readonly boot: BootId;
-  readonly space: SpaceWatch;
+  readonly space: DiskSpaceMonitor;
   readonly log: BlockLog;
   readonly hardState: HardStateFile;
   /** The log as it is stored. What answers clients reads `shown` instead. */
@@ -88,7 +88,7 @@ export interface LogGroupOptions {
   /** While exports wait too long, the scrub pauses. */
   readonly exports: { readonly isBehind: boolean };
   /** Sends a report to all peers now. */
-  readonly tellPeers: () => void;
+  readonly broadcastReport: () => void;
 }
 
 const pollIntervalMs = 5;
@@ -108,7 +108,7 @@ export class LogGroup {
   readonly unclean: UncleanBlocks;
   readonly uncleanOwn: UncleanBlocks;
   /** Takes deleted traces out of the files of this node. */
-  readonly cleaner: TraceCleaner;
+  readonly cleaner: TracePurger;
   readonly modes: ModeSwitch;
   readonly stops: StopPermits;
   readonly history: ClusterHistory;
@@ -121,7 +121,7 @@ export class LogGroup {
 
   private constructor(
     node: NodeContext,
-    { exports, tellPeers }: LogGroupOptions,
+    { exports, broadcastReport }: LogGroupOptions,
     started: Pick<
       LogGroup,
       'replica' | 'index' | 'expiry' | 'localWrites' | 'facts' | 'erasures' | 'unclean' | 'uncleanOwn' | 'history'
@@ -130,7 +130,7 @@ export class LogGroup {
     },
   ) {
     const { platform, limits, self, space, log, link } = node;
-    const { replica, index, expiry, localWrites, facts, erasures, history, consumers } = started;
+    const { replica, index, expiry, localWrites, facts: metadata, erasures, history, consumers } = started;
     this.unclean = started.unclean;
     this.uncleanOwn = started.uncleanOwn;
     this.#node = node;
@@ -138,7 +138,7 @@ export class LogGroup {
     this.index = index;
     this.expiry = expiry;
     this.localWrites = localWrites;
-    this.facts = facts;
+    this.facts = metadata;
     this.erasures = erasures;
     this.history = history;
     this.#consumers = consumers;
@@ -147,10 +147,16 @@ export class LogGroup {
     const requests = new LeaderRequests(common);
     this.requests = requests;
     this.membership = new Membership({ ...common, localWrites, requests });
-    this.modes = new ModeSwitch({ ...common, facts, requests });
+    this.modes = new ModeSwitch({ ...common, metadata, requests });
     this.leadership = new Leadership({ ...common, requests });
     const { leadership } = this;
-    this.stops = new StopPermits({ ...common, leadership, requests, isReady: () => this.waiting === null, tellPeers });
+    this.stops = new StopPermits({
+      ...common,
+      leadership,
+      requests,
+      isReady: () => this.waiting === null,
+      broadcastReport,
+    });
     this.health = new LeaderHealth({ ...common, leadership, expiry });
     this.scrub = Scrub.start({
       ...node,
@@ -158,17 +164,23 @@ export class LogGroup {
       applied: () => replica.status.applied,
       isBusy: () => exports.isBehind || log.stagedBytes > limits.scrubYieldBytes,
       bytesPerSecond: limits.scrubBytesPerSecond,
-      restMs: limits.scrubRestMs,
+      passDelayMs: limits.scrubRestMs,
     });
-    this.cleaner = new TraceCleaner({ ...node, index, erased: this.erased, own: localWrites, unclean: this.unclean });
-    node.addresses.begin(replica);
-    expiry.begin(replica);
+    this.cleaner = new TracePurger({
+      ...node,
+      index,
+      tombstones: this.erased,
+      localLog: localWrites,
+      unpurged: this.unclean,
+    });
+    node.addresses.start(replica);
+    expiry.start(replica);
     localWrites.begin(replica);
     link.register({
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
-        history.heard(from.replica);
-        if (!space.refuses(message)) replica.receive(message);
+        history.onMessage(from.replica);
+        if (!space.shouldDrop(message)) replica.receive(message);
       },
       forward: ({ term, payload }, from) => {
         if (this.#isWholeBlock(from, payload)) replica.receiveBlock({ term, payload, sender: from.replica });
@@ -196,9 +208,9 @@ export class LogGroup {
       incarnation: hardState.state?.incarnation ?? '',
       flushEntries: limits.indexFlushEntries,
       metadata,
-      ...windowBounds(retention, limits.retentionWindowBytesMin),
+      ...computeWindowBounds(retention, limits.retentionWindowBytesMin),
     });
-    const localWrites = new LocalWrites({ ...node, facts: metadata, isUrgent: () => space.level !== 'ample' });
+    const localWrites = new LocalWrites({ ...node, facts: metadata, isLowOnSpace: () => space.level !== 'ample' });
     await localWrites.open();
     const history = new ClusterHistory({ ...node, clock: platform.clock });
     // First: no other consumer sees what is deleted.
@@ -219,7 +231,7 @@ export class LogGroup {
       lookup: async (trace) => localWrites.shelf?.own.lookup(trace, unlimited) ?? [],
     });
     const consumers: readonly LogConsumer[] = [erasures, index, unclean, localWrites, history, ...options.consumers];
-    const expiry = new Expiry({ ...node, clock: platform.clock, index, facts: metadata });
+    const expiry = new Expiry({ ...node, clock: platform.clock, index, metadata });
     // The replica calls `membersChanged` once before `group` is set, so `GroupStart` calls it, too.
     let group: LogGroup | null = null;
     const replica = await Replica.start({
@@ -230,7 +242,7 @@ export class LogGroup {
       metadata,
       getLocalLogEnd: () => localWrites.end,
       onMembershipChange: () => group?.membersChanged(),
-      onLeaderChange: history.led,
+      onLeaderChange: history.onLeaderChange,
       // From now on, peers that cannot read the new level are refused, even if they were connected before.
       onFormatLevelChange: () => node.transport.onHelloChanged(),
       entryTimeMs: (beforeMs) => expiry.entryTimeMs(beforeMs),
@@ -257,7 +269,7 @@ export class LogGroup {
     if (modeEpoch === 0 || isAp({ modeEpoch })) return [];
     const { voters } = this.replica.configuration.configuration;
     const isUnsettled = (voter: ReplicaId): boolean =>
-      voter === self ? this.localWrites.isUnsettled : peers.settledIn(voter) < modeEpoch;
+      voter === self ? this.localWrites.isUnsettled : peers.getDrainedEpoch(voter) < modeEpoch;
     return voters.filter(isUnsettled).map(toNodeId);
   }
 
@@ -290,7 +302,7 @@ export class LogGroup {
     const rebuilding = rebuilt === undefined ? null : `this node is rebuilding its ${rebuilt.name}`;
     // In AP a node needs no other node, only what its own disk holds.
     if (this.localWrites.acksAlone) return rebuilding ?? (this.#isReplayed ? null : behind);
-    if (status.leader === null) return whyNoLeader(status, peers.recovering);
+    if (status.leader === null) return explainNoLeader(status, peers.recovering);
     if (!this.#reaches(status.leader))
       return `this node cannot reach the leader ${toNodeId(status.leader)}: check the network between them`;
     if (rebuilding !== null) return rebuilding;
@@ -327,7 +339,7 @@ export class LogGroup {
   /** Connects to new members, and offers the founding record to those that wait for one. */
   membersChanged(): void {
     const { addresses, peers, transport } = this.#node;
-    addresses.forgetAbsent(peers.connected);
+    addresses.pruneAbsent(peers.connected);
     transport.setPeers(addresses.routes);
     for (const hello of peers.connected) this.offerFounding(hello);
   }
@@ -358,7 +370,7 @@ export class LogGroup {
     const { self, formats, peers, space } = this.#node;
     raiseFormatLevel(this.replica, { ...this.#node, self: { replica: self, version, formats } });
     this.membership.replaceLostDisks();
-    this.membership.logMoves();
+    this.membership.recordAddressChanges();
     for (const hello of peers.connected) {
       // An earlier offer may have been lost on the network.
       this.offerFounding(hello);
@@ -367,12 +379,12 @@ export class LogGroup {
     // When disk space is down to the reserve, skip the index flush: the index can stay in memory.
     if (space.level !== 'reserve') {
       for (const consumer of this.#consumers) void consumer.maybeFlush?.();
-      if (!this.erasures.rebuilding) this.cleaner.look();
+      if (!this.erasures.rebuilding) this.cleaner.poll();
     }
     this.localWrites.look();
-    this.health.look();
-    this.expiry.look();
-    this.history.look(this.#seen, this.leadership.lastHandOver);
+    this.health.poll();
+    this.expiry.poll();
+    this.history.update(this.#seen, this.leadership.lastHandOver);
     this.#copyJournal();
     void this.erasures.load();
   }
@@ -386,16 +398,16 @@ export class LogGroup {
   }
 
   /** What `history` watches. */
-  get #seen(): Fact[] {
+  get #seen(): Observation[] {
     const { self, addresses, peers, space } = this.#node;
     const { configuration } = this.replica.configuration;
-    const ofMembers = [...addresses.best.keys()].flatMap((node): Fact[] => {
+    const ofMembers = [...addresses.best.keys()].flatMap((node): Observation[] => {
       const peer = peers.get(node);
       const isSelf = node === toNodeId(self);
       const votesNow = configuration.voters.some((voter) => toNodeId(voter) === node);
       const level = isSelf ? space.level : peer?.report?.space;
       return [
-        { about: 'member', node, is: votesNow ? 'voter' : 'learner' },
+        { subject: 'member', node, state: votesNow ? 'voter' : 'learner' },
         ...(isSelf ? [] : [{ about: 'connection', node, is: peer?.connected === true ? 'up' : 'down' } as const]),
         ...(level === undefined ? [] : [{ about: 'space', node, is: level } as const]),
       ];
@@ -403,14 +415,14 @@ export class LogGroup {
     const node = toNodeId(self);
     return [
       ...ofMembers,
-      { about: 'clock', node, is: this.expiry.clockAlarm ?? 'right' },
-      { about: 'mode', node, is: this.localWrites.mode },
+      { subject: 'clock', node, state: this.expiry.clockAlarm ?? 'right' },
+      { subject: 'mode', node, state: this.localWrites.mode },
     ];
   }
 
   /** For how long nothing could be committed, as far as this node knows; null: it can. */
   get stalledMs(): number | null {
-    return this.history.stalledMs((leader) => this.#reaches(leader));
+    return this.history.getStalledMs((leader) => this.#reaches(leader));
   }
 
   /**

@@ -26,7 +26,7 @@ import {
   type Transport,
   type Vitals,
 } from './transport/transport.ts';
-import { SpaceWatch } from './maintenance/space-watch.ts';
+import { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import { version } from '../common/version.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { GroupStart, type GroupStartOptions } from './group-start.ts';
@@ -69,7 +69,11 @@ export class RaftNode {
   #lastReport: Report | null = null;
   #cancelReport: () => void = () => undefined;
 
-  private constructor(options: RaftNodeOptions, space: SpaceWatch, { log, hardState, incarnation }: DataDirectory) {
+  private constructor(
+    options: RaftNodeOptions,
+    space: DiskSpaceMonitor,
+    { log, hardState, incarnation }: DataDirectory,
+  ) {
     this.#options = options;
     const { platform, logger, node, transport } = options;
     const { clock, random } = platform;
@@ -94,7 +98,7 @@ export class RaftNode {
         eraseJournal.receive(entry);
       },
       lacking: (wanted, from) => entries.handleFetchMiss(from.node, wanted),
-      report: (report, from) => peers.reported(from, report, this.group?.replica.status.commit ?? asIndex(0)),
+      report: (report, from) => peers.recordReport(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
     this.acks = new AckTimes(clock);
     this.parts = {
@@ -128,7 +132,7 @@ export class RaftNode {
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
     const { platform, logger, signal, freeSpaceMin, formats = formatRange, tuning } = options;
     const { disk, clock } = platform;
-    const space = await SpaceWatch.start({ space: disk.space, clock, logger, freeSpaceMin, signal });
+    const space = await DiskSpaceMonitor.start({ space: disk.space, clock, logger, freeSpaceMin, signal });
     try {
       const { logVerifyBytes } = { ...limits, ...tuning };
       const directory = await openDataDirectory({ ...options, logVerifyBytes, newestFormat: formats.newest });
@@ -220,7 +224,7 @@ export class RaftNode {
   #admit(hello: Hello): PeerRejection | null {
     const { peers, addresses } = this.parts;
     const refusal = peers.admit(hello, this.#start.clusterId);
-    if (refusal === null && addresses.came(hello)) this.#reachMembers();
+    if (refusal === null && addresses.recordAdvertised(hello)) this.#reachMembers();
     return refusal;
   }
 
@@ -247,21 +251,21 @@ export class RaftNode {
   }
 
   #refused(node: NodeId, refusal: PeerRejection): void {
-    const reason = this.parts.peers.refused(node, refusal);
+    const reason = this.parts.peers.recordRejection(node, refusal);
     // A node that joins may have connected to a member before the cluster was founded, so a refusal must not stop it.
     if (this.group === null && this.#options.members.size === 0) return;
     if (reason !== null && this.group?.replica.status.leader == null) this.#fatal(new Error(reason));
   }
 
   #peerUp(hello: Hello): void {
-    this.parts.peers.up(hello);
-    this.parts.addresses.heard(hello);
+    this.parts.peers.onConnect(hello);
+    this.parts.addresses.recordHello(hello);
     this.#reachMembers();
     this.#start.peerUp(hello);
   }
 
   #peerDown(node: NodeId): void {
-    this.parts.peers.down(node);
+    this.parts.peers.onDisconnect(node);
     this.#start.peerDown(node);
   }
 
@@ -308,13 +312,13 @@ export class RaftNode {
       ready: this.waiting === null,
       recovering: (replica?.lostTail ?? null) !== null,
       hardStateCounter: hardState.counter,
-      ...(this.group?.health.report ?? { writeMicros: null, space: space.level, handOver: null }),
+      ...(this.group?.health.report ?? { writeMicros: null, space: space.level, transferAsLeader: null }),
       clockMs: Math.max(0, Math.round(platform.clock.nowMs())),
       // With a later epoch and nothing to copy, peers would take this node for settled (rule H7).
       modeEpoch: this.group?.localWrites.isCounted === true ? (hardState.state?.modeEpoch ?? 0) : 0,
       acksEarly: this.group?.localWrites.acksAlone ?? false,
       uncopied: this.group?.localWrites.uncopied ?? noUnreplicatedSpans,
-      mayStop: this.group?.stops.isPermitted ?? false,
+      mayStop: this.group?.stops.hasPermit ?? false,
       vitals: this.#vitals,
       committed: hardState.state?.commit ?? asIndex(0),
       clean: this.group?.cleaner.state ?? unknownPurgeStatus,
@@ -330,7 +334,7 @@ export class RaftNode {
       // Some network file systems claim to have more bytes than a number can count.
       freeBytes: Math.min(freeBytes, Number.MAX_SAFE_INTEGER),
       totalBytes: Math.min(totalBytes, Number.MAX_SAFE_INTEGER),
-      leadsSinceMs: this.group?.history.leadsSinceMs ?? null,
+      leadsSinceMs: this.group?.history.leaderSinceMs ?? null,
       acks: this.acks.recent,
       write: this.group?.replica.writeSampler.last ?? null,
     };

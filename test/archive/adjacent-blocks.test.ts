@@ -62,7 +62,7 @@ class Node {
     const { archivedTo, base, read, windows } = this;
     const retention = new Retention({
       limits: { ageMs: 1, bytes: null },
-      everyMs: 0,
+      trimIntervalMs: 0,
       clock: { monotonicMs: () => 0 },
       index: { windows },
       log: { readRange: read },
@@ -78,10 +78,10 @@ class Node {
         },
       },
       expiryTimeMs: () => Infinity,
-      expiresUpTo: () => archivedTo,
+      getTrimLimit: () => archivedTo,
       archiveAroundMs: aroundMs,
     });
-    await retention.look();
+    await retention.poll();
   }
 
   async beside(first: LogIndex, last: LogIndex): Promise<LogIndex[]> {

@@ -636,7 +636,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'base-of-now',
     name: 'a base has the members of now, not those of its position',
     from: 'bug m8, rule E1',
-    file: 'src/replication/maintenance/base-at.ts',
+    file: 'src/replication/maintenance/build-base.ts',
     find: '  const inForce = await configurationAt(index, options);',
     replace: '  const inForce = options.configuration;',
     caughtBy: ['K6'],

@@ -26,7 +26,7 @@ import { BlockLog, type Pin } from '../../store/log/block-log.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import { decodeEntry, findHashError, hashPayload, getPosition, sealEntry } from '../../store/log/entry.ts';
 import { entriesEnd, entryKey, parseEntryKey } from '../../store/log/log-keys.ts';
-import { LogTrimming } from '../maintenance/delete-trimmed.ts';
+import { TrimmedEntryDeleter } from '../maintenance/trimmed-entry-deleter.ts';
 
 /** The names of the two stores in the data directory. */
 export const localStores = { log: 'log-own', index: 'index-own' } as const;
@@ -41,7 +41,7 @@ export interface OwnLogOptions {
   /** The end that the hard state names; null: none. */
   readonly promised: LogPosition | null;
   /** Whether disk space is short. */
-  readonly isUrgent: () => boolean;
+  readonly isLowOnSpace: () => boolean;
   /** The node must stop: a write failed (rule A5). */
   readonly fatal: (error: Error) => void;
 }
@@ -67,7 +67,7 @@ export class LocalLog {
   readonly #options: OwnLogOptions;
   readonly #log: BlockLog;
   readonly #index: TraceIndexer;
-  readonly #trimming: LogTrimming;
+  readonly #trimming: TrimmedEntryDeleter;
   /** Entries that are being written, oldest first. */
   #writing: { readonly entry: Entry; readonly synced: () => void }[] = [];
   #flushing: Promise<void> | null = null;
@@ -78,7 +78,7 @@ export class LocalLog {
     this.#options = options;
     this.#log = log;
     this.#index = index;
-    this.#trimming = new LogTrimming({ ...options, clock: options.platform.clock, compactor: log.compactor });
+    this.#trimming = new TrimmedEntryDeleter({ ...options, clock: options.platform.clock, compactor: log.compactor });
     log.onWriteFailure((error) => this.#fail(error));
   }
 

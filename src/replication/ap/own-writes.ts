@@ -26,7 +26,7 @@ export interface OwnWritesOptions {
   readonly hardState: HardStateFile;
   readonly facts: LogMetadataTracker;
   /** Whether disk space is short. */
-  readonly isUrgent: () => boolean;
+  readonly isLowOnSpace: () => boolean;
   /** The node must stop: a write failed or an invariant broke (rule A5). */
   readonly fatal: (error: Error) => void;
 }

@@ -1,6 +1,6 @@
 /**
- * Expiry on one node (docs/retention.md): puts together the clock guard, the leader's retention, and the deletion of
- * trimmed entries. `look` is called a few times a second on every node.
+ * Coordinates data expiry on one node (docs/retention.md): the clock guard, the leader's retention policy, and the
+ * deletion of trimmed entries.
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits, RetentionLimits } from '../../common/limits.ts';
@@ -13,7 +13,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import { getTrimLimit, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { ClockGuard } from './clock-guard.ts';
-import { LogTrimming } from './delete-trimmed.ts';
+import { TrimmedEntryDeleter } from './trimmed-entry-deleter.ts';
 import { Retention, type RetentionOptions } from './retention.ts';
 
 export interface ExpiryOptions {
@@ -25,31 +25,31 @@ export interface ExpiryOptions {
   readonly index: RetentionOptions['index'];
   readonly retention: RetentionLimits;
   readonly limits: Pick<Limits, 'archiveAroundMs' | 'trimEveryMs' | 'clockToleranceMs'>;
-  /** Their last clock readings; null: none yet. */
-  readonly peers: { clockOf(replica: ReplicaId): ClockReading | null };
+  /** Provides each peer's last clock reading, or null if it has not reported one. */
+  readonly peers: { getClockReading(replica: ReplicaId): ClockReading | null };
   readonly space: { readonly level: SpaceLevel };
-  readonly facts: Pick<LogMetadataTracker, 'current'>;
-  /** The node must stop: a write failed or an invariant broke (rule A5). */
+  readonly metadata: Pick<LogMetadataTracker, 'current'>;
+  /** Stops the node after a failed write or a violated invariant (rule A5). */
   readonly fatal: (error: Error) => void;
 }
 
 export interface RetentionStatus extends RetentionLimits {
-  /** The last entry that has expired; 0: none. */
+  /** The index of the last expired entry, or 0 if none has expired. */
   readonly trimmedTo: LogIndex;
-  /** The entry time there; null: nothing has expired. */
+  /** The time of that entry, or null if none has expired. */
   readonly trimmedToMs: number | null;
 }
 
-/** The retention that is set on this node, and what has expired. */
-export function retentionStatus(kept: RetentionLimits, { base }: Pick<BlockLog, 'base'>): RetentionStatus {
+/** Returns this node's retention limits and how much of the log has expired. */
+export function getRetentionStatus(retention: RetentionLimits, { base }: Pick<BlockLog, 'base'>): RetentionStatus {
   const trimmedTo = base?.position.index ?? emptyLog.index;
-  return { ...kept, trimmedTo, trimmedToMs: trimmedTo === emptyLog.index ? null : (base?.timeMs ?? null) };
+  return { ...retention, trimmedTo, trimmedToMs: trimmedTo === emptyLog.index ? null : (base?.timeMs ?? null) };
 }
 
 export class Expiry {
   readonly #options: ExpiryOptions;
   readonly #guard: ClockGuard;
-  readonly #trimming: LogTrimming;
+  readonly #deleter: TrimmedEntryDeleter;
   #replica: Replica | null = null;
   #retention: Retention | null = null;
   #stopped = false;
@@ -63,35 +63,35 @@ export class Expiry {
       toleranceMs: limits.clockToleranceMs,
       logger,
       configuration: () => this.#replica?.configuration.configuration ?? null,
-      clockOf: (replica) => peers.clockOf(replica),
+      getClockReading: (replica) => peers.getClockReading(replica),
     });
-    this.#trimming = new LogTrimming({
+    this.#deleter = new TrimmedEntryDeleter({
       clock,
       logger,
       compactor: log.compactor,
-      isUrgent: () => space.level !== 'ample',
+      isLowOnSpace: () => space.level !== 'ample',
       fatal,
     });
   }
 
-  /** Called once the replica runs. */
-  begin(replica: Replica): void {
-    const { clock, entries, facts, index, log, retention, limits } = this.#options;
+  /** Called once the replica is running. */
+  start(replica: Replica): void {
+    const { clock, entries, metadata, index, log, retention, limits } = this.#options;
     this.#replica = replica;
     this.#retention = new Retention({
       limits: retention,
-      everyMs: limits.trimEveryMs,
+      trimIntervalMs: limits.trimEveryMs,
       archiveAroundMs: limits.archiveAroundMs,
       clock,
       index,
-      // Nothing waits for the repair of a damaged entry: a later look reads it again.
-      log: { readRange: (first, last, bytesMax) => entries.tryReadRange(first, last, bytesMax) },
+      // Do not wait for a corrupt entry to be repaired. A later poll reads it again.
+      log: { readRange: (first, last, maxBytes) => entries.tryReadRange(first, last, maxBytes) },
       replica,
       expiryTimeMs: () => this.#guard.expiryTimeMs,
-      expiresUpTo: () => getTrimLimit(facts.current, log.clusterId),
+      getTrimLimit: () => getTrimLimit(metadata.current, log.clusterId),
     });
-    // A crash may have left trimmed entries.
-    this.#trimming.wake();
+    // A crash may have left trimmed entries on disk.
+    this.#deleter.wake();
   }
 
   get #now(): ClockReading {
@@ -99,8 +99,8 @@ export class Expiry {
   }
 
   /** See `ClockGuard.entryTimeMs`. */
-  entryTimeMs(beforeMs: number): number {
-    return this.#guard.entryTimeMs(this.#now, beforeMs);
+  entryTimeMs(previousMs: number): number {
+    return this.#guard.entryTimeMs(this.#now, previousMs);
   }
 
   /** See `ClockGuard.safeTimeMs`. */
@@ -109,39 +109,39 @@ export class Expiry {
   }
 
   /**
-   * False while spans expire by age and this node does not know the clocks of a majority: a new leader may need a
-   * quarter of a second for that. Until then it takes no spans, because its clock may be wrong.
+   * False while age-based retention is enabled and this node lacks the clocks of a majority, which can take a new
+   * leader a quarter of a second. Until then it accepts no spans, because its clock may be wrong.
    */
-  get canTellTime(): boolean {
-    return this.#options.retention.ageMs === null || this.#guard.isInformed(this.#now);
+  get hasTrustedClock(): boolean {
+    return this.#options.retention.ageMs === null || this.#guard.hasQuorumOfReadings(this.#now);
   }
 
-  /** Called a few times a second. */
-  look(): void {
+  /** Called a few times per second on every node. */
+  poll(): void {
     const { log, index, retention } = this.#options;
     // The log was trimmed, or a reader of trimmed entries has finished.
-    if (log.compactor.hasTrimmed) this.#trimming.wake();
-    const leads = this.#replica?.status.role === 'leader';
-    const expiredMs = retentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
-    this.#guard.look(this.#now, leads ? { expiredMs } : null);
-    this.#retention?.look().catch((error: unknown) => {
+    if (log.compactor.hasTrimmed) this.#deleter.wake();
+    const isLeader = this.#replica?.status.role === 'leader';
+    const expiredMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
+    this.#guard.update(this.#now, isLeader ? { expiredMs } : null);
+    this.#retention?.poll().catch((error: unknown) => {
       // A read may fail because the node is stopping.
       if (!this.#stopped) this.#options.fatal(toError(error));
     });
   }
 
-  /** What is wrong with the clocks; see `ClockGuard.alarm`. */
+  /** See `ClockGuard.alarm`. */
   get clockAlarm(): string | null {
     return this.#guard.alarm;
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#trimming.stop();
+    this.#deleter.stop();
   }
 
-  /** Resolves when nothing is deleted any more; after `stop`. */
+  /** After `stop`, resolves once no deletion is in progress. */
   async idle(): Promise<void> {
-    await this.#trimming.idle();
+    await this.#deleter.idle();
   }
 }

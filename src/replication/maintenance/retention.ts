@@ -1,17 +1,19 @@
 /**
- * Finds expired entries, on the leader, and proposes a trim up to the last of them (rules E1, E3). Whole windows of the index
- * expire, so that the index loses the same entries as the log. A trace across the edge loses a part.
+ * On the leader, finds expired entries and proposes a trim up to the last of them, X (rules E1, E3). Only whole index
+ * windows expire, so that the index loses the same entries as the log. A trace that straddles the boundary is partly
+ * removed.
  *
  *   base < X <= applied
- *   by age:   all entries up to X are older than the age, by their time and the clock guard's
- *   by bytes: X is the first such end above which the entries are within the limit
- *   archive:  X is at most the entry up to which the log is archived (rule J3), without what the next file looks back at (J1)
+ *   by age:   all entries up to X are older than the limit, measured against the clock guard's time
+ *   by size:  X is the first window end above which the entries fit within the limit
+ *   archive:  X is at most the last archived entry (rule J3), excluding what the next file looks back at (rule J1)
  *
- * - The newest window never expires by bytes, so that spans acknowledged a moment ago can be read.
- * - Of the newest window, what is archived expires alone: in a quiet cluster, no later window would ever take it along.
- * - Without a time from the clock guard nothing expires by age. Expiry by bytes needs no clock.
- * - A trim that removes no block is not proposed: otherwise an idle cluster would write trims for ever, each to remove
- *   the last.
+ * - The newest window never expires by size, so that recently acknowledged spans remain readable.
+ * - The archived part of the newest window may expire on its own, because an idle cluster might never start a later
+ *   window.
+ * - Nothing expires by age unless the clock guard provides a time. Expiry by size needs no clock.
+ * - A trim that removes no block is not proposed. Otherwise an idle cluster would write trims indefinitely, each
+ *   removing the previous one.
  */
 import { limits, type RetentionLimits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -21,120 +23,124 @@ import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { WindowInfo } from '../../store/index/window-list.ts';
-import { baseAt } from './base-at.ts';
-import { spansFollow } from './spans-follow.ts';
+import { buildBase } from './build-base.ts';
+import { hasBlockWithin } from './archive-lookback.ts';
 
 export interface RetentionOptions {
   readonly limits: RetentionLimits;
-  /** A trim is proposed this often at most. */
-  readonly everyMs: number;
+  /** The minimum interval between trims. */
+  readonly trimIntervalMs: number;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly index: { readonly windows: readonly WindowInfo[] };
-  /** Rejects with `NotInLogError` for entries trimmed meanwhile; may wait for the repair of damaged ones. */
-  readonly log: { readRange(first: LogIndex, last: LogIndex, bytesMax: number): Promise<Entry[]> };
+  /** Rejects with `NotInLogError` for entries that have been trimmed. May wait for corrupt entries to be repaired. */
+  readonly log: { readRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> };
   readonly replica: Pick<Replica, 'base' | 'configuration'> & {
     readonly control: Pick<Replica['control'], 'proposeTrim'>;
     readonly status: Pick<ReplicaStatus, 'role' | 'applied' | 'formatLevel'>;
   };
-  /** The time that age is judged by; null: not now (the clock guard). */
+  /** Returns the time against which age is measured, or null while the clock guard blocks expiry. */
   readonly expiryTimeMs: () => number | null;
-  /** Nothing above this entry expires, because it is not in the archive yet. */
-  readonly expiresUpTo: () => LogIndex;
-  /** The next file of the archive looks back so far. */
+  /** Returns the last entry that may expire. Later entries have not been archived yet. */
+  readonly getTrimLimit: () => LogIndex;
+  /** How far the next archive file looks back. */
   readonly archiveAroundMs: number;
 }
 
 export class Retention {
   readonly #options: RetentionOptions;
-  #looking = false;
+  #isPolling = false;
   #proposedAtMs = -Infinity;
-  /** The file after this entry looks back. */
-  #joinedAfter = emptyLog.index;
+  /** An entry after which the next archive file is known to look back. */
+  #lookbackAfter = emptyLog.index;
 
   constructor(options: RetentionOptions) {
     this.#options = options;
   }
 
   /**
-   * Called a few times a second. Does nothing unless this node leads, or while an earlier call is under way. Resolves
-   * with the end of the trim that it proposed, or null. A later look reads again what cannot be read now.
+   * Called a few times per second. Does nothing unless this node is the leader and no earlier call is running. Resolves
+   * with the end of the proposed trim, or null. Failed reads are retried by a later poll.
    */
-  async look(): Promise<LogIndex | null> {
+  async poll(): Promise<LogIndex | null> {
     const { ageMs, bytes } = this.#options.limits;
-    if ((ageMs === null && bytes === null) || this.#looking || !this.#leads) return null;
-    this.#looking = true;
+    if ((ageMs === null && bytes === null) || this.#isPolling || !this.#isLeader) return null;
+    this.#isPolling = true;
     try {
-      return await this.#look();
+      return await this.#trimExpired();
     } catch (error) {
       if (error instanceof NotInLogError || error instanceof CorruptionError || error instanceof DiskError) return null;
-      // The node may be stopping, and its log is closed.
-      if (!this.#leads) return null;
+      // The node may be stopping, with its log already closed.
+      if (!this.#isLeader) return null;
       throw error;
     } finally {
-      this.#looking = false;
+      this.#isPolling = false;
     }
   }
 
-  get #leads(): boolean {
+  get #isLeader(): boolean {
     return this.#options.replica.status.role === 'leader';
   }
 
-  /** The log begins after this entry. */
-  get #begins(): LogIndex {
+  get #baseIndex(): LogIndex {
     return this.#options.replica.base.position.index;
   }
 
-  async #look(): Promise<LogIndex | null> {
+  async #trimExpired(): Promise<LogIndex | null> {
     const { clock, index, replica } = this.#options;
-    const begins = this.#begins;
+    const baseIndex = this.#baseIndex;
     const { applied } = replica.status;
-    const windows = index.windows.filter(({ last }) => last > begins && last <= applied);
-    const due = Math.max(this.#byAge(windows), this.#byBytes(windows));
-    if (due <= begins || clock.monotonicMs() - this.#proposedAtMs < this.#options.everyMs) return null;
-    const end = await this.#archived(due, windows);
-    return end <= begins ? null : this.#propose(asIndex(end));
+    const windows = index.windows.filter(({ last }) => last > baseIndex && last <= applied);
+    const expiredTo = Math.max(this.#findExpiredByAge(windows), this.#findExpiredBySize(windows));
+    if (expiredTo <= baseIndex || clock.monotonicMs() - this.#proposedAtMs < this.#options.trimIntervalMs) return null;
+    const end = await this.#limitToArchived(expiredTo, windows);
+    return end <= baseIndex ? null : this.#propose(asIndex(end));
   }
 
-  /** The last entry up to `due` that is archived, and that the next file does not look back at; 0: none. */
-  async #archived(due: number, windows: readonly WindowInfo[]): Promise<number> {
+  /**
+   * Returns the last entry up to `expiredTo` that is archived and that the next file does not look back at, or 0 if
+   * none.
+   */
+  async #limitToArchived(expiredTo: number, windows: readonly WindowInfo[]): Promise<number> {
     const { archiveAroundMs, log, replica } = this.#options;
-    const archivedTo = this.#options.expiresUpTo();
-    const end = Math.min(due, archivedTo);
-    if (archivedTo === noArchive || end <= this.#begins) return end;
-    if (this.#joinedAfter !== archivedTo) {
-      const read = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, fewBytes);
-      const follow = await spansFollow(asIndex(archivedTo + 1), replica.status.applied, archiveAroundMs, read);
-      if (follow === false) return end;
-      if (follow === true) this.#joinedAfter = archivedTo;
+    const archivedTo = this.#options.getTrimLimit();
+    const end = Math.min(expiredTo, archivedTo);
+    if (archivedTo === noArchive || end <= this.#baseIndex) return end;
+    if (this.#lookbackAfter !== archivedTo) {
+      const read = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, lookbackReadBytes);
+      const looksBack = await hasBlockWithin(asIndex(archivedTo + 1), replica.status.applied, archiveAroundMs, read);
+      if (looksBack === false) return end;
+      if (looksBack === true) this.#lookbackAfter = archivedTo;
     }
     const newestMs = windows.findLast(({ last }) => last <= archivedTo)?.timeMs ?? 0;
     return windows.findLast(({ last, timeMs }) => last <= end && timeMs <= newestMs - archiveAroundMs)?.last ?? 0;
   }
 
-  /** The end of the newest window that is too old; 0: none. */
-  #byAge(windows: readonly WindowInfo[]): number {
+  /** Returns the end of the newest window that is too old, or 0 if there is none. */
+  #findExpiredByAge(windows: readonly WindowInfo[]): number {
     const { ageMs } = this.#options.limits;
     const nowMs = ageMs === null ? null : this.#options.expiryTimeMs();
     if (ageMs === null || nowMs === null) return 0;
     return windows.findLast(({ timeMs }) => timeMs < nowMs - ageMs)?.last ?? 0;
   }
 
-  /** The end of the newest window that, with all newer ones, exceeds the limit; 0: none. */
-  #byBytes(windows: readonly WindowInfo[]): number {
+  /**
+   * Returns the end of the newest window that exceeds the limit together with all newer ones, or 0 if there is none.
+   */
+  #findExpiredBySize(windows: readonly WindowInfo[]): number {
     const { bytes } = this.#options.limits;
     if (bytes === null) return 0;
     let sum = 0;
-    for (const [above, window] of windows.toReversed().entries()) {
+    for (const [newerWindows, window] of windows.toReversed().entries()) {
       sum += window.bytes;
-      if (sum > bytes && above > 0) return window.last;
+      if (sum > bytes && newerWindows > 0) return window.last;
     }
     return 0;
   }
 
-  /** Whether a trim up to `end` removes a block. Many entries always do, so only a few are read. */
-  async #takesBlock(end: LogIndex): Promise<boolean> {
-    const first = asIndex(this.#begins + 1);
-    if (end - first >= fewEntries) return true;
+  /** Whether a trim up to `end` removes a block. Long ranges are assumed to, so only short ones are read. */
+  async #removesBlock(end: LogIndex): Promise<boolean> {
+    const first = asIndex(this.#baseIndex + 1);
+    if (end - first >= maxInspectedEntries) return true;
     for (let next = first; next <= end;) {
       const entries = await this.#options.log.readRange(next, end, limits.appendBytesMax);
       if (entries.some(({ kind }) => kind === 'block')) return true;
@@ -150,28 +156,28 @@ export class Retention {
       if (entry === undefined) throw new NotInLogError(`entry ${index} is not in the log any more`);
       return entry;
     };
-    if (!(await this.#takesBlock(end))) return null;
+    if (!(await this.#removesBlock(end))) return null;
     const { base, configuration, status } = replica;
-    const proposed = await baseAt(end, { read, base, configuration, formatLevel: status.formatLevel });
-    if (!this.#leads || end <= this.#begins || replica.control.proposeTrim(proposed) !== 'appended') return null;
+    const proposed = await buildBase(end, { read, base, configuration, formatLevel: status.formatLevel });
+    if (!this.#isLeader || end <= this.#baseIndex || replica.control.proposeTrim(proposed) !== 'appended') return null;
     this.#proposedAtMs = clock.monotonicMs();
     return end;
   }
 }
 
-const fewEntries = 16;
-const fewBytes = 4_096;
-/** `expiresUpTo` without an archive. */
+const maxInspectedEntries = 16;
+const lookbackReadBytes = 4_096;
+/** The value of `getTrimLimit` if there is no archive. */
 const noArchive = Number.MAX_SAFE_INTEGER;
 
-/** Bounds for a window of the index, so that whole windows expire in time. */
-export function windowBounds(
+/** Returns the limits on an index window's time span and size, so that whole windows expire promptly. */
+export function computeWindowBounds(
   { ageMs, bytes }: RetentionLimits,
-  bytesMin: number = limits.retentionWindowBytesMin,
+  minBytes: number = limits.retentionWindowBytesMin,
 ): { readonly windowMs: number; readonly windowBytes: number } {
   const { retentionWindows, retentionWindowMsMin } = limits;
   return {
     windowMs: ageMs === null ? Infinity : Math.max(retentionWindowMsMin, ageMs / retentionWindows),
-    windowBytes: bytes === null ? Infinity : Math.max(bytesMin, bytes / retentionWindows),
+    windowBytes: bytes === null ? Infinity : Math.max(minBytes, bytes / retentionWindows),
   };
 }

@@ -1,10 +1,11 @@
 /**
- * Reads the whole log from disk, slowly and without end (rule F3). So this node finds damage while other nodes still
- * have intact copies. Each block must be found through every trace in it (rule F2). Damage is repaired as for any read:
- * entries by `LogReader`, the index by `TraceIndexer`.
+ * Continuously rereads the whole log from disk at a low rate, to find corruption while other nodes still have intact
+ * copies (rule F3). It also checks that the index finds each block through every trace in it (rule F2). Corruption is
+ * repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
  *
- * The scrub delays nothing: it reads a limited number of bytes a tick, lets other work run after each entry, and pauses
- * while writes wait. After a restart it begins with the oldest entry; opening has verified the end of the log.
+ * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
+ * while writes are queued. After a restart it begins with the oldest entry, because startup has verified the log's
+ * tail.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -24,45 +25,45 @@ export interface ScrubOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly log: Pick<BlockLog, 'base'>;
   readonly entries: Pick<LogReader, 'readStored'>;
-  /** Whether the trace index has this block for every trace in it. If not, the index repairs itself. */
+  /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
   readonly index: { finds(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
   readonly logger: Logger;
-  /** The last entry that is known to be committed and is in the index. */
+  /** Returns the last entry that is committed and indexed. */
   readonly applied: () => LogIndex;
-  /** Whether writes wait; the scrub pauses then. */
+  /** Whether writes are queued, in which case the scrub pauses. */
   readonly isBusy: () => boolean;
-  /** 0: no scrub. */
+  /** 0 disables the scrub. */
   readonly bytesPerSecond: number;
-  readonly restMs: number;
+  readonly passDelayMs: number;
 }
 
 export interface ScrubStatus {
   readonly entries: number;
   readonly bytes: number;
   readonly findings: number;
-  /** Wall-clock time when the end of the log was last reached; null before. */
+  /** The wall-clock time at which the last pass finished, or null if none has. */
   readonly lastPassMs: number | null;
 }
 
 export class Scrub {
   readonly #options: ScrubOptions;
-  readonly #pause: Sleeper;
-  readonly #summariser = new Summarizer();
+  readonly #sleeper: Sleeper;
+  readonly #summarizer = new Summarizer();
   #entries = 0;
   #bytes = 0;
   #findings = 0;
   #lastPassMs: number | null = null;
   #stopped = false;
-  #working: Promise<void> = Promise.resolve();
+  #running: Promise<void> = Promise.resolve();
 
   private constructor(options: ScrubOptions) {
     this.#options = options;
-    this.#pause = new Sleeper(options.platform.clock);
+    this.#sleeper = new Sleeper(options.platform.clock);
   }
 
   static start(options: ScrubOptions): Scrub {
     const scrub = new Scrub(options);
-    if (options.bytesPerSecond > 0) scrub.#working = scrub.#work();
+    if (options.bytesPerSecond > 0) scrub.#running = scrub.#run();
     return scrub;
   }
 
@@ -75,11 +76,11 @@ export class Scrub {
     };
   }
 
-  async #work(): Promise<void> {
-    const { restMs, logger, platform } = this.#options;
+  async #run(): Promise<void> {
+    const { passDelayMs, logger, platform } = this.#options;
     while (!this.#stopped) {
       try {
-        await this.#pass();
+        await this.#runPass();
         if (!this.#stopped) this.#lastPassMs = platform.clock.nowMs();
       } catch (error) {
         if (this.#stopped) return;
@@ -88,40 +89,40 @@ export class Scrub {
           'the scrub, which reads the log to find damage, met an error; it starts again by itself',
         );
       }
-      if (!this.#stopped) await this.#pause.sleep(restMs);
+      if (!this.#stopped) await this.#sleeper.sleep(passDelayMs);
     }
   }
 
-  /** From the oldest entry to the last one applied when it begins. */
-  async #pass(): Promise<void> {
+  /** Scrubs from the oldest entry to the last one that was applied when the pass started. */
+  async #runPass(): Promise<void> {
     const { applied, bytesPerSecond, isBusy, log, platform } = this.#options;
     const bytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
     const last = applied();
-    let credit = 0;
+    let budget = 0;
     for (let next = 1; next <= last && !this.#stopped;) {
-      await this.#pause.sleep(limits.scrubTickMs);
+      await this.#sleeper.sleep(limits.scrubTickMs);
       if (isBusy()) continue;
-      // When a large entry exceeds its tick, the next ticks read less.
-      for (credit = Math.min(0, credit) + bytesPerTick; credit > 0 && next <= last && !this.#stopped; next += 1) {
+      // If a large entry exceeds the tick's budget, the following ticks read less.
+      for (budget = Math.min(0, budget) + bytesPerTick; budget > 0 && next <= last && !this.#stopped; next += 1) {
         next = Math.max(next, (log.base?.position.index ?? 0) + 1);
-        credit -= await this.#check(asIndex(next));
+        budget -= await this.#checkEntry(asIndex(next));
         await platform.executor.nextTurn();
       }
     }
   }
 
-  /** Resolves with the bytes that were read. */
-  async #check(index: LogIndex): Promise<number> {
+  /** Resolves with the number of bytes to charge against the budget. */
+  async #checkEntry(index: LogIndex): Promise<number> {
     const { entries, log, logger } = this.#options;
     try {
       const entry = await entries.readStored(index);
       if (entry === null || this.#stopped) return 0;
       this.#entries += 1;
       this.#bytes += entry.payload.length;
-      if (!(await this.#isFound(entry))) this.#findings += 1;
+      if (!(await this.#verifyBlock(entry))) this.#findings += 1;
       return entry.payload.length + entryCostBytes;
     } catch (error) {
-      // The entry was trimmed meanwhile, and may be deleted already (rule D3).
+      // The entry was trimmed in the meantime, and may already be deleted (rule D3).
       const isTrimmed = index <= (log.base?.position.index ?? 0);
       if (error instanceof NotInLogError || isTrimmed || this.#stopped) return entryCostBytes;
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
@@ -134,12 +135,12 @@ export class Scrub {
     }
   }
 
-  async #isFound(entry: Entry): Promise<boolean> {
+  async #verifyBlock(entry: Entry): Promise<boolean> {
     if (entry.kind !== 'block') return true;
     const { index, platform, logger } = this.#options;
     const reader = new BlockReader(entry.payload, platform.codec);
-    const isDue = entry.index % summaryCheckedEvery === 0;
-    if (isDue && !(await platform.executor.run(reader.verifySummary(this.#summariser)))) {
+    const shouldCheckSummary = entry.index % summaryCheckInterval === 0;
+    if (shouldCheckSummary && !(await platform.executor.run(reader.verifySummary(this.#summarizer)))) {
       this.#findings += 1;
       logger.error(
         { index: entry.index },
@@ -151,16 +152,16 @@ export class Scrub {
 
   stop(): void {
     this.#stopped = true;
-    this.#pause.wake();
+    this.#sleeper.wake();
   }
 
-  /** Resolves when it reads nothing any more; after `stop`. */
+  /** After `stop`, resolves once no read is in progress. */
   async idle(): Promise<void> {
-    await this.#working;
+    await this.#running;
   }
 }
 
-/** One block in this many has its spans compared with its summary. */
-const summaryCheckedEvery = 16;
-/** The cost of reading an entry besides its payload, counted in bytes. */
+/** The summary of one block in this many is verified against its spans. */
+const summaryCheckInterval = 16;
+/** The fixed cost of reading an entry, expressed in bytes. */
 const entryCostBytes = 1_024;

@@ -1,84 +1,87 @@
 /**
- * How long the acknowledgements of the last seconds took. Nodes tell each other histograms, because counts of several
- * nodes can be added, and percentiles cannot.
+ * Tracks recent acknowledgement latencies. Nodes exchange histograms, because those can be merged and percentiles
+ * cannot.
  */
 import type { Clock } from '../../platform/clock.ts';
 
-/** Acknowledgements of one node, by how long each took: see `bucketOf`. */
+/** One node's latency histogram over the last `overMs`. See `toBucket`. */
 export interface AckCounts {
   readonly overMs: number;
   readonly counts: readonly number[];
 }
 
-/** What clients see of the acknowledgements of one node, or of several nodes. */
+/** The acknowledgement rate and latency that clients see, from one or more nodes. */
 export interface AckSummary {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
 
-/** Bucket n ends at 0.1 ms * 2^(n/4). The last one also has all that took longer than 5 s. */
-const ackBuckets = 64;
-const leastMs = 0.1;
-const bucketsPerDouble = 4;
+/** Bucket n ends at 0.1 ms * 2^(n/4). The last bucket also holds everything above 5 s. */
+const bucketCount = 64;
+const firstBucketMs = 0.1;
+const bucketsPerDoubling = 4;
 const halfWindowMs = 5_000;
 
-const bucketOf = (tookMs: number): number =>
-  Math.min(ackBuckets - 1, Math.max(0, Math.ceil(bucketsPerDouble * Math.log2(tookMs / leastMs))));
+const toBucket = (durationMs: number): number =>
+  Math.min(bucketCount - 1, Math.max(0, Math.ceil(bucketsPerDoubling * Math.log2(durationMs / firstBucketMs))));
 
 export class AckTimes {
   readonly #clock: Clock;
-  #earlier = new Uint32Array(ackBuckets);
-  #earlierSinceMs: number;
-  #counts = new Uint32Array(ackBuckets);
+  #previousCounts = new Uint32Array(bucketCount);
+  #previousSinceMs: number;
+  #counts = new Uint32Array(bucketCount);
   #sinceMs: number;
 
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#sinceMs = clock.monotonicMs();
-    this.#earlierSinceMs = this.#sinceMs;
+    this.#previousSinceMs = this.#sinceMs;
   }
 
-  readonly add = (tookMs: number): void => {
-    const bucket = bucketOf(tookMs);
+  readonly add = (durationMs: number): void => {
+    const bucket = toBucket(durationMs);
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
   };
 
-  /** The last five to ten seconds. Called several times a second, because it also forgets what is older. */
+  /** Covers the last five to ten seconds. It also rotates the window, so it must be read several times per second. */
   get recent(): AckCounts {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs >= halfWindowMs) {
-      this.#earlier = this.#counts;
-      this.#earlierSinceMs = this.#sinceMs;
-      this.#counts = new Uint32Array(ackBuckets);
+      this.#previousCounts = this.#counts;
+      this.#previousSinceMs = this.#sinceMs;
+      this.#counts = new Uint32Array(bucketCount);
       this.#sinceMs = nowMs;
     }
     const counts: number[] = [];
-    for (let bucket = 0; bucket < ackBuckets; bucket += 1)
-      counts.push((this.#counts[bucket] ?? 0) + (this.#earlier[bucket] ?? 0));
-    return { overMs: Math.round(nowMs - this.#earlierSinceMs), counts };
+    for (let bucket = 0; bucket < bucketCount; bucket += 1)
+      counts.push((this.#counts[bucket] ?? 0) + (this.#previousCounts[bucket] ?? 0));
+    return { overMs: Math.round(nowMs - this.#previousSinceMs), counts };
   }
 }
 
-/** Null if nothing was acknowledged. */
+/** Returns null if nothing was acknowledged. */
 export function summarizeAcks(nodes: readonly AckCounts[]): AckSummary | null {
-  const sumOf = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
-  const counts = Array.from({ length: ackBuckets }, (_, bucket) =>
-    sumOf(nodes.map((node) => node.counts[bucket] ?? 0)),
+  const sumCounts = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
+  const counts = Array.from({ length: bucketCount }, (_, bucket) =>
+    sumCounts(nodes.map((node) => node.counts[bucket] ?? 0)),
   );
-  const sum = sumOf(counts);
+  const sum = sumCounts(counts);
   if (sum === 0) return null;
-  const perSecond = nodes.reduce((rate, node) => rate + (sumOf(node.counts) * 1_000) / Math.max(1_000, node.overMs), 0);
-  const percentile = (share: number): number => {
-    let left = share * sum;
+  const perSecond = nodes.reduce(
+    (rate, node) => rate + (sumCounts(node.counts) * 1_000) / Math.max(1_000, node.overMs),
+    0,
+  );
+  const percentile = (quantile: number): number => {
+    let rank = quantile * sum;
     for (const [bucket, count] of counts.entries()) {
-      // Within a bucket, the times are taken to be spread evenly.
-      if (count >= left) return toMicros(leastMs * 2 ** ((bucket - 1 + left / count) / bucketsPerDouble));
-      left -= count;
+      // Interpolate within the bucket.
+      if (count >= rank) return roundToMicros(firstBucketMs * 2 ** ((bucket - 1 + rank / count) / bucketsPerDoubling));
+      rank -= count;
     }
-    return toMicros(leastMs * 2 ** ((ackBuckets - 1) / bucketsPerDouble));
+    return roundToMicros(firstBucketMs * 2 ** ((bucketCount - 1) / bucketsPerDoubling));
   };
   return { perSecond: Math.round(10 * perSecond) / 10, p50Ms: percentile(0.5), p99Ms: percentile(0.99) };
 }
 
-const toMicros = (ms: number): number => Math.round(1_000 * ms) / 1_000;
+const roundToMicros = (ms: number): number => Math.round(1_000 * ms) / 1_000;

@@ -1,7 +1,6 @@
 /**
- * The last ten minutes of the cluster, as this node saw them: who led, for how long no write could be acknowledged, the
- * spans of each second, and what happened to the members. It is for people who watch, and nothing depends on it. It stays
- * in memory, and its size is bounded.
+ * The last ten minutes of cluster history as this node observed them: leaders, periods without commits, spans per
+ * second and member events. It exists only for status pages, is kept in memory, and is bounded in size.
  */
 import type { Clock } from '../../platform/clock.ts';
 import type { Entry, LogIndex, NodeId, ReplicaId, Term } from '../../raft/types.ts';
@@ -9,58 +8,61 @@ import { toNodeId } from '../../raft/types.ts';
 import type { LogConsumer } from '../replica/log-consumer.ts';
 import { readSpanCount } from '../../store/blocks/block-format.ts';
 import type { TransferReason } from '../transport/transport.ts';
-import type { HandOver } from './peers.ts';
+import type { LeadershipTransfer } from './peers.ts';
 
 const historyMs = 600_000;
 const stepMs = 1_000;
 const steps = historyMs / stepMs;
-const startMs = 5_000;
-/** A cluster that changes its leader without end does not fill the memory. */
-const recordsMax = 250;
+const startupGraceMs = 5_000;
+/** Bounds memory use in a cluster whose leadership is flapping. */
+const maxRecords = 250;
 
-/** A node became the leader, and the log moves again. Times with `atMs` are by the wall clock of this node. */
+/** A node became the leader and commits resumed. `atMs` times use this node's wall clock. */
 export interface LeaderRecord {
   readonly atMs: number;
   readonly term: Term;
   readonly leader: NodeId;
-  /** The leader before; null: this node had just started. It is the same node if only this node lost it for a while. */
+  /**
+   * The previous leader, or null if this node had just started. It equals `leader` if only this node lost contact with
+   * it.
+   */
   readonly before: NodeId | null;
-  /** Since the last sign that the log moved; null: this node had just started. */
+  /** The time since the last sign of progress, or null if this node had just started. */
   readonly gapMs: number | null;
-  /** Why the leader before handed over; null: it did not, so the others elected this one. */
+  /** The reason for the leadership transfer, or null if this leader won a regular election. */
   readonly why: TransferReason | null;
 }
 
-/** The reason for a hand-over can come later, and is found by the term that ended. */
+/** The reason for a transfer may be reported later, and is looked up by the term that ended. */
 interface KnownLeader extends Omit<LeaderRecord, 'why'> {
   readonly termBefore: Term | null;
 }
 
-/** Something that holds for a node, or for the cluster. */
-export interface Fact {
-  readonly about: 'connection' | 'member' | 'space' | 'clock' | 'mode';
+/** The current state of one aspect of a node or the cluster. */
+export interface Observation {
+  readonly subject: 'connection' | 'member' | 'space' | 'clock' | 'mode';
   readonly node: NodeId;
-  readonly is: string;
+  readonly state: string;
 }
 
-/** null: there was no such fact before, or there is none any more. */
-export interface FactRecord {
+/** A change in an observation. `from` is null if it is new, and `to` is null if it has disappeared. */
+export interface ObservationChange {
   readonly atMs: number;
-  readonly about: Fact['about'];
+  readonly about: Observation['subject'];
   readonly node: NodeId;
   readonly from: string | null;
   readonly to: string | null;
 }
 
-export interface ClusterPast {
-  /** This node began to watch. Spans can be older: the log says when they came. */
+export interface HistorySnapshot {
+  /** When this node started observing. Span counts can be older, because they come from the log. */
   readonly sinceMs: number;
   readonly toMs: number;
   readonly stepMs: number;
-  /** Spans that a majority has on disk, for each step up to `toMs`. */
+  /** The number of committed spans in each step up to `toMs`. */
   readonly spans: readonly number[];
   readonly leaders: readonly LeaderRecord[];
-  readonly changes: readonly FactRecord[];
+  readonly changes: readonly ObservationChange[];
 }
 
 export class ClusterHistory implements LogConsumer {
@@ -69,52 +71,53 @@ export class ClusterHistory implements LogConsumer {
   readonly #clock: Clock;
   readonly #self: ReplicaId;
   readonly #sinceMs: number;
-  /** The same by the monotonic clock. */
+  /** `#sinceMs` on the monotonic clock. */
   readonly #startedMs: number;
-  /** Spans by second of the wall clock, modulo `steps`, and which second that is. */
+  /** A ring buffer of span counts per wall-clock second. `#seconds` holds the second that each slot represents. */
   readonly #spans = new Float64Array(steps);
   readonly #seconds = new Float64Array(steps);
   #leaders: KnownLeader[] = [];
-  #handOvers: HandOver[] = [];
-  #changes: FactRecord[] = [];
-  #facts: ReadonlyMap<string, Fact> | null = null;
-  #announced: { readonly leader: ReplicaId | null; readonly term: Term } | null = null;
+  #transfers: LeadershipTransfer[] = [];
+  #changes: ObservationChange[] = [];
+  #observations: ReadonlyMap<string, Observation> | null = null;
+  #knownLeader: { readonly leader: ReplicaId | null; readonly term: Term } | null = null;
   #appliedTerm = 0;
-  /** False from the loss of a leader until an entry of the next one is committed. */
-  #moves = false;
-  /** When the log was last known to move, by the monotonic clock. */
-  #movedMs: number;
+  /** False from the loss of a leader until an entry of the next leader is committed. */
+  #isProgressing = false;
+  /** The monotonic time of the last sign of progress. */
+  #lastProgressMs: number;
 
   constructor({ clock, self }: { readonly clock: Clock; readonly self: ReplicaId }) {
     this.#clock = clock;
     this.#self = self;
     this.#sinceMs = clock.nowMs();
-    this.#movedMs = clock.monotonicMs();
-    this.#startedMs = this.#movedMs;
+    this.#lastProgressMs = clock.monotonicMs();
+    this.#startedMs = this.#lastProgressMs;
   }
 
-  /** There is another leader, or none. */
-  readonly led = (leader: ReplicaId | null, term: Term): void => {
-    this.#announced = { leader, term };
-    this.#moves = false;
-    this.#resume();
+  /** Called when the leader changes or is lost. */
+  readonly onLeaderChange = (leader: ReplicaId | null, term: Term): void => {
+    this.#knownLeader = { leader, term };
+    this.#isProgressing = false;
+    this.#checkResumed();
   };
 
-  /** A message of the core came. Heartbeats show that the log could move even if nobody writes. */
-  heard(from: ReplicaId): void {
-    const leader = this.#announced?.leader;
-    if (this.#moves && (from === leader || this.#self === leader)) this.#movedMs = this.#clock.monotonicMs();
+  /** Called for each Raft message. Heartbeats show that commits are possible even when there are no writes. */
+  onMessage(from: ReplicaId): void {
+    const leader = this.#knownLeader?.leader;
+    if (this.#isProgressing && (from === leader || this.#self === leader))
+      this.#lastProgressMs = this.#clock.monotonicMs();
   }
 
   apply(entry: Entry): void {
     this.#appliedTerm = entry.term;
-    if (entry.kind === 'block') this.#count(entry);
-    if (this.#moves) this.#movedMs = this.#clock.monotonicMs();
-    else this.#resume();
+    if (entry.kind === 'block') this.#countSpans(entry);
+    if (this.#isProgressing) this.#lastProgressMs = this.#clock.monotonicMs();
+    else this.#checkResumed();
   }
 
-  /** The time is that of the log, so an entry that comes late counts when it was written. */
-  #count({ timeMs, payload }: Entry): void {
+  /** Uses the entry's timestamp, so an entry that is applied late counts toward the second in which it was written. */
+  #countSpans({ timeMs, payload }: Entry): void {
     const second = Math.floor(timeMs / stepMs);
     const slot = second % steps;
     if ((this.#seconds[slot] ?? 0) > second) return;
@@ -123,106 +126,109 @@ export class ClusterHistory implements LogConsumer {
     this.#spans[slot] = (this.#spans[slot] ?? 0) + readSpanCount(payload);
   }
 
-  /** A leader that was elected has to commit an entry of its own before writes go on (thesis 3.6.2). */
-  #resume(): void {
-    if (this.#announced === null) return;
-    const { leader, term } = this.#announced;
+  /** A newly elected leader must commit an entry of its own term before writes resume (thesis 3.6.2). */
+  #checkResumed(): void {
+    if (this.#knownLeader === null) return;
+    const { leader, term } = this.#knownLeader;
     const last = this.#leaders.at(-1);
-    const isKnown = last === undefined || last.term === term || this.#appliedTerm >= term;
-    if (leader === null || !isKnown) return;
+    const hasCommitted = last === undefined || last.term === term || this.#appliedTerm >= term;
+    if (leader === null || !hasCommitted) return;
     const nowMs = this.#clock.monotonicMs();
-    const gapMs = last === undefined ? null : Math.round(nowMs - this.#movedMs);
+    const gapMs = last === undefined ? null : Math.round(nowMs - this.#lastProgressMs);
     const atMs = Math.round(this.#clock.nowMs());
     const [before, termBefore] = [last?.leader ?? null, last?.term ?? null];
     this.#leaders.push({ atMs, term, leader: toNodeId(leader), before, termBefore, gapMs });
-    this.#moves = true;
-    this.#movedMs = nowMs;
-    this.#leaders = this.#kept(this.#leaders, 1);
+    this.#isProgressing = true;
+    this.#lastProgressMs = nowMs;
+    this.#leaders = this.#prune(this.#leaders, 1);
   }
 
-  /** Compares the facts with those of the last call, and notes what has changed. Called several times a second. */
-  look(facts: readonly Fact[], handOver: HandOver | null): void {
-    if (handOver !== null && handOver.term !== this.#handOvers.at(-1)?.term)
-      this.#handOvers = [...this.#handOvers, handOver].slice(-recordsMax);
-    if (this.#facts !== null && isSameFacts(this.#facts, facts)) return;
-    const now = new Map(facts.map((fact) => [`${fact.about} ${fact.node}`, fact]));
-    const before = this.#facts;
-    this.#facts = now;
-    if (before === null) return;
+  /** Records the differences from the previous call's observations. Called several times per second. */
+  update(observations: readonly Observation[], transfer: LeadershipTransfer | null): void {
+    if (transfer !== null && transfer.term !== this.#transfers.at(-1)?.term)
+      this.#transfers = [...this.#transfers, transfer].slice(-maxRecords);
+    if (this.#observations !== null && isSameObservations(this.#observations, observations)) return;
+    const current = new Map(
+      observations.map((observation) => [`${observation.subject} ${observation.node}`, observation]),
+    );
+    const previous = this.#observations;
+    this.#observations = current;
+    if (previous === null) return;
     const atMs = Math.round(this.#clock.nowMs());
-    for (const [key, { about, node }] of new Map([...before, ...now])) {
-      const [from, to] = [before.get(key)?.is ?? null, now.get(key)?.is ?? null];
+    for (const [key, { subject, node }] of new Map([...previous, ...current])) {
+      const [from, to] = [previous.get(key)?.state ?? null, current.get(key)?.state ?? null];
       if (from === to) continue;
-      // Members come and go. Of other facts, this node has just not heard yet.
-      if (about !== 'member' && (from === null || to === null)) continue;
-      // It also needs a moment to connect, and two nodes that call each other at once drop one of the connections.
-      if (to === 'up' && this.#clock.monotonicMs() - this.#startedMs < startMs)
-        this.#changes = this.#changes.filter((one) => one.about !== about || one.node !== node);
-      else this.#changes.push({ atMs, about, node, from, to });
+      // Only members appear and disappear. Any other missing observation has simply not been reported yet.
+      if (subject !== 'member' && (from === null || to === null)) continue;
+      // Ignore connection churn at startup: connecting takes a moment, and two nodes that dial each other
+      // simultaneously drop one connection.
+      if (to === 'up' && this.#clock.monotonicMs() - this.#startedMs < startupGraceMs)
+        this.#changes = this.#changes.filter((change) => change.about !== subject || change.node !== node);
+      else this.#changes.push({ atMs, about: subject, node, from, to });
     }
-    this.#changes = this.#kept(this.#changes, 0);
+    this.#changes = this.#prune(this.#changes, 0);
   }
 
-  /** What is not too old, and the newest `older` of what is. */
-  #kept<One extends { readonly atMs: number }>(records: One[], older: number): One[] {
+  /** Returns the records within the history window, plus the newest `extraCount` older ones. */
+  #prune<Item extends { readonly atMs: number }>(records: Item[], extraCount: number): Item[] {
     const fromMs = this.#clock.nowMs() - historyMs;
     const first = records.findIndex(({ atMs }) => atMs >= fromMs);
-    const begin = Math.max(0, (first < 0 ? records.length : first) - older, records.length - recordsMax);
-    return begin === 0 ? records : records.slice(begin);
+    const start = Math.max(0, (first < 0 ? records.length : first) - extraCount, records.length - maxRecords);
+    return start === 0 ? records : records.slice(start);
   }
 
-  /** When this node began to lead; null: it does not lead. */
-  get leadsSinceMs(): number | null {
+  /** When this node became the leader, or null if it is not the leader. */
+  get leaderSinceMs(): number | null {
     const last = this.#leaders.at(-1);
-    return this.#moves && last?.leader === toNodeId(this.#self) ? last.atMs : null;
+    return this.#isProgressing && last?.leader === toNodeId(this.#self) ? last.atMs : null;
   }
 
   /**
-   * For how long the log has not moved, because this node knows of no leader that can commit, or does not reach it. null: it
-   * can move.
+   * Returns how long commits have been stalled because no working leader is known or reachable, or null if they are
+   * not.
    */
-  stalledMs(reaches: (leader: ReplicaId) => boolean): number | null {
-    const leader = this.#announced?.leader ?? null;
-    if (this.#moves && leader !== null && reaches(leader)) return null;
-    return Math.round(this.#clock.monotonicMs() - this.#movedMs);
+  getStalledMs(canReach: (leader: ReplicaId) => boolean): number | null {
+    const leader = this.#knownLeader?.leader ?? null;
+    if (this.#isProgressing && leader !== null && canReach(leader)) return null;
+    return Math.round(this.#clock.monotonicMs() - this.#lastProgressMs);
   }
 
-  get past(): ClusterPast {
+  get snapshot(): HistorySnapshot {
     const toMs = Math.round(this.#clock.nowMs());
     const last = Math.floor(toMs / stepMs);
     const spans = Array.from({ length: steps }, (_, index) => {
       const second = last - steps + 1 + index;
       return this.#seconds[second % steps] === second ? (this.#spans[second % steps] ?? 0) : 0;
     });
-    this.#leaders = this.#kept(this.#leaders, 1);
-    this.#changes = this.#kept(this.#changes, 0);
-    const leaders = this.#leaders.map(({ termBefore, ...one }) => {
-      const handOver = this.#handOvers.find(({ term, to }) => term === termBefore && to === one.leader);
-      return { ...one, why: handOver?.why ?? null };
+    this.#leaders = this.#prune(this.#leaders, 1);
+    this.#changes = this.#prune(this.#changes, 0);
+    const leaders = this.#leaders.map(({ termBefore, ...record }) => {
+      const transfer = this.#transfers.find(({ term, to }) => term === termBefore && to === record.leader);
+      return { ...record, why: transfer?.why ?? null };
     });
     return { sinceMs: Math.round(this.#sinceMs), toMs, stepMs, spans, leaders, changes: this.#changes };
   }
 
   trimTo(_base: LogIndex): void {
-    // What has expired is still a part of the past.
+    // Expired entries remain part of the history.
   }
 
   installBase(): void {
-    // See above.
+    // The history does not depend on the base.
   }
 
   async close(): Promise<void> {
-    // There is nothing on disk.
+    // Nothing is stored on disk.
   }
 }
 
-/** Whether the facts are unchanged and in the same order, as they nearly always are. */
-function isSameFacts(known: ReadonlyMap<string, Fact>, facts: readonly Fact[]): boolean {
-  if (known.size !== facts.length) return false;
-  let at = 0;
-  for (const { about, node, is } of known.values()) {
-    const fact = facts[at++];
-    if (fact?.about !== about || fact.node !== node || fact.is !== is) return false;
+/** Whether the observations are unchanged and in the same order, which is nearly always the case. */
+function isSameObservations(previous: ReadonlyMap<string, Observation>, observations: readonly Observation[]): boolean {
+  if (previous.size !== observations.length) return false;
+  let index = 0;
+  for (const { subject, node, state } of previous.values()) {
+    const observation = observations[index++];
+    if (observation?.subject !== subject || observation.node !== node || observation.state !== state) return false;
   }
   return true;
 }

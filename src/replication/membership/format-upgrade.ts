@@ -1,7 +1,7 @@
 /**
- * Raises the format level of the cluster (rule B4). The leader does this by itself once every member of the
- * configuration in force is connected and has announced that it can read a higher level. Until then, no node writes
- * anything that an older member could not read.
+ * Raises the cluster's format level (rule B4). The leader does so automatically once every member of the current
+ * configuration is connected and has announced support for a higher level. Until then, no node writes anything that an
+ * older member could not read.
  */
 import type { Logger } from '../../common/logger.ts';
 import { listReplicas } from '../../raft/configuration.ts';
@@ -10,34 +10,37 @@ import type { Replica } from '../replica/replica.ts';
 import type { Hello } from '../transport/transport.ts';
 import type { Peers } from './peers.ts';
 
-export type Announced = Pick<Hello, 'replica' | 'version' | 'formats'>;
+export type FormatAnnouncement = Pick<Hello, 'replica' | 'version' | 'formats'>;
 
 /**
- * The format levels that each member announced; null for a member that is not connected. A node that came back with a
- * new disk speaks for the replica that it lost, which will not return (rule B2).
+ * Returns the format levels that each member has announced, or null for a disconnected member. A node that has returned
+ * with a new disk stands in for its lost replica, which will never return (rule B2).
  */
-export function announcements(
+export function collectAnnouncements(
   configuration: Configuration,
-  present: readonly Announced[],
-): ReadonlyMap<ReplicaId, Announced | null> {
-  const said = new Map(present.map((one) => [toNodeId(one.replica), one]));
-  return new Map(listReplicas(configuration).map((member) => [member, said.get(toNodeId(member)) ?? null]));
+  connected: readonly FormatAnnouncement[],
+): ReadonlyMap<ReplicaId, FormatAnnouncement | null> {
+  const byNode = new Map(connected.map((announcement) => [toNodeId(announcement.replica), announcement]));
+  return new Map(listReplicas(configuration).map((member) => [member, byNode.get(toNodeId(member)) ?? null]));
 }
 
-/** The highest level that all members can read, if it is above the level in force; otherwise null. */
-export function levelToRaise(level: number, members: ReadonlyMap<ReplicaId, Announced | null>): number | null {
-  const least = Math.min(...[...members.values()].map((member) => member?.formats.newest ?? 0));
-  return least > level ? least : null;
+/** Returns the highest level that all members can read if it is above the current level, or null otherwise. */
+export function findUpgradeLevel(
+  level: number,
+  members: ReadonlyMap<ReplicaId, FormatAnnouncement | null>,
+): number | null {
+  const commonLevel = Math.min(...[...members.values()].map((member) => member?.formats.newest ?? 0));
+  return commonLevel > level ? commonLevel : null;
 }
 
-/** If this node is the leader and a higher level is possible, raises the level. Called at regular intervals. */
+/** Raises the level if this node is the leader and all members support a higher one. Called periodically. */
 export function raiseFormatLevel(
   replica: Replica,
-  { self, peers, logger }: { readonly self: Announced; readonly peers: Peers; readonly logger: Logger },
+  { self, peers, logger }: { readonly self: FormatAnnouncement; readonly peers: Peers; readonly logger: Logger },
 ): void {
   if (replica.status.role !== 'leader') return;
-  const members = announcements(replica.configuration.configuration, [self, ...peers.connected]);
-  const level = levelToRaise(replica.status.formatLevel, members);
+  const members = collectAnnouncements(replica.configuration.configuration, [self, ...peers.connected]);
+  const level = findUpgradeLevel(replica.status.formatLevel, members);
   if (level === null || replica.raiseFormatLevel(level) !== 'appended') return;
   logger.info({ level }, 'all members can read a newer format level, so this leader raises the level of the cluster');
 }

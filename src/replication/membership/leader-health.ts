@@ -1,7 +1,7 @@
 /**
- * A leader hands the lead over if its disk is clearly slower than that of another voter, or has too little space (rule
- * G3). The problem must last for some seconds, and the whole cluster makes at most one such hand-over a minute. So one
- * slow write decides nothing, and the lead does not move back and forth.
+ * Transfers leadership if the leader's disk is clearly slower than another voter's, or is low on space (rule G3). The
+ * problem must persist for several seconds, and the cluster makes at most one such transfer per minute, so a single
+ * slow write has no effect and leadership does not flap.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -11,60 +11,60 @@ import { getQuorumSize } from '../../raft/quorum.ts';
 import { toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Expiry } from '../maintenance/expiry.ts';
-import type { SpaceWatch } from '../maintenance/space-watch.ts';
+import type { DiskSpaceMonitor } from '../maintenance/disk-space-monitor.ts';
 import type { Leadership } from './leadership.ts';
 import type { Report } from './peers.ts';
-import { type DiskHealth, type Relief, relief } from './relief.ts';
+import { type DiskHealth, type HealthTransfer, chooseHealthTransfer } from './health-transfer.ts';
 
 export interface LeaderHealthOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly leadership: Leadership;
   readonly replica: Pick<Replica, 'status' | 'writeTimes'>;
-  readonly space: SpaceWatch;
-  readonly expiry: Pick<Expiry, 'canTellTime'>;
+  readonly space: DiskSpaceMonitor;
+  readonly expiry: Pick<Expiry, 'hasTrustedClock'>;
 }
 
 export class LeaderHealth {
   readonly #options: LeaderHealthOptions;
-  /** Why this leader should hand over, since when, and in which of its terms. */
-  #complaint: { readonly why: Relief['why']; readonly sinceMs: number; readonly term: Term } | null = null;
-  /** Voters that were asked to take over and did not. */
+  /** The current disk problem, with the time and term in which it started. */
+  #problem: { readonly reason: HealthTransfer['reason']; readonly sinceMs: number; readonly term: Term } | null = null;
+  /** Voters to which a transfer has failed. */
   readonly #tried = new Set<ReplicaId>();
   #notBeforeMs = 0;
-  #handingOver = false;
+  #isTransferring = false;
 
   constructor(options: LeaderHealthOptions) {
     this.#options = options;
   }
 
-  get #own(): DiskHealth {
+  get #localDisk(): DiskHealth {
     const { replica, space } = this.#options;
     return { writeMs: replica.writeTimes.recent?.syncP50Ms ?? null, space: space.level };
   }
 
   /**
-   * Whether this node, as leader, appends new blocks to the log. It does so while it can tell the time (rule E3), its own
-   * disk has space, and enough voters have space to append the blocks, too. Otherwise the log would end in entries that
-   * cannot be committed, and one leader after the other would give up the lead (rule G2).
+   * Whether this node, as leader, appends new blocks. That requires a trusted clock (rule E3), space on its own disk,
+   * and space on a quorum of the voters. Otherwise the log would end in entries that cannot be committed, and each
+   * successive leader would step down (rule G2).
    */
   get canAcceptBlocks(): boolean {
     const { leadership, space, expiry } = this.#options;
-    if (space.level !== 'ample' || !expiry.canTellTime) return false;
+    if (space.level !== 'ample' || !expiry.hasTrustedClock) return false;
     const { candidates } = leadership;
-    const full = candidates.filter(({ connected, disk }) => connected && disk?.space === 'reserve').length;
-    return candidates.length + 1 - full >= getQuorumSize(candidates.length + 1);
+    const fullVoters = candidates.filter(({ connected, disk }) => connected && disk?.space === 'reserve').length;
+    return candidates.length + 1 - fullVoters >= getQuorumSize(candidates.length + 1);
   }
 
-  /** The part of this node's report to its peers that is about its disk and its last hand-over. */
-  get report(): Pick<Report, 'writeMicros' | 'space' | 'handOver'> {
+  /** The fields of this node's peer report that describe its disk and its last leadership transfer. */
+  get report(): Pick<Report, 'writeMicros' | 'space' | 'transferAsLeader'> {
     const { clock, leadership } = this.#options;
-    const { writeMs, space } = this.#own;
-    const last = leadership.lastOwn;
+    const { writeMs, space } = this.#localDisk;
+    const last = leadership.lastLocalTransfer;
     return {
       writeMicros: writeMs === null ? null : Math.round(writeMs * 1_000),
       space,
-      handOver: last && {
+      transferAsLeader: last && {
         term: last.term,
         to: last.to,
         why: last.why,
@@ -73,42 +73,43 @@ export class LeaderHealth {
     };
   }
 
-  /** Checks whether this leader should hand over, and does so if needed. Called several times a second. */
-  look(): void {
+  /** Transfers leadership if necessary. Called several times per second. */
+  poll(): void {
     const { clock, leadership, replica } = this.#options;
     const nowMs = clock.monotonicMs();
-    const { leadingTerm } = leadership;
+    const { leaderTerm } = leadership;
     const candidates = leadership.candidates.filter(({ voter }) => !this.#tried.has(voter));
-    const found = leadingTerm === null ? null : relief(this.#own, candidates, replica.status.commit);
-    if (found === null || leadingTerm === null) {
-      this.#complaint = null;
-      // Nothing is wrong any more, or every better voter has been tried: from now on, each voter may be asked again.
-      if (!this.#handingOver && nowMs >= this.#notBeforeMs) this.#tried.clear();
+    const decision =
+      leaderTerm === null ? null : chooseHealthTransfer(this.#localDisk, candidates, replica.status.commit);
+    if (decision === null || leaderTerm === null) {
+      this.#problem = null;
+      // Either the problem is gone or every better voter has been tried, so all voters become eligible again.
+      if (!this.#isTransferring && nowMs >= this.#notBeforeMs) this.#tried.clear();
       return;
     }
-    if (this.#complaint?.why !== found.why || this.#complaint.term !== leadingTerm)
-      this.#complaint = { why: found.why, sinceMs: nowMs, term: leadingTerm };
-    const lastsMs = nowMs - this.#complaint.sinceMs;
-    if (lastsMs < (found.why === 'low space' ? limits.reliefLowSpaceMs : limits.reliefSlowDiskMs)) return;
-    if (this.#handingOver || nowMs < this.#notBeforeMs || this.#wasLately(nowMs)) return;
-    void this.#handOver(found);
+    if (this.#problem?.reason !== decision.reason || this.#problem.term !== leaderTerm)
+      this.#problem = { reason: decision.reason, sinceMs: nowMs, term: leaderTerm };
+    const durationMs = nowMs - this.#problem.sinceMs;
+    if (durationMs < (decision.reason === 'low space' ? limits.reliefLowSpaceMs : limits.reliefSlowDiskMs)) return;
+    if (this.#isTransferring || nowMs < this.#notBeforeMs || this.#hasRecentTransfer(nowMs)) return;
+    void this.#transfer(decision);
   }
 
-  /** True if a leader of this cluster handed over because of its disk within the last minute. */
-  #wasLately(nowMs: number): boolean {
-    const last = this.#options.leadership.lastForHealthMs;
+  /** Whether any leader of this cluster has transferred leadership because of its disk within the last minute. */
+  #hasRecentTransfer(nowMs: number): boolean {
+    const last = this.#options.leadership.lastHealthTransferMs;
     return last !== null && nowMs - last < limits.reliefEveryMs;
   }
 
-  async #handOver({ to, why }: Relief): Promise<void> {
+  async #transfer({ to, reason }: HealthTransfer): Promise<void> {
     const { leadership, logger, clock } = this.#options;
-    this.#handingOver = true;
+    this.#isTransferring = true;
     logger.warn(
-      { to: toNodeId(to), why, own: this.#own },
-      `the disk of this leader has a problem (${why}), so it hands over to ${toNodeId(to)}`,
+      { to: toNodeId(to), why: reason, own: this.#localDisk },
+      `the disk of this leader has a problem (${reason}), so it hands over to ${toNodeId(to)}`,
     );
     try {
-      await leadership.handOver(toNodeId(to), why);
+      await leadership.transferAsLeader(toNodeId(to), reason);
       this.#tried.clear();
     } catch (error) {
       this.#tried.add(to);
@@ -117,8 +118,8 @@ export class LeaderHealth {
         'the hand-over failed, so this node is still the leader. It tries again by itself',
       );
     }
-    this.#handingOver = false;
-    this.#complaint = null;
+    this.#isTransferring = false;
+    this.#problem = null;
     this.#notBeforeMs = clock.monotonicMs() + limits.reliefRetryMs;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Requests that only the leader can carry out: to change the members or the mode, to let a node stop, to hand over. An
- * operator can ask any node. A node that does not lead passes the request on, and waits for the answer of the leader.
+ * Routes requests that only the leader can execute: membership and mode changes, stop permits and leadership transfers.
+ * An operator can send them to any node. A follower forwards the request and waits for the leader's response.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -26,81 +26,89 @@ export interface LeaderRequestsOptions {
   readonly link: Pick<PeerLink, 'send' | 'register'>;
 }
 
-export interface LeaderRequest<Answer> {
-  /** Carries the request out, if this node leads. */
-  readonly here: () => Answer | Promise<Answer>;
-  /** The request for another node. */
-  readonly message: (id: string) => PeerMessage;
-  /** Absent: a random one. */
+export interface LeaderRequest<Reply> {
+  /** Executes the request if this node is the leader. */
+  readonly executeLocally: () => Reply | Promise<Reply>;
+  /** Builds the message that forwards the request to the leader. */
+  readonly createMessage: (id: string) => PeerMessage;
+  /** Defaults to a random ID. */
   readonly id?: string;
-  /** Absent: `control`. */
+  /** Defaults to `control`. */
   readonly channel?: Channel;
-  /** The answer if this node cannot reach a leader. */
-  readonly noLeader: Answer;
-  /** The answer if the leader does not answer in time. */
-  readonly noAnswer: Answer;
+  /** The result if this node cannot reach a leader. */
+  readonly noLeaderResult: Reply;
+  /** The result if the leader does not respond in time. */
+  readonly timeoutResult: Reply;
 }
 
 const pollIntervalMs = 20;
 
 export class LeaderRequests {
   readonly #options: LeaderRequestsOptions;
-  /** Ends the requests that wait, by id. Without an answer, they end with `noAnswer`. */
-  readonly #waiting = new Map<string, (answer?: unknown) => void>();
+  /** Callbacks that settle the pending requests, by ID. Without an argument, they resolve with `timeoutResult`. */
+  readonly #pending = new Map<string, (response?: unknown) => void>();
 
   constructor(options: LeaderRequestsOptions) {
     this.#options = options;
     options.link.register({
-      'members-changed': ({ requestId, result }) => this.#waiting.get(requestId)?.(result),
-      'mode-changed': ({ requestId, result }) => this.#waiting.get(requestId)?.(result),
-      'archive-changed': ({ requestId, result }) => this.#waiting.get(requestId)?.(result),
-      'traces-erased': ({ requestId, result }) => this.#waiting.get(requestId)?.(result),
-      'stop-answered': ({ requestId, answer }) => this.#waiting.get(requestId)?.(answer),
-      'not-handed-over': ({ id, code, reason }) => this.#waiting.get(id)?.(new QuorateError(code, reason)),
+      'members-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
+      'mode-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
+      'archive-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
+      'traces-erased': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
+      'stop-answered': ({ requestId, answer: response }) => this.#pending.get(requestId)?.(response),
+      'not-handed-over': ({ id, code, reason }) => this.#pending.get(id)?.(new QuorateError(code, reason)),
     });
   }
 
-  async ask<Answer>({ here, message, id, channel, noLeader, noAnswer }: LeaderRequest<Answer>): Promise<Answer> {
+  async send<Reply>({
+    executeLocally,
+    createMessage,
+    id,
+    channel,
+    noLeaderResult,
+    timeoutResult,
+  }: LeaderRequest<Reply>): Promise<Reply> {
     const { clock, link, random, replica, self } = this.#options;
     const { leader } = replica.status;
-    if (leader === self) return here();
+    if (leader === self) return executeLocally();
     const requestId = id ?? Buffer.from(random.bytes(8)).toString('hex');
-    if (leader === null || !link.send(toNodeId(leader), message(requestId), channel)) return noLeader;
+    if (leader === null || !link.send(toNodeId(leader), createMessage(requestId), channel)) return noLeaderResult;
     return new Promise((resolve) => {
-      const cancel = clock.after(limits.writeDeadlineMs, () => this.#waiting.get(requestId)?.());
-      this.#waiting.set(requestId, (answer = noAnswer) => {
-        this.#waiting.delete(requestId);
+      const cancel = clock.after(limits.writeDeadlineMs, () => this.#pending.get(requestId)?.());
+      this.#pending.set(requestId, (response = timeoutResult) => {
+        this.#pending.delete(requestId);
         cancel();
-        resolve(answer as Answer);
+        resolve(response as Reply);
       });
     });
   }
 
   /**
-   * Has the leader begin a change, and resolves once `isMade` finds it on this node. Asks again while something else must
-   * happen first. Rejects with the leader's refusal, or with `unavailable` and `late`: then the change may still be made.
+   * Asks the leader to start a change, and resolves once `isApplied` observes it on this node. Retries while the leader
+   * reports `waits`. Rejects with the leader's error, or with `unavailable` and `timeoutMessage`, in which case the
+   * change may still take effect.
    */
   async change<Result extends MemberChangeResult | ModeChangeResult | ArchiveChangeResult>(
     request: LeaderRequest<Result>,
-    isMade: (begun: Extract<Result, { readonly outcome: 'begun' }>) => boolean,
-    late: string,
+    isApplied: (started: Extract<Result, { readonly outcome: 'begun' }>) => boolean,
+    timeoutMessage: string,
   ): Promise<void> {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
-    let result = await this.ask(request);
+    let result = await this.send(request);
     while (result.outcome === 'waits' && clock.monotonicMs() < deadlineMs) {
       await new Sleeper(clock).sleep(pollIntervalMs);
-      result = await this.ask(request);
+      result = await this.send(request);
     }
     if (result.outcome !== 'begun')
       throw new QuorateError(result.outcome === 'waits' ? 'conflict' : result.code, result.sentence);
-    const begun = result as Parameters<typeof isMade>[0];
-    if (!(await waitUntil(clock, () => isMade(begun), { deadlineMs, pollIntervalMs })))
-      throw new QuorateError('unavailable', late);
+    const started = result as Parameters<typeof isApplied>[0];
+    if (!(await waitUntil(clock, () => isApplied(started), { deadlineMs, pollIntervalMs })))
+      throw new QuorateError('unavailable', timeoutMessage);
   }
 
-  /** Ends all requests that still wait for the leader. */
+  /** Settles all pending requests with their timeout result. */
   close(): void {
-    for (const end of [...this.#waiting.values()]) end();
+    for (const settle of [...this.#pending.values()]) settle();
   }
 }

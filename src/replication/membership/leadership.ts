@@ -1,7 +1,7 @@
 /**
- * Hands the lead over to another voter (thesis 3.10, rule G2): when an operator asks for it, and before a node stops.
- * An operator can ask any node. A node that is not the leader passes the request on to the leader, and sees by itself
- * when another node has taken over.
+ * Transfers leadership to another voter (thesis 3.10, rule G2), on an operator's request and before shutdown. An
+ * operator can send the request to any node. A follower forwards it to the leader, and then waits until it observes a
+ * new leader.
  */
 import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -15,9 +15,9 @@ import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import { transferErrorCodes, type TransferReason, type PeerMessage } from '../transport/transport.ts';
 import type { LeaderRequests } from './leader-requests.ts';
-import type { HandOver, Peers, Report } from './peers.ts';
-import type { DiskHealth, ReliefCandidate } from './relief.ts';
-import { bestSuccessor } from './successor.ts';
+import type { LeadershipTransfer, Peers, Report } from './peers.ts';
+import type { DiskHealth, TransferCandidate } from './health-transfer.ts';
+import { chooseSuccessor } from './successor.ts';
 
 export interface LeadershipOptions {
   readonly self: ReplicaId;
@@ -37,53 +37,55 @@ export interface Leader {
 
 export class Leadership {
   readonly #options: LeadershipOptions;
-  /** The last request of each peer, so that a message that arrives twice is carried out once. */
-  readonly #heard = new Map<NodeId, string>();
+  /** The last request ID from each peer, so that a duplicate message is executed only once. */
+  readonly #lastRequestIds = new Map<NodeId, string>();
   #counter = 0;
-  #lastHandOver: HandOver | null = null;
-  #lastForHealth: HandOver | null = null;
+  #lastLocalTransfer: LeadershipTransfer | null = null;
+  #lastHealthTransfer: LeadershipTransfer | null = null;
 
   constructor(options: LeadershipOptions) {
     this.#options = options;
-    options.link.register({ 'hand-over': (question, from) => void this.#receive(from.node, question) });
+    options.link.register({ 'hand-over': (request, from) => void this.#receive(from.node, request) });
   }
 
   get #voters(): readonly ReplicaId[] {
     return this.#options.replica.configuration.configuration.voters;
   }
 
-  get #leads(): boolean {
+  get #isLeader(): boolean {
     return this.#options.replica.status.leader === this.#options.self;
   }
 
-  /** The term in which this node leads; null while it does not. */
-  get leadingTerm(): Term | null {
-    return this.#leads ? this.#options.replica.status.term : null;
+  /** The current term if this node is the leader, or null otherwise. */
+  get leaderTerm(): Term | null {
+    return this.#isLeader ? this.#options.replica.status.term : null;
   }
 
-  /** The newest hand-over that this node knows of: its own, or one that a peer reported. */
-  get lastHandOver(): HandOver | null {
-    const told = this.#options.peers.lastHandOver(() => true);
-    const own = this.#lastHandOver;
-    return own !== null && (told === null || own.term > told.term) ? own : told;
+  /** The most recent known transfer, whether made by this node or reported by a peer. */
+  get lastHandOver(): LeadershipTransfer | null {
+    const reported = this.#options.peers.lastHandOver(() => true);
+    const local = this.#lastLocalTransfer;
+    return local !== null && (reported === null || local.term > reported.term) ? local : reported;
   }
 
-  /** The newest hand-over by this node since its start. */
-  get lastOwn(): HandOver | null {
-    return this.#lastHandOver;
+  /** The most recent transfer by this node since it started. */
+  get lastLocalTransfer(): LeadershipTransfer | null {
+    return this.#lastLocalTransfer;
   }
 
-  /** When a leader last handed over because of its disk, by the monotonic clock of this node; null: none is known. */
-  get lastForHealthMs(): number | null {
-    const told = this.#options.peers.lastHandOver(isForHealth);
-    const times = [this.#lastForHealth, told].flatMap((one) => (one === null ? [] : [one.atMs]));
+  /** The monotonic time of the last known transfer caused by a disk problem, or null if there is none. */
+  get lastHealthTransferMs(): number | null {
+    const reported = this.#options.peers.lastHandOver(isHealthTransfer);
+    const times = [this.#lastHealthTransfer, reported].flatMap((transfer) =>
+      transfer === null ? [] : [transfer.atMs],
+    );
     return times.length === 0 ? null : Math.max(...times);
   }
 
   /**
-   * Hands the lead to `to`, or, if that is null, to the voter that is best able to lead. Resolves with the new leader,
-   * which is usually `to`, but may be another node. Rejects with `bad-request` if `to` is unknown, with `conflict` if
-   * it cannot take over, and with `unavailable` if it did not take over.
+   * Transfers leadership to `to`, or to the best candidate if it is null. Resolves with the new leader, which is
+   * usually but not always `to`. Rejects with `bad-request` if `to` is unknown, `conflict` if it is not eligible, and
+   * `unavailable` if the transfer failed.
    */
   async transfer(to: NodeId | null): Promise<Leader> {
     const { replica } = this.#options;
@@ -100,30 +102,38 @@ export class Leadership {
         'unavailable',
         'this node knows of no leader at the moment: retry in a few seconds, or ask another node',
       );
-    const taken = await (this.#leads ? this.handOver(to, 'asked') : this.#ask({ leader, term }, to));
-    return { leader: toNodeId(taken.leader), term: taken.term };
+    const elected = await (this.#isLeader
+      ? this.transferAsLeader(to, 'asked')
+      : this.#forwardTransfer({ leader, term }, to));
+    return { leader: toNodeId(elected.leader), term: elected.term };
   }
 
-  /** Like `transfer`, but only for a node that is the leader. */
-  async handOver(to: NodeId | null, why: TransferReason): Promise<NewLeader> {
+  /** Like `transfer`, but this node must be the leader. */
+  async transferAsLeader(to: NodeId | null, reason: TransferReason): Promise<NewLeader> {
     const { replica, logger, clock, self } = this.#options;
     const { term } = replica.status;
-    const target = to === null ? this.#successor(new Set()) : this.#targetNamed(to);
+    const target = to === null ? this.#chooseSuccessor(new Set()) : this.#resolveTarget(to);
     if (target === null)
       throw new QuorateError(
         'conflict',
         'no other voter can become the leader now: start the missing nodes, or wait until one has caught up. `quorate cluster status` shows both',
       );
-    const taken = await replica.leaderChanges.transfer(target);
-    if (taken.leader === target) {
-      logger.info({ ...taken, why }, 'this node handed over to a new leader');
-      this.#lastHandOver = { from: toNodeId(self), to: toNodeId(target), why, term, atMs: clock.monotonicMs() };
-      if (isForHealth(this.#lastHandOver)) this.#lastForHealth = this.#lastHandOver;
+    const elected = await replica.leaderChanges.transfer(target);
+    if (elected.leader === target) {
+      logger.info({ ...elected, why: reason }, 'this node handed over to a new leader');
+      this.#lastLocalTransfer = {
+        from: toNodeId(self),
+        to: toNodeId(target),
+        why: reason,
+        term,
+        atMs: clock.monotonicMs(),
+      };
+      if (isHealthTransfer(this.#lastLocalTransfer)) this.#lastHealthTransfer = this.#lastLocalTransfer;
     }
-    return taken;
+    return elected;
   }
 
-  #targetNamed(to: NodeId): ReplicaId {
+  #resolveTarget(to: NodeId): ReplicaId {
     const { self } = this.#options;
     if (to === toNodeId(self)) throw new QuorateError('conflict', `${to} is the leader already`);
     const target = this.#voters.find((voter) => toNodeId(voter) === to);
@@ -140,93 +150,94 @@ export class Leadership {
     return target;
   }
 
-  /** The voter that is best able to lead; null if none is able to. */
-  #successor(without: ReadonlySet<ReplicaId>): ReplicaId | null {
-    const candidates = this.candidates.filter(({ voter }) => !without.has(voter));
-    return bestSuccessor(candidates, this.#options.replica.status.commit);
+  /** Returns the best candidate for leadership, or null if no voter is eligible. */
+  #chooseSuccessor(excluded: ReadonlySet<ReplicaId>): ReplicaId | null {
+    const candidates = this.candidates.filter(({ voter }) => !excluded.has(voter));
+    return chooseSuccessor(candidates, this.#options.replica.status.commit);
   }
 
-  /** The other voters, as this node sees them. */
-  get candidates(): readonly ReliefCandidate[] {
+  /** The other voters, with their state as known to this node. */
+  get candidates(): readonly TransferCandidate[] {
     const { self, peers, replica } = this.#options;
     const { followers } = replica;
     const others = this.#voters.filter((voter) => voter !== self);
     return others.map((voter) => {
       const report = peers.get(toNodeId(voter))?.report ?? null;
       const match = followers?.get(voter)?.match ?? asIndex(0);
-      return { voter, connected: this.#isConnected(voter), report, match, disk: diskOf(report) };
+      return { voter, connected: this.#isConnected(voter), report, match, disk: toDiskHealth(report) };
     });
   }
 
-  /** The voter itself must be connected. If the disk of its node was replaced, that node is another replica now. */
+  /** The exact replica must be connected. A node whose disk was replaced is a different replica. */
   #isConnected(voter: ReplicaId): boolean {
     const peer = this.#options.peers.get(toNodeId(voter));
     return peer?.connected === true && peer.hello.replica === voter;
   }
 
-  #ask(from: NewLeader, to: NodeId | null): Promise<NewLeader> {
+  #forwardTransfer(from: NewLeader, to: NodeId | null): Promise<NewLeader> {
     const { boot, replica, requests } = this.#options;
     this.#counter += 1;
     const { next, fail } = replica.leaderChanges.after(from);
-    // The leader answers only if it does not hand over. Otherwise this node sees the new leader by itself.
-    const refusal = requests.ask<QuorateError | null>({
-      here: () => null,
-      message: (id) => ({ kind: 'hand-over', id, to }),
+    // The leader responds only on failure. On success, this node observes the new leader directly.
+    const rejection = requests.send<QuorateError | null>({
+      executeLocally: () => null,
+      createMessage: (id) => ({ kind: 'hand-over', id, to }),
       id: `${boot}:${this.#counter}`,
-      noLeader: null,
-      noAnswer: null,
+      noLeaderResult: null,
+      timeoutResult: null,
     });
-    void refusal.then((error) => error !== null && fail(error));
+    void rejection.then((error) => error !== null && fail(error));
     return next;
   }
 
   /**
-   * A peer passes on a request that only the leader can carry out. This node answers only if it fails: otherwise the
-   * peer sees the new leader by itself.
+   * Handles a transfer request that a peer has forwarded. Responds only on failure, because the peer observes success
+   * directly.
    */
   async #receive(peer: NodeId, { id, to }: PeerMessage & { readonly kind: 'hand-over' }): Promise<void> {
-    if (this.#heard.get(peer) === id) return;
-    this.#heard.set(peer, id);
+    if (this.#lastRequestIds.get(peer) === id) return;
+    this.#lastRequestIds.set(peer, id);
     try {
-      if (!this.#leads)
+      if (!this.#isLeader)
         throw new QuorateError('unavailable', `${toNodeId(this.#options.self)} is no longer the leader: retry`);
       await this.transfer(to);
     } catch (error) {
       const { code, message } = error instanceof QuorateError ? error : { code: '', message: toError(error).message };
-      const told = transferErrorCodes.find((one) => one === code) ?? 'conflict';
-      this.#options.link.send(peer, { kind: 'not-handed-over', id, code: told, reason: message });
+      const errorCode = transferErrorCodes.find((known) => known === code) ?? 'conflict';
+      this.#options.link.send(peer, { kind: 'not-handed-over', id, code: errorCode, reason: message });
     }
   }
 
   /**
-   * If this node is the leader, hands the lead over, so that the cluster need not wait for an election timeout. Tries
-   * one voter after the other, for at most `limits.handOverMs`. Never rejects.
+   * If this node is the leader, transfers leadership so that the cluster does not have to wait for an election timeout.
+   * Tries the voters one by one for at most `limits.handOverMs`. Never rejects.
    */
   async leave(): Promise<void> {
     const { clock, logger } = this.#options;
     const deadlineMs = clock.monotonicMs() + limits.handOverMs;
     const tried = new Set<ReplicaId>();
     for (;;) {
-      const leftMs = deadlineMs - clock.monotonicMs();
-      const target = this.#leads && leftMs > 0 ? this.#successor(tried) : null;
+      const remainingMs = deadlineMs - clock.monotonicMs();
+      const target = this.#isLeader && remainingMs > 0 ? this.#chooseSuccessor(tried) : null;
       if (target === null) return;
       tried.add(target);
-      const pause = new Sleeper(clock);
-      const late = pause.sleep(leftMs).then(() => Promise.reject(new Error('it took too long')));
-      await Promise.race([this.handOver(toNodeId(target), 'stopping'), late]).catch((error: unknown) =>
+      const sleeper = new Sleeper(clock);
+      const timeout = sleeper.sleep(remainingMs).then(() => Promise.reject(new Error('it took too long')));
+      await Promise.race([this.transferAsLeader(toNodeId(target), 'stopping'), timeout]).catch((error: unknown) =>
         logger.warn(
           { to: toNodeId(target), error: toError(error).message },
           'a node did not become the leader in time, while this leader stops. If no other one does, the nodes elect a leader by themselves',
         ),
       );
-      pause.wake();
+      sleeper.wake();
     }
   }
 }
 
-const isForHealth = ({ why }: HandOver): boolean => why === 'slow disk' || why === 'low space';
+const isHealthTransfer = ({ why: reason }: LeadershipTransfer): boolean =>
+  reason === 'slow disk' || reason === 'low space';
 
-function diskOf(report: Report | null): DiskHealth | null {
+function toDiskHealth(report: Report | null): DiskHealth | null {
   if (report === null) return null;
   const { writeMicros, space } = report;
   return { writeMs: writeMicros === null ? null : writeMicros / 1_000, space };

@@ -1,7 +1,6 @@
 /**
- * Where the members of the cluster listen for their peers. A node may have several addresses. The transport tries them in
- * this order: the address that the node gave itself, the one in `--cluster`, the one in the log, the one that other nodes
- * gave.
+ * Tracks the members' peer addresses. A node may have several, which the transport tries in this order: the address
+ * that the node advertised itself, the one in `--cluster`, the one in the log, and the one that other nodes reported.
  */
 import { listReplicas } from '../../raft/configuration.ts';
 import { type Configuration, type NodeId, toNodeId } from '../../raft/types.ts';
@@ -12,20 +11,22 @@ import type { Hello } from '../transport/transport.ts';
 
 export interface MemberAddressesOptions {
   readonly node: NodeId;
-  /** The address where this node listens for its peers. */
+  /** This node's peer address. */
   readonly address: string;
-  /** The nodes of `--cluster`. Their addresses may be newer than those in the log. Empty for a node that joins. */
+  /** The nodes in `--cluster`, whose addresses may be newer than those in the log. Empty for a joining node. */
   readonly members: ReadonlyMap<NodeId, string>;
   readonly log: Pick<BlockLog, 'base'>;
   readonly hardState: Pick<HardStateFile, 'state'>;
 }
 
-/** The addresses of all known nodes. They are computed from the first four fields, again when one changes. */
-interface Known {
+/**
+ * The cached addresses of all known nodes. The last three fields are recomputed whenever one of the first four changes.
+ */
+interface AddressCache {
   readonly logged: Readonly<Record<NodeId, string>>;
-  readonly said: Readonly<Record<NodeId, string>>;
-  readonly heard: Readonly<Record<NodeId, string>>;
-  readonly met: ReadonlySet<NodeId>;
+  readonly advertised: Readonly<Record<NodeId, string>>;
+  readonly reported: Readonly<Record<NodeId, string>>;
+  readonly seenNodes: ReadonlySet<NodeId>;
   readonly routes: ReadonlyMap<NodeId, readonly string[]>;
   readonly best: ReadonlyMap<NodeId, string>;
   readonly forHello: Readonly<Record<NodeId, string>>;
@@ -36,58 +37,74 @@ const noAddresses: Readonly<Record<NodeId, string>> = {};
 export class MemberAddresses {
   readonly #options: MemberAddressesOptions;
   #replica: Pick<Replica, 'configuration'> | null = null;
-  /** The address that each node gave itself. */
-  #said: Readonly<Record<NodeId, string>> = {};
-  /** The addresses that other nodes gave for the members. */
-  #heard: Readonly<Record<NodeId, string>> = {};
+  /** The address that each node has advertised for itself. */
+  #advertised: Readonly<Record<NodeId, string>> = {};
+  /** The addresses that other nodes have reported for the members. */
+  #reported: Readonly<Record<NodeId, string>> = {};
   /**
-   * Nodes of this cluster that connected to this node. They may be members that this node's log does not name yet, so
-   * this node must be able to answer them.
+   * Nodes of this cluster that have connected to this node. They may be members that its log does not list yet, so it
+   * must be able to respond to them.
    */
-  #met: ReadonlySet<NodeId> = new Set();
-  #known: Known | null = null;
+  #seenNodes: ReadonlySet<NodeId> = new Set();
+  #cache: AddressCache | null = null;
 
   constructor(options: MemberAddressesOptions) {
     this.#options = options;
   }
 
-  /** Called once the replica runs. */
-  begin(replica: Pick<Replica, 'configuration'>): void {
+  /** Called once the replica is running. */
+  start(replica: Pick<Replica, 'configuration'>): void {
     this.#replica = replica;
   }
 
-  /** The configuration in force. Before the replica runs, the newest one on disk that is known to be committed. */
+  /**
+   * The current configuration or, before the replica is running, the newest one on disk that is known to be committed.
+   */
   get #configuration(): Configuration | null {
     if (this.#replica !== null) return this.#replica.configuration.configuration;
     const { log, hardState } = this.#options;
     const { base } = log;
-    const kept = hardState.state?.configuration ?? null;
-    return kept !== null && kept.index > (base?.configurationIndex ?? 0)
-      ? kept.configuration
+    const recorded = hardState.state?.configuration ?? null;
+    return recorded !== null && recorded.index > (base?.configurationIndex ?? 0)
+      ? recorded.configuration
       : (base?.configuration ?? null);
   }
 
-  get #addresses(): Known {
+  get #addresses(): AddressCache {
     const logged = this.#configuration?.addresses ?? noAddresses;
-    const said = this.#said;
-    const heard = this.#heard;
-    const met = this.#met;
-    const known = this.#known;
-    if (known?.logged === logged && known.said === said && known.heard === heard && known.met === met) return known;
+    const advertised = this.#advertised;
+    const recordHello = this.#reported;
+    const seenNodes = this.#seenNodes;
+    const cache = this.#cache;
+    if (
+      cache?.logged === logged &&
+      cache.advertised === advertised &&
+      cache.reported === recordHello &&
+      cache.seenNodes === seenNodes
+    )
+      return cache;
     const { node, address, members: configured } = this.#options;
-    // The founding record names no addresses. Until the log names some, this node relies on what other nodes say.
-    const members = Object.keys(Object.keys(logged).length > 0 ? logged : heard) as NodeId[];
+    // The bootstrap record contains no addresses. Until the log has some, rely on what other nodes report.
+    const members = Object.keys(Object.keys(logged).length > 0 ? logged : recordHello) as NodeId[];
     const routes = new Map<NodeId, readonly string[]>();
-    for (const id of new Set([...members, ...met, ...configured.keys()])) {
-      const every = [said[id], configured.get(id), logged[id], heard[id]];
-      routes.set(id, [...new Set(every.filter((each) => each !== undefined))]);
+    for (const id of new Set([...members, ...seenNodes, ...configured.keys()])) {
+      const candidates = [advertised[id], configured.get(id), logged[id], recordHello[id]];
+      routes.set(id, [...new Set(candidates.filter((candidate) => candidate !== undefined))]);
     }
     routes.set(node, [address]);
     const best = new Map([...routes].map(([id, [first = '']]) => [id, first]));
-    return (this.#known = { logged, said, heard, met, routes, best, forHello: Object.fromEntries(best) });
+    return (this.#cache = {
+      logged,
+      advertised,
+      reported: recordHello,
+      seenNodes,
+      routes,
+      best,
+      forHello: Object.fromEntries(best),
+    });
   }
 
-  /** Every node to connect to, and this node itself, each with all its known addresses, the best first. */
+  /** All known addresses of this node and every node to connect to, best first. */
   get routes(): ReadonlyMap<NodeId, readonly string[]> {
     return this.#addresses.routes;
   }
@@ -97,52 +114,64 @@ export class MemberAddresses {
     return this.#addresses.best;
   }
 
-  /** Like `best`, in the form that a hello needs. */
+  /** Like `best`, as the plain object that a hello requires. */
   get forHello(): Readonly<Record<NodeId, string>> {
     return this.#addresses.forHello;
   }
 
-  /** Prefers the address that a node gave itself, then the one in the log. `--cluster` may be older than the log. */
-  get toLog(): Readonly<Record<NodeId, string>> {
+  /**
+   * The addresses to write to the log. Prefers each node's advertised address and then the logged one, because
+   * `--cluster` may be stale.
+   */
+  get forLog(): Readonly<Record<NodeId, string>> {
     const { node, address, members } = this.#options;
     const logged = this.#configuration?.addresses ?? noAddresses;
-    return { ...this.#heard, ...Object.fromEntries(members), ...logged, ...this.#said, [node]: address };
+    return { ...this.#reported, ...Object.fromEntries(members), ...logged, ...this.#advertised, [node]: address };
   }
 
-  /** Which of this node and `others` listen at another address than the log names. While it names none, `--cluster` counts. */
-  moved(others: readonly Hello[]): readonly (readonly [NodeId, string])[] {
+  /**
+   * Returns those of this node and `others` whose address differs from the log, or from `--cluster` if the log has
+   * none.
+   */
+  findMoved(others: readonly Hello[]): readonly (readonly [NodeId, string])[] {
     const { node, address, members } = this.#options;
     const logged = this.#configuration?.addresses ?? noAddresses;
     const present = [[node, address] as const, ...others.map((other) => [other.node, other.peer] as const)];
-    return present.filter(([member, at]) => (logged[member] ?? members.get(member)) !== at);
+    return present.filter(([member, current]) => (logged[member] ?? members.get(member)) !== current);
   }
 
-  /** Notes the address that a connecting node gives for itself. Returns true if the address is new. */
-  came({ node, peer }: Hello): boolean {
-    if (this.#said[node] === peer) return false;
-    this.#said = { ...this.#said, [node]: peer };
+  /** Records the address that a connecting node advertises. Returns true if it has changed. */
+  recordAdvertised({ node, peer }: Hello): boolean {
+    if (this.#advertised[node] === peer) return false;
+    this.#advertised = { ...this.#advertised, [node]: peer };
     return true;
   }
 
-  /** Learns the members of the cluster from a hello. A node that joins or lost its disk has no other source. */
-  heard(hello: Hello): void {
-    this.came(hello);
+  /**
+   * Learns the cluster's members from a hello, which is the only source for a node that is joining or has lost its
+   * disk.
+   */
+  recordHello(hello: Hello): void {
+    this.recordAdvertised(hello);
     const { node, clusterId, founded, members } = hello;
     if (clusterId === null) return;
-    const heard = this.#heard;
-    const isNew = Object.entries(members).some(([member, address]) => heard[member as NodeId] !== address);
-    if (isNew) this.#heard = { ...heard, ...members };
-    if (founded && !this.#met.has(node)) this.#met = new Set([...this.#met, node]);
+    const recordHello = this.#reported;
+    const isNew = Object.entries(members).some(([member, address]) => recordHello[member as NodeId] !== address);
+    if (isNew) this.#reported = { ...recordHello, ...members };
+    if (founded && !this.#seenNodes.has(node)) this.#seenNodes = new Set([...this.#seenNodes, node]);
   }
 
-  /** Called when the members changed. Forgets the nodes that are neither members nor connected. */
-  forgetAbsent(connected: readonly Hello[]): void {
+  /** Called after a membership change. Removes the nodes that are neither members nor connected. */
+  pruneAbsent(connected: readonly Hello[]): void {
     const configuration = this.#configuration;
     if (configuration === null) return;
-    const there = new Set<string>([...listReplicas(configuration).map(toNodeId), ...connected.map(({ node }) => node)]);
-    const kept = [...this.#met].filter((node) => there.has(node));
-    if (kept.length < this.#met.size) this.#met = new Set(kept);
-    const said = Object.entries(this.#said).filter(([node]) => there.has(node));
-    if (said.length < Object.keys(this.#said).length) this.#said = Object.fromEntries(said);
+    const present = new Set<string>([
+      ...listReplicas(configuration).map(toNodeId),
+      ...connected.map(({ node }) => node),
+    ]);
+    const retained = [...this.#seenNodes].filter((node) => present.has(node));
+    if (retained.length < this.#seenNodes.size) this.#seenNodes = new Set(retained);
+    const advertised = Object.entries(this.#advertised).filter(([node]) => present.has(node));
+    if (advertised.length < Object.keys(this.#advertised).length) this.#advertised = Object.fromEntries(advertised);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Changes of the members (rules B2, G4). An operator can ask any node for one. The leader replaces the replica of a lost
- * disk by itself, and only an operator adds a new node.
+ * Membership changes (rules B2, G4). An operator can request one through any node. The leader automatically replaces a
+ * replica whose disk was lost, but only an operator can add a new node.
  */
 import { QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -34,13 +34,13 @@ export interface MembershipOptions {
   readonly replica: Replica;
   readonly peers: Peers;
   readonly addresses: MemberAddresses;
-  /** What this node does in mode ap, where spans may be on one disk alone (rule H11). */
+  /** This node's state in AP mode, where spans may exist on only one disk (rule H11). */
   readonly localWrites: {
-    /** Whether the cluster was ever in that mode, and the epoch of the mode now. */
+    /** The current mode epoch, which is 0 if the cluster has never been in AP mode. */
     readonly modeEpoch: number;
-    readonly uncopied: UnreplicatedSpans;
-    readonly acksAlone: boolean;
-    /** Makes this node acknowledge nothing alone for a while. */
+    readonly unreplicated: UnreplicatedSpans;
+    readonly canAckLocally: boolean;
+    /** Temporarily stops this node from acknowledging locally. */
     pause(): void;
   };
   readonly link: Pick<PeerLink, 'send' | 'register'>;
@@ -48,10 +48,10 @@ export interface MembershipOptions {
 }
 
 /**
- * How long a member must stay connected at a new address before the log names it. Otherwise a member that keeps
- * restarting would fill the log with its moves.
+ * How long a member must stay connected at a new address before that address is written to the log. Otherwise a member
+ * in a restart loop would fill the log with address changes.
  */
-const movedForMs = 5_000;
+const stableAddressMs = 5_000;
 
 export class Membership {
   readonly #options: MembershipOptions;
@@ -61,30 +61,34 @@ export class Membership {
     const { link } = options;
     link.register({
       'change-members': ({ requestId, change }, from) =>
-        link.send(from.node, { kind: 'members-changed', requestId, result: this.#beginHere(change) }),
+        link.send(from.node, { kind: 'members-changed', requestId, result: this.#startChange(change) }),
     });
   }
 
-  /** Connected nodes that are not members: they wait to be added. */
+  /** Connected nodes that are waiting to be added as members. */
   get applicants(): readonly Hello[] {
     const { peers, replica } = this.#options;
     const { configuration } = replica.configuration;
     return peers.connected.filter((hello) => !hasMember(configuration, hello.replica));
   }
 
-  /** As leader: adds a member with a new disk as a learner, which later replaces the lost replica (rule B2). */
+  /** On the leader, adds a member with a new disk as a learner, which later replaces the lost replica (rule B2). */
   replaceLostDisks(): void {
     const { logger, replica } = this.#options;
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
-    // A founded node may be an applicant, too: a change of leader may have undone the entry that added it.
+    // A bootstrapped node can also be an applicant, because a leader change may have rolled back the entry that added
+    // it.
     for (const { node, replica: returned } of this.applicants) {
       const voter = configuration.voters.find((member) => toNodeId(member) === node);
-      // A learner can lose its disk too. Its new incarnation then waits for the same place.
+      // A learner can also lose its disk. Its new incarnation then replaces the same voter.
       const learner = configuration.learners.find((member) => toNodeId(member.replica) === node);
       const lost = voter ?? learner?.replica;
       if (lost === undefined) continue;
-      const result = replica.changeConfiguration(this.#adding(returned, voter ?? learner?.replaces ?? null), index);
+      const result = replica.changeConfiguration(
+        this.#createAddChange(returned, voter ?? learner?.replaces ?? null),
+        index,
+      );
       if (result.outcome === 'appended') {
         logger.info(
           { node, lost, returned },
@@ -95,96 +99,96 @@ export class Membership {
     }
   }
 
-  #adding(replica: ReplicaId, replaces: ReplicaId | null): ConfigurationChange {
-    return { kind: 'add', replica, replaces, addresses: this.#options.addresses.toLog };
+  #createAddChange(replica: ReplicaId, replaces: ReplicaId | null): ConfigurationChange {
+    return { kind: 'add', replica, replaces, addresses: this.#options.addresses.forLog };
   }
 
-  /** As leader: when a member listens at another address than the log names, writes the new one to the log. */
-  logMoves(): void {
+  /** On the leader, writes the new address of any member that has moved to the log. */
+  recordAddressChanges(): void {
     const { replica, peers, clock, addresses, logger } = this.#options;
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
-    const sinceMs = clock.monotonicMs() - movedForMs;
-    const steady = peers.connected.filter(
+    const sinceMs = clock.monotonicMs() - stableAddressMs;
+    const stable = peers.connected.filter(
       (hello) => hasMember(configuration, hello.replica) && (peers.get(hello.node)?.sinceMs ?? Infinity) <= sinceMs,
     );
-    const moved = addresses.moved(steady);
+    const moved = addresses.findMoved(stable);
     if (moved.length === 0) return;
-    const change = { kind: 'move', addresses: { ...addresses.toLog, ...Object.fromEntries(moved) } } as const;
+    const change = { kind: 'move', addresses: { ...addresses.forLog, ...Object.fromEntries(moved) } } as const;
     if (replica.changeConfiguration(change, index).outcome !== 'appended') return;
     for (const [node, peer] of moved)
       logger.info({ member: node, peer }, `${node} moved to ${peer}: the log names its new address`);
   }
 
   /**
-   * Asks the leader to change the members. Resolves with the configuration once the change is complete: an added
-   * node is at least a learner, a removed node is gone. Rejects with `conflict`, `bad-request` or `unavailable`. After
-   * `unavailable`, the change may still happen.
+   * Asks the leader to change the membership. Resolves with the configuration once the change is complete, meaning that
+   * an added node is at least a learner and a removed node is gone. Rejects with `conflict`, `bad-request` or
+   * `unavailable`. After `unavailable`, the change may still take effect.
    */
   async change(change: MemberChange): Promise<IndexedConfiguration> {
     const { replica, requests } = this.#options;
-    let at = replica.configuration;
+    let current = replica.configuration;
     await requests.change<MemberChangeResult>(
       {
-        here: () => this.#beginHere(change),
-        message: (requestId) => ({ kind: 'change-members', requestId, change }),
-        noLeader,
-        noAnswer,
+        executeLocally: () => this.#startChange(change),
+        createMessage: (requestId) => ({ kind: 'change-members', requestId, change }),
+        noLeaderResult,
+        timeoutResult,
       },
       ({ index }) => {
-        at = replica.configuration;
-        return at.index >= index && at.index <= replica.status.commit && !isJoint(at.configuration);
+        current = replica.configuration;
+        return current.index >= index && current.index <= replica.status.commit && !isJoint(current.configuration);
       },
       'the change has begun but is not complete yet: `quorate cluster status` shows when it is',
     );
-    if (isMade(change, at.configuration)) return at;
-    // The leader may have lost the lead before the change was committed, and another change may stand in its place.
+    if (isApplied(change, current.configuration)) return current;
+    // The leader may have lost leadership before the change was committed, and another change may have replaced it.
     throw new QuorateError(
       'unavailable',
       'the change was not made, or was undone by a later one: look at `quorate cluster status`, and retry if needed',
     );
   }
 
-  /** Begins a change, if this node is the leader. */
-  #beginHere(change: MemberChange): MemberChangeResult {
+  /** Starts a change if this node is the leader. */
+  #startChange(change: MemberChange): MemberChangeResult {
     const { replica } = this.#options;
     const { index, configuration } = replica.configuration;
-    const wanted = this.#inReplicas(change, configuration);
-    if (typeof wanted === 'string') return refused(wanted);
-    const leaving = wanted.kind === 'remove' ? wanted.replica : wanted.kind === 'add' ? wanted.replaces : null;
-    const kept = leaving === null || change.force === true ? null : this.#uncopiedOn(leaving);
-    if (kept !== null) return kept;
-    return resultOf(replica.changeConfiguration(wanted, change.expected ?? index), index);
+    const resolved = this.#resolveChange(change, configuration);
+    if (typeof resolved === 'string') return rejectAsConflict(resolved);
+    const leaving = resolved.kind === 'remove' ? resolved.replica : resolved.kind === 'add' ? resolved.replaces : null;
+    const blocked = leaving === null || change.force === true ? null : this.#checkDrained(leaving);
+    if (blocked !== null) return blocked;
+    return toMemberChangeResult(replica.changeConfiguration(resolved, change.expected ?? index), index);
   }
 
   /**
-   * A node that leaves first copies what only its own disk has (rule H11). null: it has done so. Otherwise it is told to
-   * acknowledge nothing alone any more, and the operator has to wait.
+   * A departing node must first drain its local log (rule H11). Returns null if it has. Otherwise stops it from
+   * acknowledging locally, and returns the result that makes the operator wait.
    */
-  #uncopiedOn(leaving: ReplicaId): MemberChangeResult | null {
+  #checkDrained(leaving: ReplicaId): MemberChangeResult | null {
     const { self, peers, localWrites, link } = this.#options;
     const { modeEpoch } = localWrites;
     const node = toNodeId(leaving);
-    const isHere = node === toNodeId(self);
-    if (modeEpoch === 0 || (!isHere && peers.settledIn(leaving) >= modeEpoch)) return null;
-    const peer = isHere
-      ? { connected: true, report: { uncopied: localWrites.uncopied, acksEarly: localWrites.acksAlone } }
+    const isSelf = node === toNodeId(self);
+    if (modeEpoch === 0 || (!isSelf && peers.getDrainedEpoch(leaving) >= modeEpoch)) return null;
+    const peer = isSelf
+      ? { connected: true, report: { uncopied: localWrites.unreplicated, acksEarly: localWrites.canAckLocally } }
       : peers.get(node);
-    const { uncopied = noUnreplicatedSpans, acksEarly = true } = peer?.report ?? {};
+    const { uncopied: unreplicated = noUnreplicatedSpans, acksEarly = true } = peer?.report ?? {};
     if (peer?.connected !== true)
-      return refused(
-        `${node} is not connected, and may have acknowledged spans in mode ap that no other node has (${uncopied.spans} when it was last heard): ` +
+      return rejectAsConflict(
+        `${node} is not connected, and may have acknowledged spans in mode ap that no other node has (${unreplicated.spans} when it was last heard): ` +
           `start ${node}, so that it copies them, or lose them with --force`,
       );
-    if (uncopied.blocks === 0 && !acksEarly) return null;
-    if (isHere) localWrites.pause();
+    if (unreplicated.blocks === 0 && !acksEarly) return null;
+    if (isSelf) localWrites.pause();
     else link.send(node, { kind: 'settle' });
-    const message = `${node} is still copying ${uncopied.spans} acknowledged spans that no other node has: retry later, or lose them with --force`;
+    const message = `${node} is still copying ${unreplicated.spans} acknowledged spans that no other node has: retry later, or lose them with --force`;
     return { outcome: 'waits', sentence: message };
   }
 
-  /** The change with replicas in place of node ids, or the sentence that says why it is impossible. */
-  #inReplicas({ kind, node, replaces }: MemberChange, configuration: Configuration): ConfigurationChange | string {
+  /** Resolves the node IDs in a change to replica IDs. Returns an error message if the change is impossible. */
+  #resolveChange({ kind, node, replaces }: MemberChange, configuration: Configuration): ConfigurationChange | string {
     if (kind === 'remove') {
       const leaving = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
       return leaving === undefined
@@ -200,45 +204,49 @@ export class Membership {
     const leaving = replaces === null ? null : configuration.voters.find((voter) => toNodeId(voter) === replaces);
     return leaving === undefined
       ? `${replaces} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`
-      : this.#adding(applicant.replica, leaving);
+      : this.#createAddChange(applicant.replica, leaving);
   }
 }
 
-function isMade({ kind, node }: MemberChange, configuration: Configuration): boolean {
+function isApplied({ kind, node }: MemberChange, configuration: Configuration): boolean {
   const isMember = listReplicas(configuration).some((replica) => toNodeId(replica) === node);
   return isMember === (kind === 'add');
 }
 
-const noLeader: MemberChangeResult = {
+const noLeaderResult: MemberChangeResult = {
   outcome: 'refused',
   code: 'unavailable',
   sentence: 'this node cannot reach a leader, so nothing was changed: retry, or ask another node',
 };
-const noAnswer: MemberChangeResult = {
+const timeoutResult: MemberChangeResult = {
   outcome: 'refused',
   code: 'unavailable',
   sentence: 'the leader did not answer in time, so the change may have begun or not: `quorate cluster status` shows it',
 };
 
-function resultOf(result: ChangeResult, inForce: LogIndex): MemberChangeResult {
+function toMemberChangeResult(result: ChangeResult, currentIndex: LogIndex): MemberChangeResult {
   switch (result.outcome) {
     case 'appended':
       return { outcome: 'begun', index: result.index };
     case 'not-leader':
-      return noLeader;
+      return noLeaderResult;
     case 'busy':
-      return refused(
+      return rejectAsConflict(
         'another change of the members is in progress: retry when `quorate cluster status` shows that it is complete',
       );
     case 'moved':
-      return refused(
-        `the members have changed in the meantime (log entry ${inForce}): look at \`quorate cluster status\`, then retry`,
+      return rejectAsConflict(
+        `the members have changed in the meantime (log entry ${currentIndex}): look at \`quorate cluster status\`, then retry`,
       );
     case 'refused':
-      return refused(result.reason);
+      return rejectAsConflict(result.reason);
     default:
       return result satisfies never;
   }
 }
 
-const refused = (message: string): MemberChangeResult => ({ outcome: 'refused', code: 'conflict', sentence: message });
+const rejectAsConflict = (message: string): MemberChangeResult => ({
+  outcome: 'refused',
+  code: 'conflict',
+  sentence: message,
+});

@@ -1,9 +1,9 @@
-/** Says why there is no leader, as far as one node can tell. For readiness and status (rule A2). */
+/** Explains from this node's perspective why there is no leader, for readiness and status (rule A2). */
 import type { ReplicaStatus } from '../replica/replica.ts';
 import type { NodeId } from '../../raft/types.ts';
 
-/** @param recovering connected members that report that their disks lost log entries they had promised */
-export function whyNoLeader({ lostTail }: ReplicaStatus, recovering: readonly NodeId[]): string {
+/** @param recovering the connected members that report having lost the tail of their log */
+export function explainNoLeader({ lostTail }: ReplicaStatus, recovering: readonly NodeId[]): string {
   if (lostTail !== null)
     return (
       `no leader: the disk of this node lost log entries that it had confirmed, up to entry ${lostTail.index} of term ${lostTail.term}. ` +

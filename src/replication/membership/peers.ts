@@ -1,7 +1,4 @@
-/**
- * What this node knows of its peers: which are connected, what each reported about itself, and which must be refused
- * (rules A3, B3).
- */
+/** Tracks this node's peers: which are connected, what each has reported, and which must be rejected (rules A3, B3). */
 import type { Logger } from '../../common/logger.ts';
 import type { Clock, ClockReading } from '../../platform/clock.ts';
 import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
@@ -22,23 +19,26 @@ export type Report = PeerMessage & { readonly kind: 'report' };
 
 export interface Peer {
   readonly hello: Hello;
-  /** When the hello came, by the monotonic clock of this node. */
+  /** When the hello arrived, on this node's monotonic clock. */
   readonly sinceMs: number;
   connected: boolean;
   report: Report | null;
-  /** Entries that were committed and not on the peer's disk when its last report came; null: it does not tell. */
+  /**
+   * The number of committed entries that the peer lacked at its last report, or null if it does not report its log
+   * position.
+   */
   behind: number | null;
-  /** When the peer last had all of them, by the monotonic clock of this node; null: not since it is connected. */
+  /** The monotonic time at which the peer last had all committed entries, or null if it has not since it connected. */
   upToDateMs: number | null;
 }
 
-/** The leader of `term` handed the lead over to another node. */
-export interface HandOver {
+/** A transfer made by the leader of `term`. */
+export interface LeadershipTransfer {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly why: TransferReason;
   readonly term: Term;
-  /** By the monotonic clock of this node. */
+  /** On this node's monotonic clock. */
   readonly atMs: number;
 }
 
@@ -46,35 +46,37 @@ export interface PeersOptions {
   readonly node: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The nodes that this node knows of, itself included. */
+  /** The known nodes, including this one. */
   readonly addresses: Pick<MemberAddresses, 'best'>;
 }
 
-/** Refusals that end without a restart: for example, the peer is busy, or does not trust the new certificate yet. */
-const passing: ReadonlySet<PeerRejection['code']> = new Set(['busy', 'misdirected', 'same-name', 'certificate']);
-const handOversMax = 16;
-/** How long a refusal counts. A peer that still refuses this node says so again well before. */
-const refusalMs = 10_000;
-/** How many nodes that are not members may be connected, to wait until they are added. */
-const applicantsMax = 8;
+/**
+ * Rejections that can clear without a restart, for example if the peer is busy or does not trust a new certificate yet.
+ */
+const transientCodes: ReadonlySet<PeerRejection['code']> = new Set(['busy', 'misdirected', 'same-name', 'certificate']);
+const maxTransfers = 16;
+/** How long a rejection remains valid. A peer that still rejects this node repeats it well within this time. */
+const rejectionTtlMs = 10_000;
+/** Maximum number of connected non-members that may wait to be added. */
+const maxApplicants = 8;
 
 export class Peers {
   readonly #options: PeersOptions;
   readonly #peers = new Map<NodeId, Peer>();
   /**
-   * The highest hard-state counter seen of each replica, and in which run of its process. A replica that starts with a
-   * lower counter was rolled back (rule A3). A hello carries the counter from the start of a run; reports carry the
+   * The highest hard state counter seen from each replica, and the boot in which it was seen. A replica that starts
+   * with a lower counter has been rolled back (rule A3). A hello carries the counter at startup, and reports carry the
    * current one.
    */
   readonly #counters = new Map<ReplicaId, { readonly boot: BootId; readonly counter: number }>();
-  /** Hand-overs that peers reported, by term, because a term ends with at most one. Only the newest are kept. */
-  readonly #handOvers = new Map<Term, HandOver>();
-  /** The last reading of its wall clock that each node reported. It is kept after the node disconnects. */
+  /** The most recent transfers that peers have reported, keyed by term, because each term ends with at most one. */
+  readonly #transfers = new Map<Term, LeadershipTransfer>();
+  /** The last wall-clock reading that each node reported. It is retained after the node disconnects. */
   readonly #clocks = new Map<NodeId, ClockReading & { readonly replica: ReplicaId }>();
-  /** The epoch of the mode in which each replica said that its own log is empty, or a later one (rule H7). */
-  readonly #settledIn = new Map<ReplicaId, number>();
-  /** Peers that refused this node. */
-  readonly #refusals = new Map<NodeId, PeerRejection & { readonly atMs: number }>();
+  /** The latest CP epoch in which each replica reported that its local log is drained (rule H7). */
+  readonly #drainedEpochs = new Map<ReplicaId, number>();
+  /** Rejections of this node, by peer. */
+  readonly #rejections = new Map<NodeId, PeerRejection & { readonly atMs: number }>();
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -84,23 +86,23 @@ export class Peers {
     return this.#peers.get(node);
   }
 
-  /** The hellos of the peers that are connected now. */
+  /** The hellos of the currently connected peers. */
   get connected(): readonly Hello[] {
     return [...this.#peers.values()].filter((peer) => peer.connected).map((peer) => peer.hello);
   }
 
-  /** Connected peers that are recovering: their disks lost log entries that they had promised. */
+  /** Connected peers that are recovering because they have lost the tail of their log. */
   get recovering(): readonly NodeId[] {
     const peers = [...this.#peers.values()].filter(({ connected, report }) => connected && report?.recovering === true);
     return peers.map(({ hello }) => hello.node);
   }
 
-  /** Decides whether to talk to a peer: null admits it. `clusterId` is the cluster of this node. */
+  /** Returns null to admit a peer, or the reason for rejecting it. `clusterId` is this node's cluster. */
   admit(hello: Hello, clusterId: string | null): PeerRejection | null {
-    const elsewhere = findClusterMismatch({ node: this.#options.node, clusterId }, hello);
-    if (elsewhere !== null) return elsewhere;
-    const stranger = this.#strangers(hello, clusterId);
-    if (stranger !== null) return stranger;
+    const mismatch = findClusterMismatch({ node: this.#options.node, clusterId }, hello);
+    if (mismatch !== null) return mismatch;
+    const unknownRejection = this.#checkUnknownNode(hello, clusterId);
+    if (unknownRejection !== null) return unknownRejection;
     const seen = this.#counters.get(hello.replica);
     if (seen !== undefined && seen.boot !== hello.boot && hello.hardStateCounter < seen.counter) {
       const message = `--data of ${hello.node} is an old copy (version ${hello.hardStateCounter} of its hard state, but version ${seen.counter} was seen before): start ${hello.node} with an empty --data, and the other nodes give it all data again`;
@@ -109,12 +111,12 @@ export class Peers {
     return null;
   }
 
-  /** Refuses an unknown node, unless it may be a new member, or may wait to be added. */
-  #strangers(hello: Hello, clusterId: string | null): PeerRejection | null {
+  /** Rejects an unknown node, unless it could be a new member or may wait to be added. */
+  #checkUnknownNode(hello: Hello, clusterId: string | null): PeerRejection | null {
     const members = this.#options.addresses.best;
-    // A node that knows no other node accepts any peer: for example, a node that joins.
+    // A node that knows no other nodes, such as one that is joining, accepts any peer.
     if (members.has(hello.node) || members.size <= 1) return null;
-    // This node's member list may be out of date, so a peer that already belongs to the cluster is admitted.
+    // This node's member list may be stale, so admit any peer that already belongs to the cluster.
     if (hello.clusterId !== null) return null;
     if (clusterId === null)
       return {
@@ -123,92 +125,95 @@ export class Peers {
       };
     const waiting = [...this.#peers.values()].filter((peer) => peer.connected && !members.has(peer.hello.node));
     const others = waiting.filter((peer) => peer.hello.node !== hello.node);
-    if (others.length < applicantsMax) return null;
-    return { code: 'busy', sentence: `${applicantsMax} nodes wait to be added already: add or stop one of them first` };
+    if (others.length < maxApplicants) return null;
+    return { code: 'busy', sentence: `${maxApplicants} nodes wait to be added already: add or stop one of them first` };
   }
 
-  up(hello: Hello): void {
-    this.#refusals.delete(hello.node);
-    this.#noteCounter(hello, hello.hardStateCounter);
+  onConnect(hello: Hello): void {
+    this.#rejections.delete(hello.node);
+    this.#recordCounter(hello, hello.hardStateCounter);
     const sinceMs = this.#options.clock.monotonicMs();
     this.#peers.set(hello.node, { hello, sinceMs, connected: true, report: null, behind: null, upToDateMs: null });
   }
 
-  down(node: NodeId): void {
+  onDisconnect(node: NodeId): void {
     const peer = this.#peers.get(node);
     if (peer !== undefined) peer.connected = false;
   }
 
-  /** `commit`: the last entry that this node knows to be committed. */
-  reported(hello: Hello, report: Report, commit: LogIndex): void {
+  /** `commit` is this node's commit index. */
+  recordReport(hello: Hello, report: Report, commit: LogIndex): void {
     const peer = this.#peers.get(hello.node);
     if (peer !== undefined) {
       peer.report = report;
       peer.behind = report.vitals === null ? null : Math.max(0, commit - report.vitals.last);
       if (peer.behind === 0) peer.upToDateMs = this.#options.clock.monotonicMs();
     }
-    this.#noteCounter(hello, report.hardStateCounter);
-    this.#noteHandOver(hello.node, report);
-    this.#noteClock(hello, report);
-    // A node that acknowledges as in CP stays settled: nothing can come into its own log any more.
+    this.#recordCounter(hello, report.hardStateCounter);
+    this.#recordTransfer(hello.node, report);
+    this.#recordClock(hello, report);
+    // A node in CP mode stays drained, because nothing more can enter its local log.
     if (report.modeEpoch % 2 === 0 && report.uncopied.blocks === 0)
-      this.#settledIn.set(hello.replica, report.modeEpoch);
+      this.#drainedEpochs.set(hello.replica, report.modeEpoch);
   }
 
-  /** The last epoch of the mode in which the replica had copied all its spans, as far as this node heard; -1: none. */
-  settledIn(replica: ReplicaId): number {
-    return this.#settledIn.get(replica) ?? -1;
+  /** Returns the last epoch in which the replica reported that all its spans were replicated, or -1 if it never has. */
+  getDrainedEpoch(replica: ReplicaId): number {
+    return this.#drainedEpochs.get(replica) ?? -1;
   }
 
-  #noteClock({ node, replica }: Hello, { clockMs }: Report): void {
+  #recordClock({ node, replica }: Hello, { clockMs }: Report): void {
     this.#clocks.set(node, { replica, wallMs: clockMs, monotonicMs: this.#options.clock.monotonicMs() });
   }
 
-  /** The last wall-clock time that a replica reported, and when the report came, by this node's monotonic clock. */
-  clockOf(replica: ReplicaId): ClockReading | null {
-    const told = this.#clocks.get(toNodeId(replica));
-    return told?.replica === replica ? told : null;
+  /**
+   * Returns the last wall-clock time that a replica reported, with the report's arrival time on this node's monotonic
+   * clock.
+   */
+  getClockReading(replica: ReplicaId): ClockReading | null {
+    const reading = this.#clocks.get(toNodeId(replica));
+    return reading?.replica === replica ? reading : null;
   }
 
-  #noteHandOver(from: NodeId, { handOver }: Report): void {
-    if (handOver === null) return;
-    const { term, to, why, agoMs } = handOver;
+  #recordTransfer(from: NodeId, { transferAsLeader: transfer }: Report): void {
+    if (transfer === null) return;
+    const { term, to, why, agoMs } = transfer;
     const atMs = this.#options.clock.monotonicMs() - agoMs;
-    const known = this.#handOvers.get(term);
-    // A delayed report makes the hand-over look newer than it is, so the earliest time is kept.
-    if (known === undefined || atMs < known.atMs) this.#handOvers.set(term, { from, to, why, term, atMs });
-    if (this.#handOvers.size > handOversMax) this.#handOvers.delete(asTerm(Math.min(...this.#handOvers.keys())));
+    const existing = this.#transfers.get(term);
+    // A delayed report makes the transfer appear more recent than it is, so keep the earliest time.
+    if (existing === undefined || atMs < existing.atMs) this.#transfers.set(term, { from, to, why, term, atMs });
+    if (this.#transfers.size > maxTransfers) this.#transfers.delete(asTerm(Math.min(...this.#transfers.keys())));
   }
 
-  /** The newest hand-over that a peer reported and that `wanted` accepts. */
-  lastHandOver(wanted: (handOver: HandOver) => boolean): HandOver | null {
-    const newest = [...this.#handOvers.values()].filter(wanted).toSorted((left, right) => right.term - left.term);
+  /** Returns the most recent reported transfer that matches `predicate`. */
+  lastHandOver(predicate: (transfer: LeadershipTransfer) => boolean): LeadershipTransfer | null {
+    const newest = [...this.#transfers.values()].filter(predicate).toSorted((a, b) => b.term - a.term);
     return newest[0] ?? null;
   }
 
   /**
-   * A peer refused this node. Returns a sentence if this node must stop, otherwise null. One peer alone may be wrong,
-   * so a majority of the members must refuse the node. One refusal is enough if an operator recovered the cluster
+   * Records that a peer has rejected this node. Returns an error message if this node must stop, or null otherwise. A
+   * single peer may be wrong, so this requires rejections from a majority, unless an operator has recovered the cluster
    * without this node.
    */
-  refused(node: NodeId, { code, sentence: message }: PeerRejection): string | null {
+  recordRejection(node: NodeId, { code, sentence: message }: PeerRejection): string | null {
     const { clock, logger, addresses } = this.#options;
     const nowMs = clock.monotonicMs();
     if (!addresses.best.has(node)) return null;
-    if (this.#refusals.get(node)?.sentence !== message)
+    if (this.#rejections.get(node)?.sentence !== message)
       logger.warn({ peer: node }, `${node} refused this node: ${message}`);
-    this.#refusals.set(node, { code, sentence: message, atMs: nowMs });
-    if (passing.has(code)) return null;
+    this.#rejections.set(node, { code, sentence: message, atMs: nowMs });
+    if (transientCodes.has(code)) return null;
     if (code === 'recovered-without-you') return `${node} refused this node: ${message}`;
-    const refusing = [...this.#refusals]
-      .filter(([, refusal]) => nowMs - refusal.atMs < refusalMs && !passing.has(refusal.code))
-      .map(([refuser]) => refuser);
-    return refusing.length >= getQuorumSize(addresses.best.size)
-      ? `${refusing.join(' and ')} refused this node: ${message}`
+    const rejectingNodes = [...this.#rejections]
+      .filter(([, rejection]) => nowMs - rejection.atMs < rejectionTtlMs && !transientCodes.has(rejection.code))
+      .map(([rejectingNode]) => rejectingNode);
+    return rejectingNodes.length >= getQuorumSize(addresses.best.size)
+      ? `${rejectingNodes.join(' and ')} refused this node: ${message}`
       : null;
   }
 
-  #noteCounter({ replica, boot }: Hello, counter: number): void {
+  #recordCounter({ replica, boot }: Hello, counter: number): void {
     const seen = this.#counters.get(replica)?.counter ?? 0;
     this.#counters.set(replica, { boot, counter: Math.max(counter, seen) });
   }

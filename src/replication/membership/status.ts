@@ -1,4 +1,4 @@
-/** The cluster as one node sees it, for status pages and operators. */
+/** One node's view of the cluster, for status pages and operators. These objects are serialized into API responses. */
 import { listReplicas, isVoter } from '../../raft/configuration.ts';
 import {
   type Configuration,
@@ -12,9 +12,9 @@ import {
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import type { RetentionStatus } from '../maintenance/expiry.ts';
 import type { UnreplicatedSpans, Vitals } from '../transport/transport.ts';
-import type { SpaceStatus } from '../maintenance/space-watch.ts';
+import type { SpaceStatus } from '../maintenance/disk-space-monitor.ts';
 import { type AckSummary, summarizeAcks } from './ack-times.ts';
-import type { HandOver, Peer, Peers } from './peers.ts';
+import type { LeadershipTransfer, Peer, Peers } from './peers.ts';
 
 export interface MemberStatus {
   readonly id: NodeId;
@@ -22,46 +22,51 @@ export interface MemberStatus {
   readonly connected: boolean;
   readonly peer: string;
   readonly http: string | null;
-  /** The release that the member runs, or ran when it was last connected; null if it has not been connected. */
+  /** The release that the member runs or last ran, or null if it has never connected. */
   readonly version: string | null;
   readonly role: 'leader' | 'follower' | 'unknown';
   readonly voter: boolean;
-  /** A learner becomes a voter once it has caught up, in the place of `replaces`, if that is set. */
+  /** A learner becomes a voter once it has caught up, and then replaces the voter `replaces`, if that is set. */
   readonly learner: boolean;
   readonly replaces: NodeId | null;
-  /** The last entry that the leader knows to be on the member's disk; null if this node is not the leader. */
+  /** The last entry known to be durable on the member, or null unless this node is the leader. */
   readonly matchIndex: LogIndex | null;
-  /** How long ago the member last held every committed entry; null if unknown. */
+  /** The time since the member last had all committed entries, or null if unknown. */
   readonly lagMs: number | null;
   readonly appliedIndex: LogIndex | null;
   readonly ready: boolean | null;
   readonly recovering: boolean | null;
-  /** The epoch of the mode by which the member acknowledges; null if unknown. */
+  /** The mode epoch in which the member acknowledges, or null if unknown. */
   readonly modeEpoch: number | null;
-  /** `--mode` of the member; null if it was not given, or is unknown. */
+  /** The member's `--mode` flag, or null if it is unset or unknown. */
   readonly askedMode: Mode | null;
-  /** Spans that only this member has on disk, as it said last; null if unknown. */
+  /** The member's unreplicated spans as of its last report, or null if unknown. */
   readonly uncopied: UnreplicatedSpans | null;
-  /** The first and last entry on the member's disk, as it said last; null if unknown. So are the fields below. */
+  /**
+   * The range of entries on the member's disk as of its last report. This and the following fields are null if unknown.
+   */
   readonly firstIndex: LogIndex | null;
   readonly lastIndex: LogIndex | null;
-  /** Committed entries that were not on the member's disk when it last reported, and how long ago it had all of them. */
+  /**
+   * The number of committed entries that the member lacked at its last report. `behindMs` is the time since it had all
+   * of them.
+   */
   readonly behind: number | null;
   readonly behindMs: number | null;
   readonly disk: Pick<SpaceStatus, 'freeBytes' | 'totalBytes' | 'level'> | null;
-  /** Median time of a synced write of the member's log; null: nothing was written lately. */
+  /** The median latency of the member's synced log writes, or null if there were none recently. */
   readonly syncP50Ms: number | null;
-  /** What the member acknowledged lately; null: nothing. */
+  /** The member's recent acknowledgements, or null if there were none. */
   readonly acks: AckSummary | null;
 }
 
-/** What an acknowledgement means now. */
+/** The mode, which determines what an acknowledgement guarantees. */
 export interface ModeStatus {
-  /** The mode of this node: it keeps to it even after a crash (rule H6). */
+  /** This node's mode, which persists across crashes (rule H6). */
   readonly mode: Mode;
-  /** Grows by one with every switch; an operator can name it in the next one. */
+  /** Incremented by every mode switch. An operator can pass it as the expected epoch of the next switch. */
   readonly epoch: number;
-  /** After a switch to CP: the members that may still have spans which the others lack (rule H7). */
+  /** After a switch to CP, the members that may still have unreplicated spans (rule H7). */
   readonly unsettled: readonly NodeId[];
 }
 
@@ -69,71 +74,79 @@ export interface StoreStatus {
   readonly id: NodeId;
   readonly mode: ModeStatus;
   readonly clusterId: string | null;
-  /** null while there is no cluster (rule B4). */
+  /** Null until the cluster is bootstrapped (rule B4). */
   readonly formatLevel: number | null;
   readonly ready: boolean;
-  /** Why this node is not ready; null if it is ready. */
+  /** The reason why this node is not ready, or null if it is. */
   readonly waiting: string | null;
   readonly replica: ReplicaStatus | null;
   readonly members: readonly MemberStatus[];
-  /** Nodes that wait to be added. */
+  /** Nodes that are waiting to be added. */
   readonly applicants: readonly { readonly id: NodeId; readonly peer: string }[];
-  /** The newest hand-over that this node knows of; null: none since this node started. */
-  readonly lastHandOver: HandOver | null;
+  /** The most recent leadership transfer that this node has learned of since it started, or null. */
+  readonly lastHandOver: LeadershipTransfer | null;
   readonly retention: RetentionStatus;
-  /** What is wrong with the clocks, and what to do; null: no problem is known (rule E3). */
+  /** A description of the clock problem and its remedy, or null if there is none (rule E3). */
   readonly clockAlarm: string | null;
-  /** When the leader began to lead, by its wall clock; null: there is none, or it does not tell. */
+  /** When the leader was elected, on its wall clock. Null if there is no leader or it does not report this. */
   readonly leaderSinceMs: number | null;
-  /** For how long nothing could be committed, as far as this node knows; null: it can. */
+  /** How long commits have been stalled from this node's perspective, or null if they are not. */
   readonly stalledMs: number | null;
   readonly acks: AckSummary | null;
-  /** A recent write on its way to the disks, as the leader saw it; null: there is none. */
+  /** The leader's timeline of a recent sampled write, or null if there is none. */
   readonly lastWrite: Vitals['write'];
 }
 
 export interface StatusSources {
-  /** This node, in the same form as a peer. */
+  /** This node, represented like a peer. */
   readonly self: Omit<Peer, 'sinceMs'>;
   readonly nowMs: number;
-  /** Every node that this node knows of, itself included, with the address where it listens for its peers. */
+  /** The peer address of every known node, including this one. */
   readonly members: ReadonlyMap<NodeId, string>;
   readonly peers: Peers;
-  /** null until the cluster is founded. */
+  /** Null until the cluster is bootstrapped. */
   readonly configuration: Configuration | null;
   readonly replica: Pick<Replica, 'status' | 'followers'> | null;
 }
 
-export function memberStatuses({ self, nowMs, members, peers, configuration, replica }: StatusSources): MemberStatus[] {
+export function buildMemberStatuses({
+  self,
+  nowMs,
+  members,
+  peers,
+  configuration,
+  replica,
+}: StatusSources): MemberStatus[] {
   const replicas = configuration === null ? [] : listReplicas(configuration);
   const leader = replica?.status.leader;
-  // Only the leader knows its followers.
+  // Only the leader tracks follower progress.
   const followers = replica?.followers;
   return [...members].map(([id, address]): MemberStatus => {
-    const known = id === self.hello.node ? self : peers.get(id);
-    const member = known?.hello.replica ?? replicas.find((one) => toNodeId(one) === id) ?? toReplicaId(id, '');
-    const connected = known?.connected === true;
+    const peer = id === self.hello.node ? self : peers.get(id);
+    const member =
+      peer?.hello.replica ?? replicas.find((candidate) => toNodeId(candidate) === id) ?? toReplicaId(id, '');
+    const connected = peer?.connected === true;
     const learner = configuration?.learners.find((other) => other.replica === member);
     return {
       id,
       replica: member,
       connected,
       peer: address,
-      http: known?.hello.http ?? null,
-      version: known?.hello.version ?? null,
+      http: peer?.hello.http ?? null,
+      version: peer?.hello.version ?? null,
       role: leader === member ? 'leader' : connected ? 'follower' : 'unknown',
       voter: configuration !== null && isVoter(configuration, member),
       learner: learner !== undefined,
       replaces: learner?.replaces == null ? null : toNodeId(learner.replaces),
       matchIndex: followers?.get(member)?.match ?? null,
       lagMs: followers?.get(member)?.lagMs ?? null,
-      appliedIndex: known?.report?.applied ?? null,
-      ready: connected ? (known.report?.ready ?? null) : false,
-      recovering: known?.report?.recovering ?? null,
-      modeEpoch: known?.report?.modeEpoch ?? null,
-      askedMode: known?.hello.mode ?? null,
-      uncopied: known?.report?.uncopied ?? null,
-      ...vitalsOf(known, nowMs),
+      appliedIndex: peer?.report?.applied ?? null,
+      ready: connected ? (peer.report?.ready ?? null) : false,
+      recovering: peer?.report?.recovering ?? null,
+      modeEpoch: peer?.report?.modeEpoch ?? null,
+      askedMode: peer?.hello.mode ?? null,
+      uncopied: peer?.report?.uncopied ?? null,
+      ...toMemberVitals(peer, nowMs),
     };
   });
 }
@@ -143,8 +156,8 @@ type MemberVitals = Pick<
   'firstIndex' | 'lastIndex' | 'behind' | 'behindMs' | 'disk' | 'syncP50Ms' | 'acks'
 >;
 
-function vitalsOf(known: Omit<Peer, 'sinceMs'> | undefined, nowMs: number): MemberVitals {
-  const { report = null, behind = null, upToDateMs = null, connected = false } = known ?? {};
+function toMemberVitals(peer: Omit<Peer, 'sinceMs'> | undefined, nowMs: number): MemberVitals {
+  const { report = null, behind = null, upToDateMs = null, connected = false } = peer ?? {};
   const vitals = report?.vitals ?? null;
   const level = report?.space;
   return {
@@ -163,9 +176,11 @@ const pickSpace = ({ freeBytes, totalBytes }: Vitals): Pick<Vitals, 'freeBytes' 
   totalBytes,
 });
 
-/** The acknowledgements of all connected nodes together; null: there were none lately. */
-export function acksOf(known: readonly (Pick<Peer, 'connected' | 'report'> | undefined)[]): AckSummary | null {
+/** Merges the recent acknowledgements of all connected nodes. Returns null if there were none. */
+export function summarizeClusterAcks(
+  nodes: readonly (Pick<Peer, 'connected' | 'report'> | undefined)[],
+): AckSummary | null {
   return summarizeAcks(
-    known.flatMap((one) => (one?.connected === true && one.report?.vitals != null ? [one.report.vitals.acks] : [])),
+    nodes.flatMap((peer) => (peer?.connected === true && peer.report?.vitals != null ? [peer.report.vitals.acks] : [])),
   );
 }

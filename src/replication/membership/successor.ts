@@ -1,22 +1,24 @@
-/** Chooses the voter that leads next, if no node was named. */
+/** Chooses the target of a leadership transfer when the operator has not named one. */
 import type { LogIndex, ReplicaId } from '../../raft/types.ts';
 
-/** Another voter, as the leader sees it. */
+/** Another voter, from the leader's perspective. */
 export interface Candidate {
   readonly voter: ReplicaId;
   readonly connected: boolean;
-  /** The last report of the voter; null: none came yet. */
+  /** The voter's last report, or null if none has arrived. */
   readonly report: { readonly recovering: boolean; readonly ready: boolean } | null;
-  /** The last entry that is known to be on the voter's disk. */
+  /** The last entry known to be durable on the voter. */
   readonly match: LogIndex;
 }
 
-/** Chooses among the connected voters that hold all committed entries: a ready one first, then the longest log. */
-export function bestSuccessor(candidates: readonly Candidate[], commit: LogIndex): ReplicaId | null {
-  const able = candidates.flatMap(({ voter, connected, report, match }) =>
+/**
+ * Chooses among the connected voters that have all committed entries, preferring ready ones and then the longest log.
+ */
+export function chooseSuccessor(candidates: readonly Candidate[], commit: LogIndex): ReplicaId | null {
+  const eligible = candidates.flatMap(({ voter, connected, report, match }) =>
     connected && report !== null && !report.recovering && match >= commit
       ? [{ voter, match, ready: report.ready ? 1 : 0 }]
       : [],
   );
-  return able.toSorted((left, right) => right.ready - left.ready || right.match - left.match)[0]?.voter ?? null;
+  return eligible.toSorted((a, b) => b.ready - a.ready || b.match - a.match)[0]?.voter ?? null;
 }

@@ -336,7 +336,7 @@ export const peerMessage = variants('kind', {
     writeMicros: nullable(wholeNumber),
     space: oneOf(spaceLevels),
     /** The node's most recent leadership transfer since it started, made as the leader of `term`. */
-    handOver: nullable(shape({ term, to: nodeId, why: oneOf(transferReasons), agoMs: wholeNumber })),
+    transferAsLeader: nullable(shape({ term, to: nodeId, why: oneOf(transferReasons), agoMs: wholeNumber })),
     /** The node's wall clock (rule E3). */
     clockMs: wholeNumber,
     /** The mode epoch in the node's hard state. `acksEarly` is whether it currently acknowledges locally (rule H6). */

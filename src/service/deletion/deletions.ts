@@ -160,12 +160,12 @@ export class Deletions {
     const payload = encodeTombstoneRecord(record);
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (;;) {
-      const result = await this.#node.requireGroup().requests.ask<TombstoneResult>({
-        here: () => this.#proposeAsLeader(payload),
-        message: (requestId) => ({ kind: 'erase-traces', requestId, payload }),
+      const result = await this.#node.requireGroup().requests.send<TombstoneResult>({
+        executeLocally: () => this.#proposeAsLeader(payload),
+        createMessage: (requestId) => ({ kind: 'erase-traces', requestId, payload }),
         channel: 'bulk',
-        noLeader: busy,
-        noAnswer: busy,
+        noLeaderResult: busy,
+        timeoutResult: busy,
       });
       if (result.outcome === 'refused') throw new QuorateError(result.code, result.sentence);
       // Regardless of the response, only the log determines whether the part was appended.

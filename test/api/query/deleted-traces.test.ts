@@ -12,7 +12,7 @@ import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { findHashError } from '../../../src/store/log/entry.ts';
 import { readSegment } from '../../../src/store/log/log-segment.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
-import { TraceCleaner } from '../../../src/replication/maintenance/trace-cleaner.ts';
+import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { OneNode } from '../one-node.ts';
@@ -41,7 +41,7 @@ import {
 
 const nobody = '';
 /** Reads hide the traces from the beginning. The node removes them from its disk later. */
-const cleaning = vi.spyOn(TraceCleaner.prototype, 'look').mockReturnValue();
+const cleaning = vi.spyOn(TracePurger.prototype, 'poll').mockReturnValue();
 
 async function deleteTraces(traces: readonly number[]): Promise<void> {
   const headers = { 'content-type': 'application/octet-stream' };

@@ -18,7 +18,7 @@ async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }):
       Object.assign(await openKeyValue(...args), { compact: async () => undefined });
   return LocalLog.open({
     ...{ platform, logger: silentLogger, origin: 'ab'.repeat(8), start: 1, promised: null },
-    isUrgent: () => false,
+    isLowOnSpace: () => false,
     fatal: (error) => expect.fail(error.message),
   });
 }

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asReplicaId, type Configuration, type ReplicaId } from '../../../src/raft/types.ts';
-import { ClockGuard, medianBounds } from '../../../src/replication/maintenance/clock-guard.ts';
+import { ClockGuard, computeMedianBounds } from '../../../src/replication/maintenance/clock-guard.ts';
 import { readyStage } from '../../service/store-cluster.ts';
 import type { ClockReading } from '../../../src/platform/clock.ts';
 
@@ -24,7 +24,7 @@ describe('bounds of the median', () => {
       fc.property(anyClocks, fc.nat(6), (clocks, hidden) => {
         const heard = clocks.slice(Math.min(hidden, clocks.length - 1));
         const unheard = clocks.length - heard.length;
-        const bounds = medianBounds(heard, clocks.length);
+        const bounds = computeMedianBounds(heard, clocks.length);
         if (heard.length <= clocks.length / 2) {
           expect(bounds).toBeNull();
           return;
@@ -39,8 +39,8 @@ describe('bounds of the median', () => {
   });
 
   test('of five, two jumped and two down: the wrong clock is not the median, though it is that of the three', () => {
-    expect(medianBounds([100, 900, 900], 5)).toEqual({ lower: 100, upper: 900 });
-    expect(medianBounds([900, 900], 5)).toBeNull();
+    expect(computeMedianBounds([100, 900, 900], 5)).toEqual({ lower: 100, upper: 900 });
+    expect(computeMedianBounds([900, 900], 5)).toBeNull();
   });
 });
 
@@ -76,7 +76,7 @@ class Stage {
         error: (_, line) => this.log.push(line),
       },
       configuration: () => this.configuration,
-      clockOf: (replica) => this.told.get(replica) ?? null,
+      getClockReading: (replica) => this.told.get(replica) ?? null,
     });
   }
 
@@ -93,12 +93,12 @@ class Stage {
 
   /** As leader of a log of which all before `expiredMs` has expired. */
   look(expiredMs: number | null = this.trueMs - 7 * day): number | null {
-    this.guard.look(this.now, { expiredMs });
+    this.guard.update(this.now, { expiredMs });
     return this.guard.expiryTimeMs;
   }
 
   follow(): void {
-    this.guard.look(this.now, null);
+    this.guard.update(this.now, null);
   }
 
   /** Looks four times a second, and hears these clocks as often. */
@@ -177,11 +177,11 @@ describe('the time of an entry', () => {
 
   test('can be told once a majority was heard', () => {
     const stage = new Stage();
-    expect(stage.guard.isInformed(stage.now)).toBe(false);
+    expect(stage.guard.hasQuorumOfReadings(stage.now)).toBe(false);
     stage.hear(n3);
-    expect(stage.guard.isInformed(stage.now)).toBe(true);
+    expect(stage.guard.hasQuorumOfReadings(stage.now)).toBe(true);
     stage.monotonicMs += limits.clockReportMs + 1;
-    expect(stage.guard.isInformed(stage.now)).toBe(false);
+    expect(stage.guard.hasQuorumOfReadings(stage.now)).toBe(false);
   });
 
   test('while the members change, both halves count', () => {

@@ -18,7 +18,11 @@ import { NotInLogError } from '../../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
 import { hashPayload, getPosition, sealEntry, getEntryStats, type EntryStats } from '../../../src/store/log/entry.ts';
 import type { WindowInfo } from '../../../src/store/index/window-list.ts';
-import { Retention, type RetentionOptions, windowBounds } from '../../../src/replication/maintenance/retention.ts';
+import {
+  Retention,
+  type RetentionOptions,
+  computeWindowBounds,
+} from '../../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../../store/support.ts';
 
 const votersNamed = (name: string | number): Configuration => createVoterConfiguration([asReplicaId(`n1#${name}`)]);
@@ -54,12 +58,12 @@ class Leader {
     this.kept = kept;
     this.retention = new Retention({
       limits: kept,
-      everyMs: limits.trimEveryMs,
+      trimIntervalMs: limits.trimEveryMs,
       clock: { monotonicMs: () => this.monotonicMs },
       index: this,
       log: this,
       replica: this,
-      expiresUpTo: () => this.archivedTo,
+      getTrimLimit: () => this.archivedTo,
       archiveAroundMs: 2 * second,
       expiryTimeMs: () => this.nowMs,
     });
@@ -136,7 +140,7 @@ class Leader {
   }
 
   look(): Promise<LogIndex | null> {
-    return this.retention.look();
+    return this.retention.poll();
   }
 }
 
@@ -396,7 +400,10 @@ describe('the base as of the end of the trim', () => {
 });
 
 test('windows of the index span a 24th of what is kept, but not too little', () => {
-  expect(windowBounds({ ageMs: null, bytes: null })).toEqual({ windowMs: Infinity, windowBytes: Infinity });
-  expect(windowBounds({ ageMs: 24 * 3_600_000, bytes: 48e9 })).toEqual({ windowMs: 3_600_000, windowBytes: 2e9 });
-  expect(windowBounds({ ageMs: 1_000, bytes: 1_000 })).toEqual({ windowMs: 1_000, windowBytes: 1024 * 1024 });
+  expect(computeWindowBounds({ ageMs: null, bytes: null })).toEqual({ windowMs: Infinity, windowBytes: Infinity });
+  expect(computeWindowBounds({ ageMs: 24 * 3_600_000, bytes: 48e9 })).toEqual({
+    windowMs: 3_600_000,
+    windowBytes: 2e9,
+  });
+  expect(computeWindowBounds({ ageMs: 1_000, bytes: 1_000 })).toEqual({ windowMs: 1_000, windowBytes: 1024 * 1024 });
 });

@@ -127,7 +127,7 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
     applied: () => asIndex(12),
     isBusy: () => false,
     bytesPerSecond: 1_000_000,
-    restMs: 1_000_000,
+    passDelayMs: 1_000_000,
   });
   await machine.scheduler.run({ atRest: () => scrub.status.lastPassMs !== null });
   expect(read).toEqual([1, 2, 3, 9, 10, 11, 12]);

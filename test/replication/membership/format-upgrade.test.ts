@@ -2,7 +2,11 @@
 import { expect, test } from 'vitest';
 import { asReplicaId } from '../../../src/raft/types.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
-import { type Announced, announcements, levelToRaise } from '../../../src/replication/membership/format-upgrade.ts';
+import {
+  type FormatAnnouncement,
+  collectAnnouncements,
+  findUpgradeLevel,
+} from '../../../src/replication/membership/format-upgrade.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
 import { version } from '../../../src/common/version.ts';
 import { DiskView } from '../../sim/disk-view.ts';
@@ -16,7 +20,7 @@ test('what this version calls itself is what its package says', () => {
   expect(packageJson.version).toBe(version);
 });
 
-const said = (name: string, formats: Announced['formats']): Announced => ({
+const said = (name: string, formats: FormatAnnouncement['formats']): FormatAnnouncement => ({
   replica: asReplicaId(name),
   version: '9',
   formats,
@@ -26,14 +30,15 @@ test('the level is the least that all members announced, learners among them; wh
   const three = createVoterConfiguration(['n1#a', 'n2#b', 'n3#c'].map(asReplicaId));
   const members = { ...three, learners: [{ replica: asReplicaId('n4#d'), replaces: null }] };
   const [n1, n2, n3] = [said('n1#a', current), said('n2#b', { oldest: 1, newest: 3 }), said('n3#c', current)];
-  const raised = (...present: readonly Announced[]): number | null => levelToRaise(1, announcements(members, present));
+  const raised = (...present: readonly FormatAnnouncement[]): number | null =>
+    findUpgradeLevel(1, collectAnnouncements(members, present));
   expect(raised(n1, n2, n3, said('n4#d', current))).toBe(2);
   expect(raised(n1, n2, n3, said('n4#d', old))).toBeNull();
   expect(raised(n1, n2, n3)).toBeNull();
   // A node whose disk was lost waits for the level itself, and speaks for the disk that will not return.
   expect(raised(n1, n2, said('n3#z', current), said('n4#d', current))).toBe(2);
   expect(raised(n1, n2, said('n3#z', old), said('n4#d', current))).toBeNull();
-  expect(levelToRaise(2, announcements(three, [n1, n2, n3]))).toBeNull();
+  expect(findUpgradeLevel(2, collectAnnouncements(three, [n1, n2, n3]))).toBeNull();
 });
 
 const levels = (cluster: StoreCluster): unknown[] =>

@@ -27,8 +27,8 @@ const addressesOf = (configured: readonly string[]): MemberAddresses =>
 
 test('a disk that was lost, or a node that joins, learns of the members from those that are', () => {
   const addresses = addressesOf(['n1', 'n4']);
-  addresses.heard(helloOf('n1', { members: { n1: 'elsewhere:1', n5: 'n5:1' } as Record<NodeId, string> }));
-  addresses.heard(helloOf('n9', { clusterId: null, members: { n9: 'n9:1' } as Record<NodeId, string> }));
+  addresses.recordHello(helloOf('n1', { members: { n1: 'elsewhere:1', n5: 'n5:1' } as Record<NodeId, string> }));
+  addresses.recordHello(helloOf('n9', { clusterId: null, members: { n9: 'n9:1' } as Record<NodeId, string> }));
   expect(Object.fromEntries(addresses.best)).toEqual({ n1: 'n1:4319', n4: 'n4:1', n5: 'n5:1' });
   // What n1 says itself counts most, then what the operator says. Whoever belongs to no cluster has nothing to say of others.
   expect(addresses.routes.get(asNodeId('n1'))).toEqual(['n1:4319', 'n1:1', 'elsewhere:1']);
@@ -39,12 +39,12 @@ test('whoever of the cluster comes by itself is answered: this log may not have 
   const logged = { n1: 'n1:1', n4: 'n4:1' } as Record<NodeId, string>;
   const replica = { configuration: { index: asIndex(3), configuration: { ...members, addresses: logged } } };
   const addresses = addressesOf([]);
-  addresses.begin(replica);
-  addresses.heard(helloOf('n5', { peer: 'n5:1', members: { n6: 'n6:1' } as Record<NodeId, string> }));
-  addresses.heard(helloOf('n7', { peer: 'n7:1', founded: false }));
+  addresses.start(replica);
+  addresses.recordHello(helloOf('n5', { peer: 'n5:1', members: { n6: 'n6:1' } as Record<NodeId, string> }));
+  addresses.recordHello(helloOf('n7', { peer: 'n7:1', founded: false }));
   expect([...addresses.best.keys()].toSorted()).toEqual(['n1', 'n4', 'n5']);
   // It is gone, and another configuration does not list it either.
-  addresses.forgetAbsent([]);
+  addresses.pruneAbsent([]);
   expect([...addresses.best.keys()].toSorted()).toEqual(['n1', 'n4']);
 });
 
@@ -69,7 +69,7 @@ test('a change whose place another one took was not made', async () => {
     replica,
     peers: new Peers({ node: asNodeId('n4'), clock, logger: silentLogger, addresses }),
     addresses,
-    localWrites: { modeEpoch: 0, uncopied: noUnreplicatedSpans, acksAlone: false, pause: () => undefined },
+    localWrites: { modeEpoch: 0, unreplicated: noUnreplicatedSpans, canAckLocally: false, pause: () => undefined },
     link,
     requests: new LeaderRequests({ self, clock, random, replica, link }),
   });
@@ -105,7 +105,7 @@ test('a member lets at most eight nodes wait to be added', () => {
   const waiting = Array.from({ length: 9 }, (_, at) => helloOf(`new${at}`, { clusterId: null, founded: false }));
   const answers = waiting.map((hello) => {
     const answer = peers.admit(hello, 'cluster-a');
-    if (answer === null) peers.up(hello);
+    if (answer === null) peers.onConnect(hello);
     return answer;
   });
   const crowd = { code: 'busy', sentence: '8 nodes wait to be added already: add or stop one of them first' };

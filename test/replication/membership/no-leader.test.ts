@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { asHash, asIndex, asNodeId, asTerm } from '../../../src/raft/types.ts';
 import type { ReplicaStatus } from '../../../src/replication/replica/replica.ts';
-import { whyNoLeader } from '../../../src/replication/membership/no-leader.ts';
+import { explainNoLeader } from '../../../src/replication/membership/no-leader.ts';
 import { chain } from '../../store/support.ts';
 import { freshState, LoneNode, voters } from '../../service/lone-node.ts';
 
@@ -19,8 +19,8 @@ test('the status of a node whose disk lost its promise', async () => {
 
 test('a node that lost nothing points at those that did', () => {
   const whole = { lostTail: null } as ReplicaStatus;
-  expect(whyNoLeader(whole, ['n2', 'n3'].map(asNodeId))).toBe(
+  expect(explainNoLeader(whole, ['n2', 'n3'].map(asNodeId))).toBe(
     'no leader: the disk of n2 and n3 lost log entries that it had confirmed. Start all other nodes, so that it can get them back',
   );
-  expect(whyNoLeader(whole, [])).toMatch(/^no leader: start the missing nodes/);
+  expect(explainNoLeader(whole, [])).toMatch(/^no leader: start the missing nodes/);
 });

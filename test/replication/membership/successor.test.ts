@@ -1,7 +1,7 @@
 /** Who is to lead next, when nobody was named. */
 import { expect, test } from 'vitest';
 import { asIndex, asReplicaId } from '../../../src/raft/types.ts';
-import { bestSuccessor, type Candidate } from '../../../src/replication/membership/successor.ts';
+import { chooseSuccessor, type Candidate } from '../../../src/replication/membership/successor.ts';
 
 const well = { recovering: false, ready: true };
 const candidate = (name: string, other: Partial<Candidate> = {}): Candidate => ({
@@ -27,5 +27,5 @@ test.each<[string, readonly Candidate[], string | null]>([
   ['not one that has said nothing of itself', [candidate('a', { report: null })], null],
   ['not one that is not connected', [candidate('a', { connected: false })], null],
 ])('%s', (_, candidates, best) => {
-  expect(bestSuccessor(candidates, asIndex(10))).toBe(best);
+  expect(chooseSuccessor(candidates, asIndex(10))).toBe(best);
 });

@@ -1,11 +1,14 @@
 /**
- * Whether a file of the archive looks at the spans before it (--archive-keep). The writer of the file asks this, and also retention, which
- * must not remove these spans earlier. So both get the same answer, which depends only on the log (rule J1).
+ * Decides whether an archive file looks back at the spans that precede it (--archive-keep). The file's writer needs
+ * this, and so does retention, which must not remove those spans early. The result depends only on the log, so both
+ * agree (rule J1).
  */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 
-/** Whether the first spans from the entry `first` on came within `withinMs` after it; null: the log up to `last` does not say it yet. */
-export async function spansFollow(
+/**
+ * Whether a block appears within `withinMs` of the entry `first`. Null if the log up to `last` is too short to decide.
+ */
+export async function hasBlockWithin(
   first: LogIndex,
   last: LogIndex,
   withinMs: number,

@@ -1,10 +1,18 @@
 /** Whether a leader goes for the sake of its disk, and who takes over (rule G3). */
 import { describe, expect, test } from 'vitest';
 import { asIndex, asReplicaId } from '../../../src/raft/types.ts';
-import { type DiskHealth, relief, type ReliefCandidate } from '../../../src/replication/membership/relief.ts';
+import {
+  type DiskHealth,
+  chooseHealthTransfer,
+  type TransferCandidate,
+} from '../../../src/replication/membership/health-transfer.ts';
 
 const disk = (writeMs: number | null, space: DiskHealth['space'] = 'ample'): DiskHealth => ({ writeMs, space });
-const candidate = (name: string, health: DiskHealth | null, other: Partial<ReliefCandidate> = {}): ReliefCandidate => ({
+const candidate = (
+  name: string,
+  health: DiskHealth | null,
+  other: Partial<TransferCandidate> = {},
+): TransferCandidate => ({
   voter: asReplicaId(name),
   connected: true,
   report: { recovering: false, ready: true },
@@ -12,13 +20,13 @@ const candidate = (name: string, health: DiskHealth | null, other: Partial<Relie
   disk: health,
   ...other,
 });
-const found = (own: DiskHealth, ...others: readonly ReliefCandidate[]) => {
-  const result = relief(own, others, asIndex(10));
-  return result && `${result.to}: ${result.why}`;
+const found = (own: DiskHealth, ...others: readonly TransferCandidate[]) => {
+  const result = chooseHealthTransfer(own, others, asIndex(10));
+  return result && `${result.to}: ${result.reason}`;
 };
 
 describe('a slow disk', () => {
-  test.each<[string, DiskHealth, ReliefCandidate[], string | null]>([
+  test.each<[string, DiskHealth, TransferCandidate[], string | null]>([
     ['clearly slower than one', disk(100), [candidate('a', disk(90)), candidate('b', disk(2))], 'b: slow disk'],
     ['as slow as the others, however slow', disk(900), [candidate('a', disk(880)), candidate('b', disk(910))], null],
     ['three times as slow', disk(300), [candidate('a', disk(100))], null],
@@ -36,7 +44,7 @@ describe('a slow disk', () => {
 });
 
 describe('low space', () => {
-  test.each<[string, DiskHealth, ReliefCandidate[], string | null]>([
+  test.each<[string, DiskHealth, TransferCandidate[], string | null]>([
     ['one has space', disk(1, 'low'), [candidate('a', disk(1, 'low')), candidate('b', disk(1))], 'b: low space'],
     ['one has space and a slower disk', disk(1, 'reserve'), [candidate('a', disk(800))], 'a: low space'],
     ['nobody has space', disk(1, 'low'), [candidate('a', disk(1, 'low')), candidate('b', disk(1, 'reserve'))], null],

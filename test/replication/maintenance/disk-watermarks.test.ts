@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import type { SpaceLevel } from '../../../src/platform/disk-space.ts';
 import {
-  ballastBytesFor,
-  lowMarkOf,
-  openBytesFor,
-  spaceLevelOf,
-} from '../../../src/replication/maintenance/space-marks.ts';
+  getBallastBytes,
+  getLowWatermark,
+  getMinStartupBytes,
+  computeSpaceLevel,
+} from '../../../src/replication/maintenance/disk-watermarks.ts';
 
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;
@@ -22,8 +22,8 @@ function levelAt(
   freeBytes: number,
   { totalBytes = 100 * GiB, before = 'ample', hasBallast = true }: Disk = {},
 ): SpaceLevel {
-  const ballastBytes = hasBallast ? ballastBytesFor(totalBytes) : 0;
-  return spaceLevelOf({ freeBytes, totalBytes, ballastBytes }, before);
+  const ballastBytes = hasBallast ? getBallastBytes(totalBytes) : 0;
+  return computeSpaceLevel({ freeBytes, totalBytes, ballastBytes }, before);
 }
 
 test('data is taken down to 5 % of a disk, and on large ones down to 2 GiB', () => {
@@ -40,15 +40,17 @@ test('data is taken down to 5 % of a disk, and on large ones down to 2 GiB', () 
 
 test('another amount may be set, and never brings the low mark down to the reserve', () => {
   const set = { percent: 10, bytes: Infinity };
-  expect(lowMarkOf(100 * GiB, set)).toBe(10 * GiB);
-  expect(spaceLevelOf({ freeBytes: 9 * GiB, totalBytes: 100 * GiB, ballastBytes: 64 * MiB }, 'ample', set)).toBe('low');
+  expect(getLowWatermark(100 * GiB, set)).toBe(10 * GiB);
+  expect(computeSpaceLevel({ freeBytes: 9 * GiB, totalBytes: 100 * GiB, ballastBytes: 64 * MiB }, 'ample', set)).toBe(
+    'low',
+  );
   for (const totalBytes of [MiB, 256 * MiB, 100 * GiB])
-    expect(lowMarkOf(totalBytes, { percent: 0, bytes: 0 })).toBeGreaterThan(openBytesFor(totalBytes));
+    expect(getLowWatermark(totalBytes, { percent: 0, bytes: 0 })).toBeGreaterThan(getMinStartupBytes(totalBytes));
 });
 
 test('small disks have marks that do not vanish with them', () => {
-  expect([lowMarkOf(GiB), openBytesFor(GiB), ballastBytesFor(GiB)]).toEqual([64 * MiB, 32 * MiB, 64 * MiB]);
-  expect([lowMarkOf(256 * MiB), openBytesFor(256 * MiB), ballastBytesFor(256 * MiB)]).toEqual([
+  expect([getLowWatermark(GiB), getMinStartupBytes(GiB), getBallastBytes(GiB)]).toEqual([64 * MiB, 32 * MiB, 64 * MiB]);
+  expect([getLowWatermark(256 * MiB), getMinStartupBytes(256 * MiB), getBallastBytes(256 * MiB)]).toEqual([
     32 * MiB,
     16 * MiB,
     16 * MiB,
@@ -56,11 +58,11 @@ test('small disks have marks that do not vanish with them', () => {
 });
 
 test.each([MiB, 64 * MiB, GiB, 10_000 * GiB])('the marks of a disk of %i bytes stand in their order', (totalBytes) => {
-  const reserve = openBytesFor(totalBytes);
+  const reserve = getMinStartupBytes(totalBytes);
   expect(reserve).toBeGreaterThan(0);
-  expect(lowMarkOf(totalBytes)).toBeGreaterThan(reserve);
-  expect(ballastBytesFor(totalBytes)).toBeGreaterThanOrEqual(reserve);
-  expect(ballastBytesFor(totalBytes)).toBeLessThanOrEqual(limits.ballastBytes);
+  expect(getLowWatermark(totalBytes)).toBeGreaterThan(reserve);
+  expect(getBallastBytes(totalBytes)).toBeGreaterThanOrEqual(reserve);
+  expect(getBallastBytes(totalBytes)).toBeLessThanOrEqual(limits.ballastBytes);
 });
 
 test('what the ballast lacks is not there to be used: who lives on it appends nothing', () => {

@@ -30,7 +30,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { findHashError, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
 import { encodeTombstoneRecord, type TombstoneRecord } from '../../../src/store/log/tombstone-record.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
-import { TraceCleaner } from '../../../src/replication/maintenance/trace-cleaner.ts';
+import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
 import { exportOf, type SpanText, traceIdOf } from '../../store/exports.ts';
 import { Machine } from '../../store/machine.ts';
 import { entryAfter } from '../../store/support.ts';
@@ -119,24 +119,24 @@ test.each([
       expect(await verified(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 2 });
       node = await openNode(dataDir);
     }
-    const erased = new TombstoneTable();
+    const tombstones = new TombstoneTable();
     const fingerprint = computeFingerprint(traceIdOf(5));
     const cleaned = new Set<LogIndex>();
-    const cleaner = new TraceCleaner({
+    const cleaner = new TracePurger({
       ...node,
-      erased,
-      own: { end: null, hasForgotten: () => true, compactTrimmed: async () => true },
-      unclean: {
+      tombstones,
+      localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => true },
+      unpurged: {
         isEmpty: true,
         find: async () => (await node.index.lookup(fingerprint)).filter((block) => !cleaned.has(block)),
-        cleaned: (block) => cleaned.add(block),
+        markPurged: (block) => cleaned.add(block),
       },
     });
-    cleaner.look();
+    cleaner.poll();
     expect(cleaner.state.cleanTo).toBe(0);
-    erased.apply({ ...record, index: erase.index });
+    tombstones.apply({ ...record, index: erase.index });
     // What it rewrote stays in memory, too, for other nodes.
-    cleaner.look();
+    cleaner.poll();
     await cleaner.idle();
     expect(cleaner.state.cleanTo).toBe(21);
     expect(cleaned).toEqual(new Set([4, 5]));
@@ -158,9 +158,9 @@ function cleanerOf(
   { damaged, onIndexed = () => undefined }: { readonly damaged?: LogIndex; readonly onIndexed?: () => void },
   log: { base: { readonly position: LogPosition } | null; deletedTo: number } = { base: null, deletedTo: 0 },
 ) {
-  const erased = new TombstoneTable();
+  const tombstones = new TombstoneTable();
   const erase = (deletion: number): void =>
-    erased.apply({
+    tombstones.apply({
       ...{ previous: emptyLog, deletion, isLast: true, ticket: null, by: null, atMs: 0, spans: 1 },
       ...{ traceIds: traceIdOf(deletion), index: asIndex(10 + deletion) },
     });
@@ -178,9 +178,9 @@ function cleanerOf(
       return new Map<LogIndex, Error>();
     },
   };
-  const cleaner = new TraceCleaner({
-    ...{ platform: machine.platform, logger: silentLogger, erased },
-    own: { end: null, hasForgotten: () => true, compactTrimmed: async () => !disk.hasTrimmedOwnBlocks },
+  const cleaner = new TracePurger({
+    ...{ platform: machine.platform, logger: silentLogger, tombstones },
+    localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => !disk.hasTrimmedOwnBlocks },
     log: {
       get base() {
         return log.base as BlockLog['base'];
@@ -202,9 +202,9 @@ function cleanerOf(
       rewrite: async (entry) => stored.set(entry.index, entry).has(entry.index),
     },
     index,
-    unclean: { isEmpty: true, find: async () => [...unclean], cleaned: (block) => unclean.delete(block) },
+    unpurged: { isEmpty: true, find: async () => [...unclean], markPurged: (block) => unclean.delete(block) },
   });
-  return { cleaner, erase, erased, unclean, index, disk };
+  return { cleaner, erase, erased: tombstones, unclean, index, disk };
 }
 
 test('a deletion that comes while a block is cleaned for another one counts for this block, too', async () => {
@@ -213,7 +213,7 @@ test('a deletion that comes while a block is cleaned for another one counts for 
   const stored = new Map([[first.index, first]]);
   const { cleaner, erase, erased } = cleanerOf(machine, stored, { onIndexed: () => erased.size === 1 && erase(2) });
   erase(1);
-  cleaner.look();
+  cleaner.poll();
   await machine.wait(cleaner.idle());
   const left = stored.get(first.index) ?? first;
   expect(readSpanCount(left.payload)).toBe(0);
@@ -229,14 +229,14 @@ test('a node that knows a deletion from its disk is not clean before it has appl
   index.applied = emptyLog.index;
   unclean.clear();
   erase(1);
-  cleaner.look();
+  cleaner.poll();
   await machine.wait(cleaner.idle());
   expect(cleaner.state.cleanTo).toBe(0);
 
   index.applied = asIndex(11);
   unclean.add(first.index);
   await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
-  cleaner.look();
+  cleaner.poll();
   await machine.wait(cleaner.idle());
   expect(cleaner.state.cleanTo).toBe(11);
   expect(readSpanCount((stored.get(first.index) ?? first).payload)).toBe(1);
@@ -247,7 +247,7 @@ test('a damaged block does not keep the others from being cleaned, and the node 
   const stored = new Map(entries(machine.platform, 3).map((entry) => [entry.index, entry]));
   const { cleaner, erase, unclean } = cleanerOf(machine, stored, { damaged: asIndex(2) });
   erase(3);
-  cleaner.look();
+  cleaner.poll();
   await machine.wait(cleaner.idle());
   expect([...stored.values()].map(({ payload }) => readSpanCount(payload))).toEqual([2, 2, 1]);
   expect([...unclean]).toEqual([2]);
@@ -268,7 +268,7 @@ test('a block that expires while it is cleaned counts until the disk has deleted
   erase(1);
   const looked = async (): Promise<number> => {
     await machine.wait(new Promise<void>((resolve) => machine.scheduler.after(limits.cleaningEveryMs, resolve)));
-    cleaner.look();
+    cleaner.poll();
     await machine.wait(cleaner.idle());
     return cleaner.state.cleanTo;
   };

@@ -1,0 +1,191 @@
+/**
+ * Monitors the free space of the data directory (rule A5). Before the directory is opened, it frees space or waits for
+ * some. It then polls the disk, and maintains the ballast while space is ample. A full disk does not exit the process,
+ * because a supervisor would restart it into the same failure. A write that may be partly complete is never retried.
+ */
+import { toError, QuorateError } from '../../common/errors.ts';
+import { type FreeSpaceMin, limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { DiskSpace, SpaceLevel, DiskUsage } from '../../platform/disk-space.ts';
+import type { Message } from '../../raft/message.ts';
+import { getBallastBytes, getLowWatermark, getMinStartupBytes, computeSpaceLevel } from './disk-watermarks.ts';
+
+export interface DiskSpaceMonitorOptions {
+  readonly space: DiskSpace;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Defaults to the values in `limits`. */
+  readonly freeSpaceMin?: FreeSpaceMin | undefined;
+  /** Aborts the wait for space when the node is asked to stop. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface SpaceStatus extends DiskUsage {
+  readonly level: SpaceLevel;
+  /** The free space below which the node accepts no data. */
+  readonly lowMarkBytes: number;
+}
+
+const logIntervalMs = 60_000;
+/** The delay before retrying after the ballast could not be written or read. */
+const retryMs = 10_000;
+
+export class DiskSpaceMonitor {
+  readonly #options: DiskSpaceMonitorOptions;
+  #usage: DiskUsage;
+  #level: SpaceLevel;
+  #ballastDueMs: number;
+  #polling: Promise<void> | null = null;
+  #cancelTimer: () => void = () => undefined;
+  #stopped = false;
+
+  private constructor(options: DiskSpaceMonitorOptions, usage: DiskUsage) {
+    this.#options = options;
+    this.#usage = usage;
+    this.#level = computeSpaceLevel(usage, 'ample', options.freeSpaceMin);
+    this.#ballastDueMs = options.clock.monotonicMs() + limits.ballastDelayMs;
+    if (this.#level !== 'ample') this.#logLevel();
+    this.#schedulePoll();
+  }
+
+  /**
+   * Resolves once there is enough space to open the data directory. Rejects if `signal` is aborted, or with a
+   * `DiskError`.
+   */
+  static async start(options: DiskSpaceMonitorOptions): Promise<DiskSpaceMonitor> {
+    return new DiskSpaceMonitor(options, await waitForStartupSpace(options));
+  }
+
+  get level(): SpaceLevel {
+    return this.#level;
+  }
+
+  get status(): SpaceStatus {
+    return { ...this.#usage, level: this.#level, lowMarkBytes: this.#lowWatermark };
+  }
+
+  /** The error with which this node rejects data, or null if it has enough space. */
+  get refusal(): QuorateError | null {
+    if (this.#level === 'ample') return null;
+    return new QuorateError(
+      'no-space',
+      `${this.#description}: free disk space, lower --free-space-min, or send the spans to another node`,
+      { limit: 'spaceLowPercent' },
+    );
+  }
+
+  /** Whether a message carries blocks that this node has no space for. The leader resends a dropped message. */
+  shouldDrop(message: Message): boolean {
+    return (
+      this.#level === 'reserve' && message.type === 'append' && message.entries.some(({ kind }) => kind === 'block')
+    );
+  }
+
+  get #lowWatermark(): number {
+    return getLowWatermark(this.#usage.totalBytes, this.#options.freeSpaceMin);
+  }
+
+  get #description(): string {
+    const { freeBytes, totalBytes } = this.#usage;
+    const percent = ((100 * freeBytes) / totalBytes).toFixed(1);
+    return `the disk of this node has ${formatSize(freeBytes)} free (${percent} %), and the node refuses exports below ${formatSize(this.#lowWatermark)}`;
+  }
+
+  #schedulePoll(): void {
+    this.#cancelTimer = this.#options.clock.after(limits.spaceLookMs, () => {
+      // Poll sequentially, or a hung disk would eventually occupy every thread in the pool.
+      this.#polling = this.#poll().finally(() => {
+        this.#polling = null;
+        if (!this.#stopped) this.#schedulePoll();
+      });
+    });
+  }
+
+  async #poll(): Promise<void> {
+    const { space, clock, logger } = this.#options;
+    try {
+      this.#usage = await space.getUsage();
+      const previous = this.#level;
+      this.#level = computeSpaceLevel(this.#usage, previous, this.#options.freeSpaceMin);
+      if (this.#level !== previous) this.#logLevel();
+      if (this.#level === 'ample' && clock.monotonicMs() >= this.#ballastDueMs) await this.#addBallast();
+    } catch (error) {
+      if (clock.monotonicMs() >= this.#ballastDueMs)
+        logger.warn(
+          { error: toError(error).message },
+          'this node cannot read how much disk space is free, or cannot write its ballast file. It tries again by itself; check the disk',
+        );
+      this.#ballastDueMs = clock.monotonicMs() + retryMs;
+    }
+  }
+
+  /** Adds only one chunk per poll, because log writes queue behind it. */
+  async #addBallast(): Promise<void> {
+    const { totalBytes, ballastBytes } = this.#usage;
+    const missingBytes = getBallastBytes(totalBytes) - ballastBytes;
+    if (missingBytes <= 0 || this.#stopped) return;
+    await this.#options.space.addBallast(Math.min(missingBytes, limits.ballastPieceBytes));
+  }
+
+  #logLevel(): void {
+    const { logger } = this.#options;
+    const { freeBytes, totalBytes } = this.#usage;
+    const fields = { level: this.#level, freeBytes, totalBytes };
+    if (this.#level === 'ample')
+      logger.info(fields, 'the disk has enough free space again, so this node takes exports again');
+    else if (this.#level === 'low') logger.warn(fields, `${this.#description}: free disk space. No restart is needed`);
+    else
+      logger.error(
+        fields,
+        `${this.#description}. It also stores no spans from other nodes now: free disk space. No restart is needed`,
+      );
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#cancelTimer();
+  }
+
+  /** Resolves once no poll is in progress. None starts after `stop`. */
+  async idle(): Promise<void> {
+    await this.#polling;
+  }
+}
+
+/**
+ * Deletes the ballast if necessary, and waits until there is enough space. Resolves with the disk usage at that point.
+ */
+async function waitForStartupSpace({ space, clock, logger, signal }: DiskSpaceMonitorOptions): Promise<DiskUsage> {
+  let lastLoggedMs = -Infinity;
+  for (;;) {
+    const usage = await space.getUsage();
+    const { freeBytes, totalBytes, ballastBytes } = usage;
+    const needed = getMinStartupBytes(totalBytes);
+    if (freeBytes >= needed) return usage;
+    if (ballastBytes > 0) {
+      logger.warn(
+        { freeBytes, ballastBytes },
+        'the disk is full, so this node deletes its ballast file to have room to start',
+      );
+      await space.releaseBallast();
+      continue;
+    }
+    if (clock.monotonicMs() - lastLoggedMs >= logIntervalMs) {
+      lastLoggedMs = clock.monotonicMs();
+      logger.error(
+        { freeBytes, totalBytes },
+        `the disk is full: free disk space. This node goes on by itself once ${formatSize(needed)} are free`,
+      );
+    }
+    await new Promise<void>((resolve) => clock.after(limits.spaceLookMs, resolve));
+    signal?.throwIfAborted();
+  }
+}
+
+function formatSize(bytes: number): string {
+  const mebibytes = bytes / 2 ** 20;
+  return mebibytes < 1_024
+    ? `${mebibytes.toFixed(mebibytes < 10 ? 1 : 0)} MiB`
+    : `${(mebibytes / 1_024).toFixed(1)} GiB`;
+}

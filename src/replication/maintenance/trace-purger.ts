@@ -1,0 +1,249 @@
+/**
+ * Purges deleted traces from this node's files. Reads already hide them, and this removes their bytes. Each node purges
+ * independently: the rewritten block depends only on the original and on the log's `erase` entries, so all nodes get
+ * the same result (rule J7).
+ *
+ *   find affected blocks -> rewrite them -> rebuild their index windows -> compact the old versions out of LevelDB
+ *
+ * - The hash chain is preserved, because entry headers do not change (`withPurgedPayload`).
+ * - A deleted trace can reappear, resent by a client or by a node that has not purged it, so purging never finishes for
+ *   good.
+ * - A block is recorded on disk from before it is rewritten until its old version is compacted away, so a crash in
+ *   between leaves no data behind.
+ */
+import { Backoff } from '../../platform/backoff.ts';
+import { toError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import { Sleeper } from '../../platform/timers.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { emptyLog, type LogIndex, type LogPosition } from '../../raft/types.ts';
+import { removeTraces } from '../../store/blocks/trace-removal.ts';
+import type { TombstoneSet } from '../../store/tombstone-set.ts';
+import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
+import type { BlockLog } from '../../store/log/block-log.ts';
+import type { LogCompactor } from '../../store/log/log-compactor.ts';
+import type { PurgeRecord } from '../../store/log/purge-record.ts';
+import { withPurgedPayload } from '../../store/log/entry.ts';
+import type { LogReader } from '../../store/log/log-reader.ts';
+
+export interface TracePurgerOptions {
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
+  readonly logger: Logger;
+  readonly log: Pick<BlockLog, 'base'> & {
+    readonly compactor: Pick<
+      LogCompactor,
+      'hasDeletedTo' | 'hasReplaced' | 'compactReplaced' | 'compactRange' | 'readPurgeRecord' | 'writePurgeRecord'
+    >;
+  };
+  readonly entries: Pick<LogReader, 'readStored' | 'rewrite'>;
+  readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDropped'>;
+  readonly tombstones: TombstoneSet;
+  /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
+  readonly localLog: {
+    readonly end: LogPosition | null;
+    isPurgedTo(index: LogIndex): boolean;
+    compactTrimmed(): Promise<boolean>;
+  };
+  /** The blocks that the index lists for deleted traces, in ascending order. */
+  readonly unpurged: {
+    readonly isEmpty: boolean;
+    find(): Promise<readonly LogIndex[]>;
+    markPurged(block: LogIndex): void;
+  };
+}
+
+export interface PurgeState {
+  /**
+   * This node's files contain no data from the traces deleted up to this entry. 0 if that has not been verified yet.
+   */
+  readonly cleanTo: LogIndex;
+  /** The wall-clock time since which that holds, or null if `cleanTo` is 0. */
+  readonly sinceMs: number | null;
+}
+
+/**
+ * Data that may contain the traces deleted up to the entry `newest`, and that will be deleted rather than rewritten.
+ */
+interface PendingRemoval {
+  readonly newest: LogIndex;
+  /** The end of the expired entries. */
+  readonly base: LogIndex;
+  /** The end of the local log. */
+  readonly localEnd: LogIndex;
+}
+
+const unpurgedState: PurgeState = { cleanTo: emptyLog.index, sinceMs: null };
+const emptyPurgeRecord: PurgeRecord = { cleanTo: emptyLog.index, sinceMs: 0, blocks: [] };
+
+export class TracePurger {
+  readonly #options: TracePurgerOptions;
+  readonly #sleeper: Sleeper;
+  #record: PurgeRecord | null = null;
+  #state = unpurgedState;
+  #pendingRemoval: PendingRemoval | null = null;
+  #running: Promise<void> | null = null;
+  #polledAtMs = -Infinity;
+  #stopped = false;
+  /** The last error that was logged. */
+  #lastLoggedError: string | null = null;
+  readonly #backoff = new Backoff(limits.cleaningEveryMs, limits.summaryRetryMs);
+
+  constructor(options: TracePurgerOptions) {
+    this.#options = options;
+    this.#sleeper = new Sleeper(options.platform.clock);
+  }
+
+  get state(): PurgeState {
+    const { log, unpurged } = this.#options;
+    return unpurged.isEmpty && !log.compactor.hasReplaced ? this.#state : unpurgedState;
+  }
+
+  /** Called several times per second. */
+  poll(): void {
+    const { tombstones, platform, logger } = this.#options;
+    const nowMs = platform.clock.monotonicMs();
+    if (tombstones.isEmpty || this.#stopped || this.#running !== null) return;
+    if (nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
+    this.#polledAtMs = nowMs;
+    this.#running = this.#run()
+      .then(() => {
+        this.#lastLoggedError = null;
+        this.#backoff.reset();
+      })
+      .catch((error: unknown) => {
+        // Transient failures are expected: an entry can expire or be repaired, the index can be rebuilt, or the disk
+        // can be full.
+        this.#backoff.next();
+        const { message } = toError(error);
+        if (this.#stopped || message === this.#lastLoggedError) return;
+        this.#lastLoggedError = message;
+        logger.info(
+          { error: message },
+          'deleted traces could not be removed from the disk now. Nobody can read them, and this node tries again by itself',
+        );
+      })
+      .finally(() => {
+        this.#running = null;
+      });
+  }
+
+  async #run(): Promise<void> {
+    const { tombstones, index, log, localLog, unpurged, platform } = this.#options;
+    let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
+    const { newest } = tombstones;
+    // After a restart, the node knows of deletions that it has not applied yet. Until then, the index may miss affected
+    // blocks.
+    const isIndexComplete = index.applied >= newest;
+    if (this.#pendingRemoval?.newest !== newest) {
+      const [base, end] = [log.base?.position ?? emptyLog, localLog.end ?? emptyLog];
+      this.#pendingRemoval = { newest, base: base.index, localEnd: end.index };
+    }
+    /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
+    const failed = new Map<LogIndex, Error>();
+    for (;;) {
+      const newestBefore = tombstones.newest;
+      const candidates = (await unpurged.find()).filter((block) => !failed.has(block)).slice(0, limits.cleanedAtOnce);
+      if (this.#stopped) return;
+      const blocks = [...new Set([...record.blocks, ...candidates])].filter((block) => !failed.has(block));
+      if (blocks.length === 0) break;
+      this.#state = unpurgedState;
+      record = await this.#saveRecord({ ...record, blocks: [...failed.keys(), ...blocks] });
+      await this.#purge(blocks, failed);
+      if (this.#stopped) return;
+      // Reset the purged index, because previously purged traces may have reappeared.
+      record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failed.keys()] });
+      // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
+      if (tombstones.newest === newestBefore)
+        for (const block of candidates) if (!failed.has(block)) unpurged.markPurged(block);
+    }
+    const [failure] = failed.values();
+    if (failure !== undefined) throw failure;
+    // Truncated entries can also contain deleted traces.
+    await log.compactor.compactReplaced();
+    const pendingRemoval = this.#pendingRemoval;
+    if (
+      !isIndexComplete ||
+      !log.compactor.hasDeletedTo(pendingRemoval.base) ||
+      !localLog.isPurgedTo(pendingRemoval.localEnd)
+    )
+      return;
+    if (record.cleanTo < newest) {
+      if (!(await index.compactDropped())) return;
+      // A crash may have occurred between deleting the expired entries and compacting them.
+      if (pendingRemoval.base > emptyLog.index) await log.compactor.compactRange(emptyLog.index, pendingRemoval.base);
+      if (!(await localLog.compactTrimmed())) return;
+      record = await this.#saveRecord({ cleanTo: newest, sinceMs: platform.clock.nowMs(), blocks: [] });
+    }
+    this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
+  }
+
+  async #saveRecord(record: PurgeRecord): Promise<PurgeRecord> {
+    await this.#options.log.compactor.writePurgeRecord(record);
+    this.#record = record;
+    return record;
+  }
+
+  /** Adds the blocks that it cannot purge to `failed`. */
+  async #purge(blocks: readonly LogIndex[], failed: Map<LogIndex, Error>): Promise<void> {
+    const { tombstones, index, log } = this.#options;
+    for (const block of this.#filterUnexpired(blocks)) {
+      if (this.#stopped) return;
+      await this.#rewrite(block).catch((error: unknown) => failed.set(block, toError(error)));
+    }
+    const rewritten = blocks.filter((block) => !failed.has(block));
+    const unreadable = await index.purgeTraces(rewritten, (fingerprint) => tombstones.hasFingerprint(fingerprint));
+    for (const [block, error] of unreadable) failed.set(block, error);
+    for (const [first, last] of groupNearbyBlocks(this.#filterUnexpired(rewritten))) {
+      if (this.#stopped) return;
+      await log.compactor.compactRange(first, last).catch((error: unknown) => {
+        for (const block of rewritten) if (block >= first && block <= last) failed.set(block, toError(error));
+      });
+      await this.#sleeper.sleep(limits.summaryRestMs);
+    }
+  }
+
+  /**
+   * Returns the blocks that have not expired. The others will be deleted soon, and remain unchanged on disk until then.
+   */
+  #filterUnexpired(blocks: readonly LogIndex[]): readonly LogIndex[] {
+    const { index: base } = this.#options.log.base?.position ?? emptyLog;
+    const unexpired = blocks.filter((block) => block > base);
+    if (unexpired.length < blocks.length && this.#pendingRemoval !== null)
+      this.#pendingRemoval = { ...this.#pendingRemoval, base };
+    return unexpired;
+  }
+
+  async #rewrite(block: LogIndex): Promise<void> {
+    const { entries, tombstones, platform } = this.#options;
+    const entry = await entries.readStored(block);
+    if (entry === null) throw new Error(`entry ${block} is not on the disk yet`);
+    const { newest } = tombstones;
+    const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));
+    if (payload !== entry.payload) await entries.rewrite(withPurgedPayload(entry, payload, newest));
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#sleeper.wake();
+  }
+
+  /** After `stop`, resolves once no purge is in progress. */
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+}
+
+/** Compacting each block separately would rewrite the same neighboring entries repeatedly. */
+const maxCompactionEntries = 64;
+
+/** Groups nearby blocks into ranges. */
+function groupNearbyBlocks(blocks: readonly LogIndex[]): [first: LogIndex, last: LogIndex][] {
+  const ranges: [first: LogIndex, last: LogIndex][] = [];
+  for (const block of blocks.toSorted((a, b) => a - b)) {
+    const range = ranges.at(-1);
+    if (range !== undefined && block < range[0] + maxCompactionEntries) range[1] = block;
+    else ranges.push([block, block]);
+  }
+  return ranges;
+}

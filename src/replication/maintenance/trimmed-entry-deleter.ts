@@ -1,0 +1,89 @@
+/**
+ * Deletes trimmed log entries in the background and reclaims their space (rule E2). To leave disk bandwidth for writes,
+ * it works in steps and sleeps after each for a multiple of the step's duration, unless space is low. After a crash,
+ * deletion resumes at the next start.
+ */
+import { toError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { DiskError } from '../../platform/disk-error.ts';
+import { Sleeper } from '../../platform/timers.ts';
+import type { LogCompactor } from '../../store/log/log-compactor.ts';
+
+export interface TrimmedEntryDeleterOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly compactor: Pick<LogCompactor, 'deleteTrimmed'>;
+  /** Whether disk space is low. */
+  readonly isLowOnSpace: () => boolean;
+  /** Stops the node after a failed write (rule A5). */
+  readonly fatal: (error: Error) => void;
+}
+
+/** Caps the delay, because a step can take minutes on a hung disk. */
+const maxDelayMs = 5_000;
+
+export class TrimmedEntryDeleter {
+  readonly #options: TrimmedEntryDeleterOptions;
+  readonly #sleeper: Sleeper;
+  #running: Promise<void> | null = null;
+  #hasPendingWork = false;
+  #isDisabled = false;
+  #stopped = false;
+
+  constructor(options: TrimmedEntryDeleterOptions) {
+    this.#options = options;
+    this.#sleeper = new Sleeper(options.clock);
+  }
+
+  /** Call this when there may be entries to delete, because the log was trimmed or a reader has finished. */
+  wake(): void {
+    if (this.#stopped || this.#isDisabled) return;
+    this.#hasPendingWork = true;
+    this.#running ??= this.#run()
+      .catch((error: unknown) => {
+        if (this.#stopped) return;
+        if (error instanceof DiskError) this.#disable(error);
+        else this.#options.fatal(toError(error));
+      })
+      .finally(() => {
+        this.#running = null;
+        if (this.#hasPendingWork) this.wake();
+      });
+  }
+
+  async #run(): Promise<void> {
+    const { clock, compactor, isLowOnSpace } = this.#options;
+    while (this.#hasPendingWork && !this.#stopped) {
+      this.#hasPendingWork = false;
+      const startMs = clock.monotonicMs();
+      const deleted = await compactor.deleteTrimmed();
+      if (deleted === 0) continue;
+      this.#hasPendingWork = true;
+      if (this.#stopped || isLowOnSpace()) continue;
+      const elapsedMs = Math.max(1, clock.monotonicMs() - startMs);
+      await this.#sleeper.sleep(Math.min(maxDelayMs, limits.trimRestRatio * elapsedMs));
+    }
+  }
+
+  /** Disables deletion until the next start, because compacting the unreadable entries would stop the node. */
+  #disable(error: DiskError): void {
+    this.#isDisabled = true;
+    this.#hasPendingWork = false;
+    this.#options.logger.error(
+      { error: error.message },
+      'expired log entries cannot be deleted, because this disk fails to read them. To get their space back, start this node with an empty --data, or replace the disk',
+    );
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#sleeper.wake();
+  }
+
+  /** After `stop`, resolves once no deletion is in progress. */
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Bootstraps a cluster (rule B1). An empty node never votes or campaigns. It first contacts every member of
+ * `--cluster`.
+ *
+ * - If all of them are connected and empty, the node with the lowest ID creates the cluster. Every member syncs the
+ *   bootstrap record before it takes part in an election.
+ * - If any of them already belongs to a cluster, the empty node waits for the leader to add it. Otherwise two wiped
+ *   nodes out of three could elect each other and erase the third node's data.
+ */
+import type { Logger } from '../../common/logger.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Random } from '../../platform/random.ts';
+import type { PeerLink } from '../transport/peer-link.ts';
+import type { BootstrapRecord, Hello, PeerMessage } from '../transport/transport.ts';
+import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
+import { type FormatRange, formatLevelOfModes } from '../../raft/format-level.ts';
+import { manualPage } from '../../common/program-files.ts';
+
+export interface BootstrapperOptions {
+  readonly self: ReplicaId;
+  /** The cluster ID in the hard state. It is set without a bootstrap record if the log was lost. */
+  readonly clusterId: string | null;
+  /** The format levels that this node can read. */
+  readonly formats: FormatRange;
+  /** This node's `--mode`, on which all nodes must agree (rule H13). */
+  readonly mode?: Mode | null;
+  /** The nodes in `--cluster`, including this one. */
+  readonly members: ReadonlyMap<NodeId, string>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly link: PeerLink;
+  /** Makes this node a member by syncing the bootstrap record and starting the replica. */
+  readonly joinCluster: (record: BootstrapRecord) => Promise<void>;
+}
+
+/** A member needs a moment to send the bootstrap record, so only a longer wait is logged as a warning. */
+const warningDelayMs = 3_000;
+
+export class Bootstrapper {
+  readonly #options: BootstrapperOptions;
+  readonly #members: readonly NodeId[];
+  readonly #connected = new Map<NodeId, Hello>();
+  #joining = false;
+  #notReadyReason: string | null = null;
+
+  constructor(options: BootstrapperOptions) {
+    this.#options = options;
+    this.#members = [...options.members.keys()];
+    options.link.register({ found: (offer) => void this.#receive(offer) });
+    this.#tryBootstrap();
+  }
+
+  /** The reason why this node does not belong to a cluster yet, for status and readiness. */
+  get waiting(): string {
+    return this.#notReadyReason ?? `waiting for all nodes of the new cluster: start ${this.#members.join(', ')}`;
+  }
+
+  onPeerUp(hello: Hello): void {
+    this.#connected.set(hello.node, hello);
+    this.#tryBootstrap();
+  }
+
+  onPeerDown(node: NodeId): void {
+    this.#connected.delete(node);
+  }
+
+  /**
+   * Handles a bootstrap record from a member. This node accepts it if it lists this exact incarnation, or if the member
+   * confirms that this incarnation was added later.
+   */
+  async #receive(message: PeerMessage & { readonly kind: 'found' }): Promise<void> {
+    const { founding: record, admits } = message;
+    const { self, clusterId, logger } = this.#options;
+    if (this.#joining || !(record.voters.includes(self) || admits === self)) return;
+    if (clusterId !== null && clusterId !== record.clusterId) return;
+    this.#joining = true;
+    logger.info(
+      { clusterId: record.clusterId },
+      admits === null ? 'this node is a member of the new cluster' : 'this node was added to the cluster',
+    );
+    await this.#options.joinCluster(record);
+  }
+
+  #tryBootstrap(): void {
+    if (this.#joining) return;
+    const { self, clusterId, random } = this.#options;
+    const node = toNodeId(self);
+    const members = this.#members;
+    const others = members.filter((member) => member !== node);
+    const existingMember = [...this.#connected.values()].find((hello) => hello.clusterId !== null);
+    if (clusterId !== null) {
+      this.#setNotReadyReason(
+        `this node belongs to cluster ${clusterId} but lost its log: waiting for another member. Start the other nodes`,
+      );
+      return;
+    }
+    if (existingMember !== undefined) {
+      this.#setNotReadyReason(
+        members.length > 0
+          ? `the data directory of this node is empty, and ${existingMember.node} belongs to cluster ${existingMember.clusterId}: waiting for the leader ` +
+              `to add this node again. After \`quorate recover\`, run \`quorate cluster add ${node}\` (${manualPage('recover')})`
+          : `waiting to be added to cluster ${existingMember.clusterId}: run \`quorate cluster add ${node}\` with the --url of any member`,
+      );
+      return;
+    }
+    if (members.length === 0) {
+      this.#setNotReadyReason('waiting for the node at --join: start it, or correct the address');
+      return;
+    }
+    if (!others.every((other) => this.#connected.has(other))) return;
+    const mode = this.#options.mode ?? 'cp';
+    const mismatchedNode = others.find((other) => (this.#connected.get(other)?.mode ?? 'cp') !== mode);
+    if (mismatchedNode !== undefined) {
+      this.#setNotReadyReason(
+        `this node has --mode ${mode}, but ${mismatchedNode} has --mode ${mode === 'ap' ? 'cp' : 'ap'}: give the same --mode to all nodes of the new cluster`,
+      );
+      return;
+    }
+    const formats = [this.#options.formats, ...others.flatMap((other) => this.#connected.get(other)?.formats ?? [])];
+    const formatLevel = Math.min(...formats.map(({ newest }) => newest));
+    if (mode === 'ap' && formatLevel < formatLevelOfModes) {
+      this.#setNotReadyReason(
+        'mode ap needs Quorate 0.3 or newer on every node of the new cluster: upgrade them, or use --mode cp',
+      );
+      return;
+    }
+    if (members.toSorted()[0] !== node) return;
+    this.#joining = true;
+    const voters = [self, ...others.flatMap((other) => this.#connected.get(other)?.replica ?? [])].toSorted();
+    const record: BootstrapRecord = {
+      clusterId: Buffer.from(random.bytes(16)).toString('hex'),
+      voters,
+      formatLevel,
+      modeEpoch: mode === 'ap' ? 1 : 0,
+    };
+    this.#options.logger.info({ ...record, mode }, 'this node founded the cluster');
+    void this.#options.joinCluster(record);
+  }
+
+  #setNotReadyReason(message: string): void {
+    if (this.#notReadyReason === message) return;
+    this.#notReadyReason = message;
+    this.#options.clock.after(warningDelayMs, () => {
+      if (!this.#joining && this.#notReadyReason === message) this.#options.logger.warn({}, message);
+    });
+  }
+}
