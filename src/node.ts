@@ -1,7 +1,7 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
 import { toListenError } from './api/http/listen-errors.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
-import { localStores } from './replication/ap/own-log.ts';
+import { localStores } from './replication/ap/local-log.ts';
 import type { NodeConfig } from './config/node-flags.ts';
 import type { Logger } from './common/logger.ts';
 import { Redactor } from './otlp/redaction/redactor.ts';

@@ -39,10 +39,10 @@ export async function proposeArchiveChange(
   archiver: Archiver | null,
   change: ArchiveChange,
 ): Promise<ArchiveChangeResult> {
-  const { group, parts } = node;
-  const { journal, log, logger } = parts;
+  const { group, context } = node;
+  const { journal, log, logger } = context;
   if (group?.replica.status.role !== 'leader') return noLeaderRejection;
-  const archive = getArchiveState(group.facts.current, log.clusterId);
+  const archive = getArchiveState(group.metadata.current, log.clusterId);
   const isTakeOver = change.what === 'take-over';
   if (isTakeOver && archiver === null)
     return createRejection('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
@@ -72,14 +72,14 @@ export async function proposeArchiveChange(
   let step: ArchiveStep;
   let { links } = journal;
   if (isHoldChange) {
-    const holdChange = planHoldChange(journal, change, parts.platform.clock.nowMs());
+    const holdChange = planHoldChange(journal, change, context.platform.clock.nowMs());
     if (holdChange === null) return { outcome: 'begun', index: newest.index };
     if ('outcome' in holdChange) return holdChange;
     const { isSnapshot, ...changes } = holdChange;
     if (isSnapshot) links = { previous: links.previous };
     step = { what: 'holds', to, holdsBack, ...changes };
   } else if (isTakeOver) {
-    step = { ...change, to, atMs: Math.round(parts.platform.clock.nowMs()) };
+    step = { ...change, to, atMs: Math.round(context.platform.clock.nowMs()) };
   } else {
     if (to !== change.expected)
       return createRejection('conflict', `the archive has gone on in the meantime: ${checkStatusHint}`);

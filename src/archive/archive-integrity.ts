@@ -95,7 +95,7 @@ export class ArchiveIntegrity {
   /** Verifies the files after the cursor `after`, for a few seconds. Rejects if the store is unavailable. */
   async verify(after: string | null): Promise<VerificationPage> {
     const reader = this.#requireReader();
-    const { clock } = this.#node.parts.platform;
+    const { clock } = this.#node.context.platform;
     const deadlineMs = clock.monotonicMs() + pageDurationMs;
     // Files are ordered by hash, so that a cursor stays valid while files are added and removed.
     const byHash = Map.groupBy(await this.#options.archive.loadFiles(), ({ sha256 }) => sha256);
@@ -119,7 +119,7 @@ export class ArchiveIntegrity {
   async recheckNow(faults: readonly FileFault[]): Promise<void> {
     if (faults.length === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#node.parts.platform.clock.after(pageDurationMs, resolve);
+    const cancel = this.#node.context.platform.clock.after(pageDurationMs, resolve);
     await Promise.race([this.#verifyAll(faults.flatMap(({ name }) => this.#faults.get(name) ?? [])), promise]);
     cancel();
   }
@@ -165,7 +165,7 @@ export class ArchiveIntegrity {
   }
 
   #record(event: ArchiveEvent): void {
-    const { logger, platform } = this.#node.parts;
+    const { logger, platform } = this.#node.context;
     if (event.kind === 'removed') {
       if (event.warning !== null && event.warning !== this.#versionsWarning)
         logger.warn({ error: event.warning }, 'old versions of deleted archive files may remain in the bucket');
@@ -190,11 +190,11 @@ export class ArchiveIntegrity {
     this.#cancelRecheck =
       this.#isClosed || this.faults.length === 0
         ? null
-        : this.#node.parts.platform.clock.after(minRecheckDelayMs, () => void this.#recheck());
+        : this.#node.context.platform.clock.after(minRecheckDelayMs, () => void this.#recheck());
   }
 
   async #recheck(): Promise<void> {
-    const nowMs = this.#node.parts.platform.clock.monotonicMs();
+    const nowMs = this.#node.context.platform.clock.monotonicMs();
     const due = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
     for (const tracked of due) tracked.recheckAtMs = nowMs + tracked.backoff.next();
     await this.#verifyAll(due);

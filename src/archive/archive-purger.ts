@@ -81,10 +81,10 @@ export class ArchivePurger {
   }
 
   get #nowMs(): number {
-    return this.#options.node.parts.platform.clock.monotonicMs();
+    return this.#options.node.context.platform.clock.monotonicMs();
   }
-  get #nodeLimits(): RaftNode['parts']['limits'] {
-    return this.#options.node.parts.limits;
+  get #nodeLimits(): RaftNode['context']['limits'] {
+    return this.#options.node.context.limits;
   }
 
   /**
@@ -92,7 +92,7 @@ export class ArchivePurger {
    * thrown, so that new files never wait for a failing deletion. The next new file ends at or after `dueTo`.
    */
   async runStep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
-    if (group.erasures.rebuilding) return null;
+    if (group.tombstoneTracker.rebuilding) return null;
     const accepted = await this.#rewriteAcceptedFile(group, archive);
     if (accepted !== null || group.erased.isEmpty) return accepted;
     // A new deletion does not wait for the backoff that a faulty file has caused.
@@ -107,7 +107,7 @@ export class ArchivePurger {
       const { message } = toError(error);
       if (error instanceof ArchiveFileError) await this.#sweepDespiteFaults(group, archive);
       if (message !== this.#failure)
-        this.#options.node.parts.logger.warn(
+        this.#options.node.context.logger.warn(
           { error: message },
           'deleted traces are still in the archive: it is tried again',
         );
@@ -127,10 +127,10 @@ export class ArchivePurger {
     try {
       // Apply all deletions, because the contents may come from an old copy.
       const traceIds = collectDeletedIds(await this.#loadDeletions(group), { after: emptyLog.index, upTo: cleanTo });
-      const heldTraceIds = node.parts.journal.holds.map(({ traceId }) => traceId);
+      const heldTraceIds = node.context.journal.holds.map(({ traceId }) => traceId);
       const files = await worker.purge({ file, traceIds, cleanTo, accepted: { sha256, heldTraceIds } });
       this.#retryAtMs = 0;
-      const atMs = node.parts.platform.clock.nowMs();
+      const atMs = node.context.platform.clock.nowMs();
       return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
     } catch (error) {
       pending.fail(toError(error));
@@ -151,7 +151,7 @@ export class ArchivePurger {
   }
 
   async #purgeOrSweep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
-    const { journal, platform } = this.#options.node.parts;
+    const { journal, platform } = this.#options.node.context;
     const { entries } = journal;
     const deletionIndex = group.erased.newest;
     const watermark = getPurgeWatermark(entries);
@@ -270,13 +270,13 @@ export class ArchivePurger {
     }
   }
 
-  async #loadDeletions({ facts }: LogGroup): Promise<readonly TombstonePart[]> {
-    const { erased } = facts.current;
-    return erased === undefined ? [] : this.#options.node.parts.eraseJournal.loadUpTo(erased);
+  async #loadDeletions({ metadata }: LogGroup): Promise<readonly TombstonePart[]> {
+    const { erased } = metadata.current;
+    return erased === undefined ? [] : this.#options.node.context.tombstoneJournal.loadUpTo(erased);
   }
 
   async #sweep({ epoch, to, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {
-    const { entries } = this.#options.node.parts.journal;
+    const { entries } = this.#options.node.context.journal;
     const files = listLiveFiles(entries);
     const adopted = findAdoptedFiles(entries, epoch);
     const names = new Set(files.map(({ name }) => name));

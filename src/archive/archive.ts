@@ -67,13 +67,13 @@ export class Archive {
     this.#node = node;
     this.#location = options?.location ?? null;
     this.#settings = options?.settings ?? null;
-    this.#pollDelay = new Sleeper(node.parts.platform.clock);
+    this.#pollDelay = new Sleeper(node.context.platform.clock);
     this.proofs = new Prover(node, () => this.loadFiles(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
     this.#archiver = options && new Archiver(node, { ...options, acceptance: this.integrity.acceptance });
     this.takeOverService = new TakeOverService(node, options?.worker.control ?? null, (change) => this.change(change));
-    const { link } = node.parts;
+    const { link } = node.context;
     link.register({
       'write-archive': ({ first, last, seenTo }, { node: leader }) =>
         void (this.#archiver?.writeForLeader({ first, last, seenTo }) ?? Promise.resolve(null)).then((files) =>
@@ -82,7 +82,8 @@ export class Archive {
       'change-archive': ({ requestId, change }, from) =>
         void proposeArchiveChange(node, this.#archiver, change).then(
           (result) => link.send(from.node, { kind: 'archive-changed', requestId, result }),
-          (error: unknown) => node.parts.logger.warn({ error: toError(error).message }, 'the archive was not changed'),
+          (error: unknown) =>
+            node.context.logger.warn({ error: toError(error).message }, 'the archive was not changed'),
         ),
     });
   }
@@ -92,7 +93,7 @@ export class Archive {
    * `loadFiles`.
    */
   get files(): readonly ArchivedFile[] {
-    const { entries } = this.#node.parts.journal;
+    const { entries } = this.#node.context.journal;
     if (this.#filesCache.entries !== entries) this.#filesCache = { entries, files: listLiveFiles(entries) };
     return this.#filesCache.files;
   }
@@ -102,31 +103,31 @@ export class Archive {
    * supplies it.
    */
   async loadFiles(): Promise<readonly ArchivedFile[]> {
-    const { journal, log } = this.#node.parts;
-    const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);
+    const { journal, log } = this.#node.context;
+    const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
     if (archive !== null) await journal.loadUpTo(archive);
     return archive === null ? [] : this.files;
   }
 
   /** The legal holds known to this node. Call `loadFiles` first to make sure that the list is complete. */
   get holds(): readonly Hold[] {
-    return this.#node.parts.journal.holds;
+    return this.#node.context.journal.holds;
   }
 
   /** The index of the latest `archive` entry that this node has applied. */
   get latestEntryIndex(): LogIndex {
-    const { group, parts } = this.#node;
-    return (group && getArchiveState(group.facts.current, parts.log.clusterId)?.newest.index) ?? emptyLog.index;
+    const { group, context } = this.#node;
+    return (group && getArchiveState(group.metadata.current, context.log.clusterId)?.newest.index) ?? emptyLog.index;
   }
 
   /** Null if the cluster never had an archive and this node runs without --archive. Performs no I/O. */
   get status(): (ArchiveStatus & OwnershipStatus) | null {
-    const { group, parts } = this.#node;
-    const archive = group === null ? null : getArchiveState(group.facts.current, parts.log.clusterId);
+    const { group, context } = this.#node;
+    const archive = group === null ? null : getArchiveState(group.metadata.current, context.log.clusterId);
     if (group === null || (archive === null && this.#location === null)) return null;
     const { files } = this;
     const progress = this.#getProgress(group, archive);
-    const { entries } = parts.journal;
+    const { entries } = context.journal;
     const ownership = getOwnership(entries);
     const isBlocked = ownership === 'inherited' && this.#archiver !== null;
     const sum = (getValue: (file: ArchivedFile) => number): number =>
@@ -159,8 +160,8 @@ export class Archive {
   getPurgeProgress(deletionIndex: LogIndex): (ArchivePurgeProgress & { readonly failure: string | null }) | null {
     // While archiving is active, the object store may contain a file that the log does not list yet.
     const pendingSweep = this.status?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
-    const getPurgeProgress = computePurgeProgress(this.#node.parts.journal.entries, deletionIndex) ?? pendingSweep;
-    const isInherited = getOwnership(this.#node.parts.journal.entries) === 'inherited';
+    const getPurgeProgress = computePurgeProgress(this.#node.context.journal.entries, deletionIndex) ?? pendingSweep;
+    const isInherited = getOwnership(this.#node.context.journal.entries) === 'inherited';
     const failure = isInherited ? notTakenOverMessage : (this.#archiver?.purgeFailure ?? null);
     return getPurgeProgress && { ...getPurgeProgress, failure: getPurgeProgress.sinceMs === null ? failure : null };
   }
@@ -169,12 +170,12 @@ export class Archive {
     if (this.#archiver !== null) return this.#archiver.progress;
     if (archive?.holdsBack !== true || replica.status.role !== 'leader') return idleProgress;
     const waitingSinceMs = index.windows.find(({ last }) => last > archive.to)?.timeMs;
-    const nowMs = expiry.entryTimeMs(this.#node.parts.log.lastTimeMs);
+    const nowMs = expiry.entryTimeMs(this.#node.context.log.lastTimeMs);
     return createStalledProgress(waitingSinceMs === undefined ? 0 : Math.max(0, Math.round(nowMs - waitingSinceMs)));
   }
 
   #estimateDiskFullMs({ index, expiry }: LogGroup): number | null {
-    const { log, space } = this.#node.parts;
+    const { log, space } = this.#node.context;
     const { freeBytes, lowMarkBytes } = space.status;
     return estimateTimeToFillMs(index.windows, expiry.entryTimeMs(log.lastTimeMs), freeBytes - lowMarkBytes);
   }
@@ -184,7 +185,7 @@ export class Archive {
    */
   change(change: ArchiveChange): Promise<void> {
     // The journal is read from disk, which may hang.
-    return withTimeout(this.#node.parts.platform.clock, this.#submitChange(change), {
+    return withTimeout(this.#node.context.platform.clock, this.#submitChange(change), {
       timeoutMs: limits.readDeadlineMs,
       createError: () => new QuorateError('unavailable', slowChangeMessage),
     });
@@ -216,7 +217,7 @@ export class Archive {
   async #logAlarms(): Promise<void> {
     for (let previousAlarm: string | null = null; !this.#isStopped; await this.#pollDelay.sleep(limits.archiveLookMs)) {
       const alarm = this.status?.alarm ?? null;
-      if (alarm !== null && previousAlarm === null) this.#node.parts.logger.warn({}, alarm);
+      if (alarm !== null && previousAlarm === null) this.#node.context.logger.warn({}, alarm);
       previousAlarm = alarm;
     }
   }

@@ -133,13 +133,13 @@ export class Archiver {
   constructor(node: RaftNode, options: ArchiveOptions) {
     this.#node = node;
     this.#options = options;
-    this.#pollDelay = new Sleeper(node.parts.platform.clock);
+    this.#pollDelay = new Sleeper(node.context.platform.clock);
     this.#delegator = new WriteDelegator({
       node,
       worker: options.worker,
       onWritten: (range, files, writer, elapsedMs) => this.#recordWritten(range, files, writer, elapsedMs),
     });
-    const { journal, log } = node.parts;
+    const { journal, log } = node.context;
     options.worker.control?.guard(() => buildClaim(journal.entries, log.clusterId ?? ''));
   }
 
@@ -150,8 +150,8 @@ export class Archiver {
 
   /** The oldest range that is ready to be written. Null if there is none, or if this node is not the leader. */
   get nextDueRange(): ArchiveRange | null {
-    const { group, parts } = this.#node;
-    const archivedTo = (group && getArchiveState(group.facts.current, parts.log.clusterId)?.to) ?? emptyLog.index;
+    const { group, context } = this.#node;
+    const archivedTo = (group && getArchiveState(group.metadata.current, context.log.clusterId)?.to) ?? emptyLog.index;
     // The archive may have advanced since the last poll.
     return this.#splitter?.dueRanges.find(({ first }) => first > archivedTo) ?? null;
   }
@@ -160,7 +160,11 @@ export class Archiver {
   get skippableRange(): Pick<ArchiveRange, 'first' | 'last'> | null {
     const { nextDueRange } = this;
     const nextIndex = this.#splitter?.nextIndex;
-    if (nextDueRange !== null || nextIndex === undefined || this.#node.parts.entries.getRepairError(nextIndex) === null)
+    if (
+      nextDueRange !== null ||
+      nextIndex === undefined ||
+      this.#node.context.entries.getRepairError(nextIndex) === null
+    )
       return nextDueRange;
     return { first: asIndex(this.#archivedTo + 1), last: nextIndex };
   }
@@ -173,7 +177,7 @@ export class Archiver {
 
   get progress(): ArchiverProgress {
     const { nextDueRange } = this;
-    const { log, platform } = this.#node.parts;
+    const { log, platform } = this.#node.context;
     const group = this.#groupIfLeader;
     if (group === null) return idleProgress;
     // If no range is due, for example because the log is unreadable, the lag is the duration of the current failure.
@@ -196,7 +200,7 @@ export class Archiver {
 
   /** The combined throughput of all connected nodes. */
   get #spansPerHour(): number | null {
-    const { peers, self } = this.#node.parts;
+    const { peers, self } = this.#node.context;
     const rates = [...this.#writeStats].flatMap(([node, { spans, elapsedMs }]) =>
       node === toNodeId(self) || peers.get(node)?.connected === true ? [(spans * hourMs) / elapsedMs] : [],
     );
@@ -210,7 +214,7 @@ export class Archiver {
           this.#failure = null;
           this.#failingSinceMs = null;
           this.#backoff.reset();
-          return this.#node.parts.limits.archiveLookMs;
+          return this.#node.context.limits.archiveLookMs;
         },
         (error: unknown) => this.#handleFailure(toError(error)),
       );
@@ -220,14 +224,14 @@ export class Archiver {
   }
 
   #handleFailure(error: Error): number {
-    const { logger } = this.#node.parts;
+    const { logger } = this.#node.context;
     // The next leader will retry.
-    if (this.#isStopped || this.#groupIfLeader === null) return this.#node.parts.limits.archiveLookMs;
+    if (this.#isStopped || this.#groupIfLeader === null) return this.#node.context.limits.archiveLookMs;
     // An operator skipped the range that was being written, and it has expired.
     if (error instanceof NotInLogError) this.#splitter = null;
     const isNewError = this.#failure?.message !== error.message;
     this.#failure = error;
-    this.#failingSinceMs ??= this.#node.parts.platform.clock.monotonicMs();
+    this.#failingSinceMs ??= this.#node.context.platform.clock.monotonicMs();
     if (isNewError)
       logger.warn(
         { error: error.message, place: this.#options.location },
@@ -253,13 +257,13 @@ export class Archiver {
       this.#publisher = null;
       return;
     }
-    const archive = getArchiveState(group.facts.current, this.#node.parts.log.clusterId);
+    const archive = getArchiveState(group.metadata.current, this.#node.context.log.clusterId);
     if (archive?.holdsBack !== true) {
-      if (archive !== null) await this.#node.parts.journal.loadUpTo(archive);
+      if (archive !== null) await this.#node.context.journal.loadUpTo(archive);
       this.#proposeBegin(group, archive);
       return;
     }
-    const ownership = getOwnership(await this.#node.parts.journal.loadUpTo(archive));
+    const ownership = getOwnership(await this.#node.context.journal.loadUpTo(archive));
     if (ownership !== 'owned')
       this.#options.acceptance?.pending?.fail(
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
@@ -269,7 +273,7 @@ export class Archiver {
     if (ownership === 'owned') await this.#publish(group);
     const splitter = await this.#scanLog(group, archive);
     // The journal may have advanced in the meantime.
-    if (getOwnership(this.#node.parts.journal.entries) !== 'owned') return;
+    if (getOwnership(this.#node.context.journal.entries) !== 'owned') return;
     const [range] = splitter.dueRanges;
     const dueTo = range?.last ?? asIndex(splitter.nextIndex - 1);
     this.#didPurgeLast = (range === undefined || !this.#didPurgeLast) && (await this.#purge(group, archive, dueTo));
@@ -294,7 +298,7 @@ export class Archiver {
    */
   async #inheritIfForeign(group: LogGroup, archive: ArchiveState): Promise<boolean> {
     const { control } = this.#options.worker;
-    const cluster = this.#node.parts.log.clusterId ?? '';
+    const cluster = this.#node.context.log.clusterId ?? '';
     const mayNeedInherit = isRecovered(cluster) && group.replica.status.formatLevel >= formatLevelOfTakeOver;
     if (control === undefined || this.#isOwnerChecked || !mayNeedInherit || !this.#isNewArchive) return false;
     const { owner } = await control.survey({ epoch: this.#epoch });
@@ -315,7 +319,7 @@ export class Archiver {
 
   async #takeOver(): Promise<void> {
     const { settings, worker } = this.#options;
-    const request = this.#node.parts.journal.entries.findLast((entry) => entry.what === 'take-over');
+    const request = this.#node.context.journal.entries.findLast((entry) => entry.what === 'take-over');
     if (request === undefined || worker.control === undefined) throw new Error('this archive cannot be taken over');
     // Discard these, because their backoff and cached state predate the take-over.
     this.#purger = null;
@@ -352,7 +356,7 @@ export class Archiver {
     // Wait for any write that the previous leader delegated to this node.
     await this.#activeWrite;
     if (this.#isStopped) return;
-    const { platform, self } = this.#node.parts;
+    const { platform, self } = this.#node.context;
     const startedMs = platform.clock.monotonicMs();
     const files = await this.#write(localRange, dueRanges.length > 1);
     this.#lastWriteDurationMs = Math.max(1, platform.clock.monotonicMs() - startedMs);
@@ -372,19 +376,19 @@ export class Archiver {
     last,
     seenTo,
   }: Pick<ArchiveRange, 'first' | 'last' | 'seenTo'>): Promise<readonly ArchivedFile[] | null> {
-    const { group, parts } = this.#node;
-    const archive = group && getArchiveState(group.facts.current, parts.log.clusterId);
+    const { group, context } = this.#node;
+    const archive = group && getArchiveState(group.metadata.current, context.log.clusterId);
     // Unapplied entries may still change, and an archived range is never written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
-    const settings = findArchiveSettings(await parts.journal.loadUpTo(archive).catch(() => []), first);
+    const settings = findArchiveSettings(await context.journal.loadUpTo(archive).catch(() => []), first);
     const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#groupIfLeader === null;
-    if (settings === null || !isAvailable || this.#isNewArchive || getOwnership(parts.journal.entries) !== 'owned')
+    if (settings === null || !isAvailable || this.#isNewArchive || getOwnership(context.journal.entries) !== 'owned')
       return null;
     return this.#write({ first, last, seenTo, settings }, true).catch(() => null);
   }
 
   get #epoch(): string {
-    return getClusterEpoch(this.#node.parts.log.clusterId ?? '');
+    return getClusterEpoch(this.#node.context.log.clusterId ?? '');
   }
 
   /**
@@ -397,7 +401,7 @@ export class Archiver {
   }
 
   #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
-    const { links } = this.#node.parts.journal;
+    const { links } = this.#node.context.journal;
     const { proofs = false, ...settings } = this.#options.settings;
     // Older nodes would write the same files without a Merkle tree.
     const hasProofs = proofs && replica.status.formatLevel >= formatLevelOfProofs;
@@ -412,7 +416,7 @@ export class Archiver {
 
   /** Feeds the entries applied since the last poll to the range splitter. */
   async #scanLog({ replica }: LogGroup, archive: ArchiveState): Promise<RangeSplitter> {
-    const { journal, limits: nodeLimits, platform } = this.#node.parts;
+    const { journal, limits: nodeLimits, platform } = this.#node.context;
     // Read this first: the journal loaded below has the settings only for files that start at or before this index.
     const { applied } = replica.status;
     await journal.loadUpTo(archive);
@@ -446,7 +450,7 @@ export class Archiver {
    * the deletion, in case its predecessor crashed in between.
    */
   async #expireFiles(group: LogGroup, archive: ArchiveState): Promise<void> {
-    const { journal, limits: nodeLimits, platform } = this.#node.parts;
+    const { journal, limits: nodeLimits, platform } = this.#node.context;
     const { entries } = journal;
     if (this.#removedUpTo !== archive.newest.index) {
       const files = listFilesToDelete(entries, this.#removedUpTo);
@@ -487,7 +491,7 @@ export class Archiver {
         names.push(file.name);
       } catch (error) {
         const { message } = toError(error);
-        this.#node.parts.logger.warn(
+        this.#node.context.logger.warn(
           { error: message, file: file.name },
           'a file of the archive does not expire, because held traces cannot be copied out of it',
         );
@@ -501,14 +505,14 @@ export class Archiver {
    * the period, or of the minute after it.
    */
   #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { nextIndex, awaitedTimeMs }: RangeSplitter): void {
-    const { lastTimeMs } = this.#node.parts.log;
+    const { lastTimeMs } = this.#node.context.log;
     const isIdle = nextIndex > replica.status.last && awaitedTimeMs !== null && lastTimeMs < awaitedTimeMs;
     if (isIdle && expiry.entryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeNoop();
   }
 
   /** Whether the log has never listed a file. */
   get #isNewArchive(): boolean {
-    return !hasEverListedFiles(this.#node.parts.journal.entries);
+    return !hasEverListedFiles(this.#node.context.journal.entries);
   }
 
   #write(range: Omit<ArchiveRange, 'dueMs'>, isLowOnSpace: boolean): Promise<readonly ArchivedFile[]> {
@@ -519,7 +523,7 @@ export class Archiver {
     const blocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> => this.#readBlocks(from, last, snapshot);
     const { keep, proofs = false } = settings;
     const files = this.#options.worker.write({
-      cluster: this.#node.parts.log.clusterId ?? '',
+      cluster: this.#node.context.log.clusterId ?? '',
       isNew: this.#isNewArchive,
       epoch: this.#epoch,
       first,
@@ -539,8 +543,8 @@ export class Archiver {
   }
 
   #readAdjacentBlocks(range: Omit<ArchiveRange, 'dueMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
-    const { journal, limits: nodeLimits, log } = this.#node.parts;
-    const { facts, index, replica } = this.#node.requireGroup();
+    const { journal, limits: nodeLimits, log } = this.#node.context;
+    const { metadata: facts, index, replica } = this.#node.requireGroup();
     // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
     // assigned to different files. The base can be ahead of what this node has applied.
     const archivedIndexes = [facts.current, replica.base.facts].map(
@@ -562,7 +566,7 @@ export class Archiver {
 
   /** Waits for the repair of a corrupt entry, but only until a deadline, because no node may have a good copy. */
   async #readEntries(first: LogIndex, last: LogIndex): Promise<readonly Entry[]> {
-    const { entries, platform } = this.#node.parts;
+    const { entries, platform } = this.#node.context;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     return entries.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
       if (entries.getRepairError(first) === null) throw error;
@@ -574,7 +578,7 @@ export class Archiver {
 
   /** Yields batches of block entries, with deleted traces removed. */
   async *#readBlocks(first: LogIndex, last: LogIndex, tombstones: TombstoneSet): AsyncGenerator<readonly Entry[]> {
-    const { codec, executor } = this.#node.parts.platform;
+    const { codec, executor } = this.#node.context.platform;
     for (let nextIndex = first; nextIndex <= last;) {
       const batch = await this.#readEntries(nextIndex, last);
       // After a new deletion, this node may have started to purge its blocks while another writer has not.

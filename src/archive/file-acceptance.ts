@@ -47,7 +47,7 @@ export class FileAcceptance {
   /** Resolves with the key of the file that replaces the accepted one, or with null if it has no spans left. */
   async accept(acceptance: Acceptance): Promise<string | null> {
     const { file, sha256, ticket, by } = acceptance;
-    const { logger, platform } = this.#node.parts;
+    const { logger, platform } = this.#node.context;
     this.#requireCanAccept();
     const failures: Error[] = [];
     this.#pending = {
@@ -102,6 +102,6 @@ export class FileAcceptance {
 
   /** Returns the entry that removed the file from the archive, if any. */
   #findRemovalEntry({ name }: ArchivedFile): JournalEntry | undefined {
-    return this.#node.parts.journal.entries.findLast((entry) => 'names' in entry && entry.names.includes(name));
+    return this.#node.context.journal.entries.findLast((entry) => 'names' in entry && entry.names.includes(name));
   }
 }

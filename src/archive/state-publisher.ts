@@ -38,9 +38,9 @@ export class StatePublisher {
 
   /** Call this only while the cluster owns the archive, and after the journal is loaded. Never rejects. */
   async publish(group: LogGroup): Promise<void> {
-    const { logger, platform } = this.#node.parts;
+    const { logger, platform } = this.#node.context;
     // The presence of published state also signals to a take-over that every member respects the fence.
-    if (group.replica.status.formatLevel < formatLevelOfTakeOver || group.erasures.rebuilding) return;
+    if (group.replica.status.formatLevel < formatLevelOfTakeOver || group.tombstoneTracker.rebuilding) return;
     if (platform.clock.monotonicMs() < this.#retryAtMs) return;
     try {
       await this.#publishChanges(group);
@@ -54,8 +54,8 @@ export class StatePublisher {
     }
   }
 
-  async #publishChanges({ erased, facts, replica }: LogGroup): Promise<void> {
-    const { eraseJournal, journal, log } = this.#node.parts;
+  async #publishChanges({ erased, metadata, replica }: LogGroup): Promise<void> {
+    const { tombstoneJournal, journal, log } = this.#node.context;
     const { entries, holds, holdsEntries } = journal;
     const clusterId = log.clusterId ?? '';
     // A new location stays untouched until there is something to store.
@@ -71,8 +71,8 @@ export class StatePublisher {
       index: holdsEntries.at(-1)?.index ?? 0,
     };
     await publish('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
-    if (facts.current.erased !== undefined) {
-      const deletions = await eraseJournal.loadUpTo(facts.current.erased);
+    if (metadata.current.erased !== undefined) {
+      const deletions = await tombstoneJournal.loadUpTo(metadata.current.erased);
       await publish('deletions', deletions.at(-1)?.index ?? 0, () => ({
         kind: 'deletions',
         list: encodeDeletions({

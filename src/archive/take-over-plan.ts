@@ -27,13 +27,13 @@ export async function planTakeOver(
   survey: LocationSurvey,
   { from, inPlace }: { readonly from: string | null; readonly inPlace: boolean },
 ): Promise<TakeOverPlan> {
-  const { journal, log, platform } = node.parts;
+  const { journal, log, platform } = node.context;
   const group = node.requireGroup();
   const cluster = log.clusterId ?? '';
-  const archive = getArchiveState(group.facts.current, cluster);
+  const archive = getArchiveState(group.metadata.current, cluster);
   if (archive !== null) await journal.loadUpTo(archive);
   const abandoned = await journal.findAbandoned();
-  if (group.erasures.rebuilding)
+  if (group.tombstoneTracker.rebuilding)
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
   const { entries, holds } = journal;
   const nowMs = platform.clock.nowMs();
@@ -109,7 +109,7 @@ export async function previewTakeOver(
   survey: LocationSurvey,
   { inPlace, acceptLoss }: TakeOverOptions,
 ): Promise<TakeOverPreview> {
-  const { journal, log } = node.parts;
+  const { journal, log } = node.context;
   const owner = survey.owner?.cluster ?? null;
   const plan = await planTakeOver(node, survey, { from: owner, inPlace });
   const { adoptions, addedHolds, endedHolds, warnings } = plan;
@@ -145,7 +145,7 @@ function findRejectionReason(
   plan: TakeOverPlan,
   acceptLoss: boolean,
 ): string | null {
-  const { journal, log } = node.parts;
+  const { journal, log } = node.context;
   if (node.requireGroup().replica.status.formatLevel < formatLevelOfTakeOver)
     return `a take-over needs Quorate ${formatReleases[formatLevelOfTakeOver]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')

@@ -28,8 +28,8 @@ export class TakeOverService {
    * an archive.
    */
   async copyJournal(): Promise<Uint8Array> {
-    const { journal, log } = this.#node.parts;
-    const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);
+    const { journal, log } = this.#node.context;
+    const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
     return encodeJournal(archive && (await journal.readChain(archive)));
   }
 
@@ -42,7 +42,7 @@ export class TakeOverService {
       );
     await this.#node.requireGroup().replica.linearize();
     const survey = await this.#control
-      .survey({ epoch: getClusterEpoch(this.#node.parts.log.clusterId ?? '') })
+      .survey({ epoch: getClusterEpoch(this.#node.context.log.clusterId ?? '') })
       .catch((error: unknown) => {
         throw new QuorateError('unavailable', toError(error).message);
       });

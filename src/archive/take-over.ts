@@ -62,12 +62,12 @@ export class TakeOver {
     this.#deps = deps;
     this.#group = deps.node.requireGroup();
     this.#term = this.#group.replica.status.term;
-    this.#epoch = getClusterEpoch(deps.node.parts.log.clusterId ?? '');
+    this.#epoch = getClusterEpoch(deps.node.context.log.clusterId ?? '');
   }
 
   async run(request: JournalEntry & { readonly what: 'take-over' }): Promise<void> {
     const { node, control } = this.#deps;
-    const { journal, log, logger } = node.parts;
+    const { journal, log, logger } = node.context;
     const epoch = this.#epoch;
     const previousEpochs = journal.entries.flatMap((entry) =>
       entry.what === 'inherit' ? [getClusterEpoch(entry.cluster)] : [],
@@ -97,7 +97,7 @@ export class TakeOver {
 
   async #changeHolds({ addedHolds: added, endedHolds: ended }: TakeOverPlan): Promise<void> {
     if (added.length === 0 && ended.length === 0) return;
-    const { journal } = this.#deps.node.parts;
+    const { journal } = this.#deps.node.context;
     await this.#commit(() => ({
       what: 'holds',
       holdsBack: true,
@@ -106,12 +106,12 @@ export class TakeOver {
   }
 
   async #proposeDeletion(deletion: InheritedDeletion): Promise<void> {
-    const { eraseJournal, journal } = this.#deps.node.parts;
-    const { facts, replica } = this.#group;
+    const { tombstoneJournal, journal } = this.#deps.node.context;
+    const { metadata, replica } = this.#group;
     const traces = toTraceSet(deletion.traceIds);
     await this.#append(async () => {
-      const { erased } = facts.current;
-      const newest = erased === undefined ? undefined : (await eraseJournal.loadUpTo(erased)).at(-1);
+      const { erased } = metadata.current;
+      const newest = erased === undefined ? undefined : (await tombstoneJournal.loadUpTo(erased)).at(-1);
       await this.#readJournal();
       if (journal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
         throw new Error('a hold was placed during the take-over, so it starts over');
@@ -161,12 +161,12 @@ export class TakeOver {
           `renaming ${adoption.name} failed, so the previous cluster may still be able to change it: ${toError(error).message}`,
         );
       }
-    const everyMs = Math.max(settings.everyMs, node.parts.journal.entries.at(-1)?.settings.everyMs ?? 0);
+    const everyMs = Math.max(settings.everyMs, node.context.journal.entries.at(-1)?.settings.everyMs ?? 0);
     return buildAdoptedFile(adoption, {
       name,
       contents,
       everyMs,
-      nowMs: Math.round(node.parts.platform.clock.nowMs()),
+      nowMs: Math.round(node.context.platform.clock.nowMs()),
     });
   }
 
@@ -187,7 +187,7 @@ export class TakeOver {
    * again.
    */
   #rewind(to: LogIndex, missing: readonly ArchivedFile[]): LogIndex {
-    const { entries } = this.#deps.node.parts.journal;
+    const { entries } = this.#deps.node.context.journal;
     // Do not rewind past files that this cluster wrote, because they would get the same names again.
     if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return to;
     const base = this.#group.replica.base.position.index;
@@ -197,7 +197,7 @@ export class TakeOver {
 
   /** Appends an `archive` entry, which `build` derives from the current journal (rule J2). */
   #commit(build: (archive: ArchiveState) => TakeOverStep): Promise<void> {
-    const { journal } = this.#deps.node.parts;
+    const { journal } = this.#deps.node.context;
     return this.#append(async () => {
       const archive = await this.#readJournal();
       const settings = journal.entries.at(-1)?.settings ?? this.#deps.settings;
@@ -210,7 +210,7 @@ export class TakeOver {
 
   /** Retries `propose` while the replica is busy, and resolves once the entry is applied. */
   async #append(propose: () => Promise<boolean>): Promise<void> {
-    const { clock } = this.#deps.node.parts.platform;
+    const { clock } = this.#deps.node.context.platform;
     const { replica } = this.#group;
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (let isAppended = false; !isAppended;) {
@@ -226,9 +226,9 @@ export class TakeOver {
   }
 
   async #readJournal(): Promise<ArchiveState> {
-    const { journal, log } = this.#deps.node.parts;
+    const { journal, log } = this.#deps.node.context;
     for (;;) {
-      const archive = getArchiveState(this.#group.facts.current, log.clusterId);
+      const archive = getArchiveState(this.#group.metadata.current, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
       if (journal.has(archive)) return archive;
       await journal.loadUpTo(archive);

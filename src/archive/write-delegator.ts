@@ -48,7 +48,7 @@ export class WriteDelegator {
 
   constructor(options: WriteDelegatorOptions) {
     this.#options = options;
-    options.node.parts.link.register({
+    options.node.context.link.register({
       'archive-written': (response, from) => void this.#handleResponse(response, from),
     });
   }
@@ -58,7 +58,7 @@ export class WriteDelegator {
    * disconnected.
    */
   isAssigned({ first }: ArchiveRange, timeoutMs: number): boolean {
-    const { peers } = this.#options.node.parts;
+    const { peers } = this.#options.node.context;
     for (const [node, { assignedAtMs, range }] of this.#assignments)
       if (peers.get(node)?.connected !== true || this.#nowMs - assignedAtMs > timeoutMs) this.#revoke(node);
       else if (range.first === first) return true;
@@ -67,7 +67,7 @@ export class WriteDelegator {
 
   /** Assigns the ranges to idle followers. */
   assign(ranges: readonly ArchiveRange[]): void {
-    const { link, peers } = this.#options.node.parts;
+    const { link, peers } = this.#options.node.context;
     const idlePeers = peers.connected.filter(
       (peer) =>
         // Another version might compress differently, and so produce different bytes.
@@ -90,7 +90,7 @@ export class WriteDelegator {
   }
 
   get #nowMs(): number {
-    return this.#options.node.parts.platform.clock.monotonicMs();
+    return this.#options.node.context.platform.clock.monotonicMs();
   }
 
   #revoke(node: NodeId): void {

@@ -1,4 +1,4 @@
-/** What operators can see and change in the cluster. They can ask any node. */
+/** The cluster's administrative interface. Operators can use it through any node. */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Leader } from './membership/leadership.ts';
@@ -34,36 +34,33 @@ import { copyLog } from './log-copy.ts';
 /** The state of a node's disk and of its queues. */
 export interface HealthStatus {
   readonly disk: SpaceStatus;
-  /** Writes of the last ten seconds; null: nothing was written. */
+  /** The writes of the last ten seconds, or null if there were none. */
   readonly logWrites: WriteSummary | null;
-  /** Writes since the start of the process. */
+  /** The number of writes since the process started. */
   readonly logWriteCount: number;
   readonly queues: {
-    /** Exports that wait for a block. */
+    /** Exports that are waiting for a block. */
     readonly exports: number;
-    /** Blocks of this node on their way into the log. */
+    /** This node's uncommitted blocks. */
     readonly blocks: number;
-    /** Bytes of entries that wait for the disk. */
+    /** The size of the entries that are waiting to be written. */
     readonly logBytes: number;
   };
 }
 
-/**
- * A short digest of everything that a node holds. It lets operators compare replicas without copying their data
- * (`quorate verify --url`).
- */
+/** A digest of a node's data, which lets operators compare replicas without copying them (`quorate verify --url`). */
 export interface StoreDigest {
   readonly index: LogIndex;
-  /** The log begins after this entry. */
+  /** The index of the base, after which the log starts. */
   readonly begins: LogIndex;
   readonly logHash: EntryHash;
   readonly indexDigest: string;
   /**
-   * How many spans started in each minute. Digests that begin with another number were counted in another way. null: some spans
-   * are not counted yet.
+   * A digest of the per-minute rollups. Digests with different numeric prefixes were computed differently and cannot be
+   * compared. Null while some spans have not been rolled up.
    */
   readonly rowsDigest: string | null;
-  /** (trace, block) pairs in the index. */
+  /** The number of (trace, block) pairs in the index. */
   readonly references: number;
 }
 
@@ -77,38 +74,40 @@ export class ClusterAdmin {
     this.#exports = exports;
   }
 
-  /** The status of the replica alone; null until the cluster is founded. Cheap. */
+  /** Null until the cluster is bootstrapped. Unlike `status`, this and the getters up to it are cheap. */
   get replicaStatus(): ReplicaStatus | null {
     return this.#node.group?.replica.status ?? null;
   }
 
-  /** The number of damaged log entries: found and not repaired yet, and repaired since the start. Cheap. */
+  /** The number of corrupt entries that await repair, and the number repaired since startup. */
   get logRepairs(): { readonly damaged: number; readonly repaired: number } {
-    const { corruptCount, repairedCount } = this.#node.parts.entries;
+    const { corruptCount, repairedCount } = this.#node.context.entries;
     return { damaged: corruptCount, repaired: repairedCount };
   }
 
-  /** The progress of the scrub since the start; null until the cluster is founded. Cheap. */
+  /** The scrub's progress since startup, or null until the cluster is bootstrapped. */
   get scrubStatus(): ScrubStatus | null {
     return this.#node.group?.scrub.status ?? null;
   }
 
-  /** The state of this node's disk and queues. Cheap. */
   get health(): HealthStatus {
-    const { group, parts } = this.#node;
+    const { group, context } = this.#node;
     return {
-      disk: parts.space.status,
+      disk: context.space.status,
       logWrites: group?.replica.writeTimes.recent ?? null,
       logWriteCount: group?.replica.writeTimes.count ?? 0,
       queues: {
         exports: this.#exports.waiting,
         blocks: group?.replica.proposals.size ?? 0,
-        logBytes: parts.log.stagedBytes,
+        logBytes: context.log.stagedBytes,
       },
     };
   }
 
-  /** How long synced log writes, their waits and commits took since the node started; null until the cluster is founded. */
+  /**
+   * Latency histograms since startup for log syncs, their queueing, and commits. Null until the cluster is
+   * bootstrapped.
+   */
   get durations(): Readonly<Record<'syncs' | 'queues' | 'commits', LatencyHistogram>> | null {
     const { replica } = this.#node.group ?? {};
     if (replica === undefined) return null;
@@ -116,30 +115,30 @@ export class ClusterAdmin {
     return { syncs: writeTimes.syncLatency, queues: writeTimes.queueLatency, commits: proposals.commitLatency };
   }
 
-  /** What an acknowledgement of this node means, and who still has spans of its own. Cheap. */
+  /** This node's mode, and the members that have not drained their local logs. */
   get mode(): ModeStatus {
-    const { group, parts } = this.#node;
-    const { modeEpoch: epoch } = parts.hardState.state ?? { modeEpoch: 0 };
+    const { group, context } = this.#node;
+    const { modeEpoch: epoch } = context.hardState.state ?? { modeEpoch: 0 };
     return { mode: isAp({ modeEpoch: epoch }) ? 'ap' : 'cp', epoch, unsettled: group?.unsettled ?? [] };
   }
 
-  /** Acknowledged spans that are on the disk of this node alone. Cheap. */
-  get uncopied(): UnreplicatedSpans {
-    return this.#node.group?.localWrites.uncopied ?? noUnreplicatedSpans;
+  /** Acknowledged spans that exist only on this node's disk. */
+  get unreplicated(): UnreplicatedSpans {
+    return this.#node.group?.localWrites.unreplicated ?? noUnreplicatedSpans;
   }
 
   get status(): StoreStatus {
-    const { group, parts, waiting, hello, lastReport } = this.#node;
-    const { platform, log, addresses, peers, retention } = parts;
+    const { group, context, waiting, hello, lastReport } = this.#node;
+    const { platform, log, addresses, peers, retention } = context;
     const ready = waiting === null;
     const status = this.replicaStatus;
     const recovering = status !== null && status.lostTail !== null;
-    const { mode, uncopied } = this;
+    const { mode, unreplicated } = this;
     const applied = status?.applied ?? asIndex(0);
-    const report = { ...lastReport, applied, ready, recovering, modeEpoch: mode.epoch, uncopied };
+    const report = { ...lastReport, applied, ready, recovering, modeEpoch: mode.epoch, uncopied: unreplicated };
     const self = { hello, connected: true, report, behind: 0, upToDateMs: null };
     const nodes = [...addresses.best.keys()].map((id) => (id === hello.node ? self : peers.get(id)));
-    const leader = nodes.find((one) => one?.connected === true && one.hello.replica === status?.leader);
+    const leader = nodes.find((node) => node?.connected === true && node.hello.replica === status?.leader);
     return {
       id: hello.node,
       mode,
@@ -167,52 +166,55 @@ export class ClusterAdmin {
     };
   }
 
-  /** The last ten minutes, as this node saw them; null until the cluster is founded. */
-  get past(): HistorySnapshot | null {
+  /** The last ten minutes as this node observed them, or null until the cluster is bootstrapped. */
+  get history(): HistorySnapshot | null {
     return this.#node.group?.history.snapshot ?? null;
   }
 
-  /** Asks the leader to change the members; see `Membership.change`. Rejects with `not-ready` without a replica. */
+  /**
+   * Asks the leader to change the membership. See `Membership.change`. Rejects with `not-ready` if there is no replica.
+   */
   async changeMembers(change: MemberChange): Promise<IndexedConfiguration> {
     return this.#node.requireGroup().membership.change(change);
   }
 
   /**
-   * Switches the mode of the cluster; see `ModeSwitch.change`. Resolves once this node acknowledges by the new mode. The
-   * other nodes follow by themselves.
+   * Switches the cluster's mode. See `ModeSwitch.change`. Resolves once this node acknowledges in the new mode, and the
+   * other nodes follow automatically.
    */
   async changeMode(change: ModeChange): Promise<ModeStatus> {
-    await this.#node.requireGroup().modes.change(change);
+    await this.#node.requireGroup().modeSwitch.change(change);
     return this.mode;
   }
 
-  /** Asks whether this node may stop now; see `StopPermits.ask`. */
-  async askToStop(): Promise<StopAdvice> {
-    const { group, stopping } = this.#node;
-    if (group === null || stopping !== null) return { okToStop: true, reason: 'the other nodes do not count on it' };
-    return group.stops.requestStop();
+  /** Requests permission for this node to stop. See `StopPermits.requestStop`. */
+  async requestStop(): Promise<StopAdvice> {
+    const { group, stoppingError } = this.#node;
+    if (group === null || stoppingError !== null)
+      return { okToStop: true, reason: 'the other nodes do not count on it' };
+    return group.stopPermits.requestStop();
   }
 
-  /** Lets every node stop, so that the whole cluster can. Returns the nodes that heard of it. */
-  letAllStop(): NodeId[] {
-    return this.#node.requireGroup().stops.allowAllToStop();
+  /** Allows every node to stop, for a full cluster shutdown. Returns the nodes that were notified. */
+  allowAllToStop(): NodeId[] {
+    return this.#node.requireGroup().stopPermits.allowAllToStop();
   }
 
-  /** Makes `to`, or else the node that is best able to lead, the leader; see `Leadership.transfer`. */
+  /** Transfers leadership to `to`, or to the best candidate if it is null. See `Leadership.transfer`. */
   async transferLeadership(to: NodeId | null): Promise<Leader> {
     return this.#node.requireGroup().leadership.transfer(to);
   }
 
   /**
-   * A digest of what this node holds up to entry `index`. It has two parts: the hash of that entry, which covers the
-   * headers of all entries below, and a digest of the index. Both are equal on all sound replicas whose logs begin at
-   * the same entry. Only one digest is computed at a time. Rejects with `not-ready` if this node has not applied the
+   * Computes a digest of this node's data up to entry `index`. It consists of that entry's hash, which covers the
+   * headers of all earlier entries, and a digest of the index. Both are equal on all healthy replicas whose logs have
+   * the same base. Only one digest is computed at a time. Rejects with `not-ready` if this node has not applied the
    * entry yet.
    */
   async digest(index: LogIndex): Promise<StoreDigest> {
-    const { replica, index: indexer, unclean } = this.#node.requireGroup();
+    const { replica, index: indexer, unpurged } = this.#node.requireGroup();
     const { applied } = replica.status;
-    if ((await unclean.find()).length > 0)
+    if ((await unpurged.find()).length > 0)
       throw new QuorateError('not-ready', 'this node is removing deleted traces from its disk: retry later');
     if (index > applied)
       throw new QuorateError(
@@ -222,7 +224,7 @@ export class ClusterAdmin {
     if (this.#digesting) throw new QuorateError('overloaded', 'this node is computing another digest: retry later');
     this.#digesting = true;
     try {
-      const { platform, log, entries } = this.#node.parts;
+      const { platform, log, entries } = this.#node.context;
       const base = log.base?.position ?? emptyLog;
       const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
       const logHash = index <= base.index ? base.hash : (await entries.read(index, deadlineMs)).hash;
@@ -244,13 +246,13 @@ export class ClusterAdmin {
     return this.#node.requireGroup().erased.has(traceId);
   }
 
-  /** All deletions that this node has applied, with their traces. */
+  /** Returns all deletions that this node has applied, with their traces. */
   async copyDeletions(): Promise<DeletionList> {
-    const { eraseJournal, log, platform } = this.#node.parts;
-    const { erased } = this.#node.requireGroup().facts.current;
-    const parts = erased === undefined ? [] : await eraseJournal.loadUpTo(erased);
+    const { tombstoneJournal, log, platform } = this.#node.context;
+    const { erased: tombstoneState } = this.#node.requireGroup().metadata.current;
+    const records = tombstoneState === undefined ? [] : await tombstoneJournal.loadUpTo(tombstoneState);
     const list = { clusterId: log.clusterId ?? '', atMs: platform.clock.nowMs() };
-    return { ...list, parts: groupCompleteDeletions(parts).flat() };
+    return { ...list, parts: groupCompleteDeletions(records).flat() };
   }
 
   /** See `copyLog`. */

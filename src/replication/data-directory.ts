@@ -1,6 +1,6 @@
 /**
- * Opens a data directory: a log and a hard state. Checks them against each other and against the node that they belong
- * to. If the hard state is lost, the directory becomes a new incarnation, which is no voter (rules A3, B2).
+ * Opens a data directory's log and hard state, and checks them against each other and against this node's ID. If the
+ * hard state is lost, the directory becomes a new incarnation, which is not a voter (rules A3, B2).
  */
 import type { Logger } from '../common/logger.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -16,24 +16,24 @@ export interface DataDirectoryOptions {
   readonly node: NodeId;
   readonly logger: Logger;
   readonly logVerifyBytes: number;
-  /** The newest format level that this binary reads. */
+  /** The newest format level that this binary can read. */
   readonly newestFormat: number;
 }
 
 export interface DataDirectory {
   readonly log: BlockLog;
-  /** Its state is never null: a new one was written where there was none. */
+  /** Its state is never null, because a new one is written if none existed. */
   readonly hardState: HardStateFile;
   readonly incarnation: string;
 }
 
-/** Rejects with one sentence when this node cannot use the directory. */
+/** Rejects with a message for the operator if this node cannot use the directory. */
 export async function openDataDirectory(options: DataDirectoryOptions): Promise<DataDirectory> {
   const { platform, node, logger, logVerifyBytes, newestFormat } = options;
   const { disk, random } = platform;
-  // The log first: its lock keeps a second process out before anything is written.
+  // Open the log's store first, because its lock keeps out a second process before anything is written.
   const keyValue = await disk.openKeyValue('log');
-  // The hard state before the log: it says whether this binary is too old for the data (rule B4).
+  // Read the hard state before the log, because it shows whether this binary is too old for the data (rule B4).
   const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots), newestFormat);
   const durableTail = hardState.state && { tail: hardState.state.promised, commit: hardState.state.commit };
   const log = await BlockLog.open({ keyValue, durableTail, newestFormat, verifyBytes: logVerifyBytes });
@@ -43,19 +43,21 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
       `the log is damaged (${log.opened.reason}), so this node keeps the entries up to ${log.last.index}. It gets the others from the other nodes by itself`,
     );
   }
-  const promisedTo = hardState.state?.clusterId ?? log.clusterId;
-  if (log.clusterId !== null && promisedTo !== log.clusterId) {
-    if (isCutShort(log, promisedTo)) {
+  const recordedClusterId = hardState.state?.clusterId ?? log.clusterId;
+  if (log.clusterId !== null && recordedClusterId !== log.clusterId) {
+    if (isInterruptedRecovery(log, recordedClusterId)) {
       throw new Error(
         '`quorate recover` was interrupted in the data directory of this node: run it again to complete it',
       );
     }
     throw new Error(
-      `--data holds files of two clusters (the log is of ${log.clusterId}, the file hard-state of ${promisedTo}): restore the whole directory from one backup, or start the node with an empty --data, and the other nodes give it all data again`,
+      `--data holds files of two clusters (the log is of ${log.clusterId}, the file hard-state of ${recordedClusterId}): restore the whole directory from one backup, or start the node with an empty --data, and the other nodes give it all data again`,
     );
   }
   const configurations = [log.configuration, hardState.state?.configuration?.configuration ?? null];
-  const replicas = configurations.flatMap((known) => (known === null ? [] : listReplicas(known)));
+  const replicas = configurations.flatMap((configuration) =>
+    configuration === null ? [] : listReplicas(configuration),
+  );
   const owner = replicas.find((replica) => replica.endsWith(`#${hardState.state?.incarnation}`));
   if (owner !== undefined && toNodeId(owner) !== node) {
     throw new Error(`--data is the data directory of ${toNodeId(owner)}, not of ${node}: correct --id or --data`);
@@ -78,7 +80,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
       own: null,
       configuration: null,
       formatLevel: log.base?.formatLevel ?? formatRange.oldest,
-      // A log that lost its hard state may hold entries of any level.
+      // A log that has lost its hard state may contain entries of any level.
       formatLevelWritten: log.base === null ? formatRange.oldest : newestFormat,
     });
   }
@@ -87,8 +89,8 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   return { log, hardState, incarnation: state.incarnation };
 }
 
-/** A recovery was interrupted: the log belongs to the new cluster, the hard state still to the old one. */
-function isCutShort({ opened, last }: BlockLog, before: string | null): boolean {
+/** Whether a recovery was interrupted, leaving the log in the new cluster and the hard state in the old one. */
+function isInterruptedRecovery({ opened, last }: BlockLog, previousClusterId: string | null): boolean {
   const newest = opened.configurations.at(-1);
-  return newest?.index === last.index && decodeConfiguration(newest.payload).recovery?.clusterId === before;
+  return newest?.index === last.index && decodeConfiguration(newest.payload).recovery?.clusterId === previousClusterId;
 }

@@ -1,8 +1,8 @@
 /**
- * The log of a cluster on one node, and everything that works on that log: the replica, the consumers, the hand-over of
- * the lead, and the upkeep. A node has no `LogGroup` until it belongs to a cluster.
+ * One node's copy of the cluster's log, and all the components that work on it: the replica, the log consumers,
+ * membership, leadership transfer and maintenance. A node has no `LogGroup` until it belongs to a cluster.
  */
-import { LocalWrites } from './ap/own-writes.ts';
+import { LocalWrites } from './ap/local-writes.ts';
 import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
@@ -52,11 +52,11 @@ import { Scrub } from './maintenance/scrub.ts';
 import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import { TracePurger } from './maintenance/trace-purger.ts';
 import { version } from '../common/version.ts';
-import { Erasures } from './erasures.ts';
-import type { FilteredLog } from './shown-log.ts';
-import { UncleanBlocks } from './unclean-blocks.ts';
+import { TombstoneTracker } from './tombstone-tracker.ts';
+import type { FilteredLog } from './filtered-log.ts';
+import { UnpurgedBlocks } from './unpurged-blocks.ts';
 
-/** What a node has from its start on, even if it belongs to no cluster yet. */
+/** The components that exist from startup, even before the node belongs to a cluster. */
 export interface NodeContext {
   readonly platform: Platform;
   readonly logger: Logger;
@@ -68,26 +68,26 @@ export interface NodeContext {
   readonly space: DiskSpaceMonitor;
   readonly log: BlockLog;
   readonly hardState: HardStateFile;
-  /** The log as it is stored. What answers clients reads `shown` instead. */
+  /** The log as stored, which may contain deleted traces. Code that serves clients must read `filteredLog` instead. */
   readonly entries: LogReader;
-  readonly shown: FilteredLog;
+  readonly filteredLog: FilteredLog;
   readonly journal: ArchiveJournal;
-  readonly eraseJournal: TombstoneJournal;
+  readonly tombstoneJournal: TombstoneJournal;
   readonly transport: Transport;
   readonly link: PeerLink;
   readonly peers: Peers;
   readonly addresses: MemberAddresses;
-  /** Called with the reason why the node must stop. */
+  /** Stops the node with the given error. */
   readonly fatal: (error: Error) => void;
 }
 
 export interface LogGroupOptions {
   readonly terms: readonly TermRun[];
-  /** Consumers of the log besides the trace index. */
+  /** Log consumers in addition to the built-in ones. */
   readonly consumers: readonly LogConsumer[];
-  /** While exports wait too long, the scrub pauses. */
+  /** The scrub pauses while exports are backlogged. */
   readonly exports: { readonly isBehind: boolean };
-  /** Sends a report to all peers now. */
+  /** Sends a report to all peers immediately. */
   readonly broadcastReport: () => void;
 }
 
@@ -102,21 +102,20 @@ export class LogGroup {
   readonly expiry: Expiry;
   readonly scrub: Scrub;
   readonly localWrites: LocalWrites;
-  readonly facts: LogMetadataTracker;
-  readonly erasures: Erasures;
-  /** Of the log, and of this node's own log in mode ap. */
-  readonly unclean: UncleanBlocks;
-  readonly uncleanOwn: UncleanBlocks;
-  /** Takes deleted traces out of the files of this node. */
-  readonly cleaner: TracePurger;
-  readonly modes: ModeSwitch;
-  readonly stops: StopPermits;
+  readonly metadata: LogMetadataTracker;
+  readonly tombstoneTracker: TombstoneTracker;
+  /** The blocks with deleted traces in the Raft log. `unpurgedLocal` tracks those in the local log. */
+  readonly unpurged: UnpurgedBlocks;
+  readonly unpurgedLocal: UnpurgedBlocks;
+  readonly purger: TracePurger;
+  readonly modeSwitch: ModeSwitch;
+  readonly stopPermits: StopPermits;
   readonly history: ClusterHistory;
   readonly #node: NodeContext;
   readonly requests: LeaderRequests;
   readonly #consumers: readonly LogConsumer[];
-  /** The commit index of the hard state when this group was started. */
-  readonly #commitFound: LogIndex;
+  /** The commit index in the hard state when this group started. */
+  readonly #initialCommit: LogIndex;
   #leaving = false;
 
   private constructor(
@@ -124,33 +123,41 @@ export class LogGroup {
     { exports, broadcastReport }: LogGroupOptions,
     started: Pick<
       LogGroup,
-      'replica' | 'index' | 'expiry' | 'localWrites' | 'facts' | 'erasures' | 'unclean' | 'uncleanOwn' | 'history'
+      | 'replica'
+      | 'index'
+      | 'expiry'
+      | 'localWrites'
+      | 'metadata'
+      | 'tombstoneTracker'
+      | 'unpurged'
+      | 'unpurgedLocal'
+      | 'history'
     > & {
       readonly consumers: readonly LogConsumer[];
     },
   ) {
     const { platform, limits, self, space, log, link } = node;
-    const { replica, index, expiry, localWrites, facts: metadata, erasures, history, consumers } = started;
-    this.unclean = started.unclean;
-    this.uncleanOwn = started.uncleanOwn;
+    const { replica, index, expiry, localWrites, metadata, tombstoneTracker, history, consumers } = started;
+    this.unpurged = started.unpurged;
+    this.unpurgedLocal = started.unpurgedLocal;
     this.#node = node;
     this.replica = replica;
     this.index = index;
     this.expiry = expiry;
     this.localWrites = localWrites;
-    this.facts = metadata;
-    this.erasures = erasures;
+    this.metadata = metadata;
+    this.tombstoneTracker = tombstoneTracker;
     this.history = history;
     this.#consumers = consumers;
-    this.#commitFound = node.hardState.state?.commit ?? emptyLog.index;
+    this.#initialCommit = node.hardState.state?.commit ?? emptyLog.index;
     const common = { ...node, ...platform, replica };
     const requests = new LeaderRequests(common);
     this.requests = requests;
     this.membership = new Membership({ ...common, localWrites, requests });
-    this.modes = new ModeSwitch({ ...common, metadata, requests });
+    this.modeSwitch = new ModeSwitch({ ...common, metadata, requests });
     this.leadership = new Leadership({ ...common, requests });
     const { leadership } = this;
-    this.stops = new StopPermits({
+    this.stopPermits = new StopPermits({
       ...common,
       leadership,
       requests,
@@ -166,16 +173,16 @@ export class LogGroup {
       bytesPerSecond: limits.scrubBytesPerSecond,
       passDelayMs: limits.scrubRestMs,
     });
-    this.cleaner = new TracePurger({
+    this.purger = new TracePurger({
       ...node,
       index,
       tombstones: this.erased,
       localLog: localWrites,
-      unpurged: this.unclean,
+      unpurged: this.unpurged,
     });
     node.addresses.start(replica);
     expiry.start(replica);
-    localWrites.begin(replica);
+    localWrites.start(replica);
     link.register({
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
@@ -183,10 +190,10 @@ export class LogGroup {
         if (!space.shouldDrop(message)) replica.receive(message);
       },
       forward: ({ term, payload }, from) => {
-        if (this.#isWholeBlock(from, payload)) replica.receiveBlock({ term, payload, sender: from.replica });
+        if (this.#isValidBlock(from, payload)) replica.receiveBlock({ term, payload, sender: from.replica });
       },
       early: ({ term, payload, after }, from) => {
-        if (this.#isWholeBlock(from, payload)) replica.receiveBlock({ term, payload, after, sender: from.replica });
+        if (this.#isValidBlock(from, payload)) replica.receiveBlock({ term, payload, after, sender: from.replica });
       },
       settle: () => localWrites.pause(),
       trimmed: ({ base }) => replica.adoptBase(base),
@@ -198,8 +205,8 @@ export class LogGroup {
     const metadata = new LogMetadataTracker();
     metadata.merge(log.base?.facts);
     metadata.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
-    const erased = await findNewestTombstone(log, hardState.state);
-    if (erased !== null) metadata.merge({ modeEpoch: 0, early: {}, erased });
+    const newestTombstone = await findNewestTombstone(log, hardState.state);
+    if (newestTombstone !== null) metadata.merge({ modeEpoch: 0, early: {}, erased: newestTombstone });
     const index = await TraceIndexer.open({
       platform,
       log,
@@ -210,29 +217,36 @@ export class LogGroup {
       metadata,
       ...computeWindowBounds(retention, limits.retentionWindowBytesMin),
     });
-    const localWrites = new LocalWrites({ ...node, facts: metadata, isLowOnSpace: () => space.level !== 'ample' });
+    const localWrites = new LocalWrites({ ...node, metadata, isLowOnSpace: () => space.level !== 'ample' });
     await localWrites.open();
     const history = new ClusterHistory({ ...node, clock: platform.clock });
-    // First: no other consumer sees what is deleted.
-    const erasures = new Erasures({ ...node, facts: metadata });
-    await erasures.load();
-    const common = { platform, erased: erasures.traces };
-    const unclean = new UncleanBlocks({
+    // This consumer runs first, so that no other consumer sees deleted traces.
+    const tombstoneTracker = new TombstoneTracker({ ...node, metadata });
+    await tombstoneTracker.load();
+    const common = { platform, tombstones: tombstoneTracker.traces };
+    const unpurged = new UnpurgedBlocks({
       ...common,
-      cleanTo: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
+      readPurgedIndex: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
       indexedFrom: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,
     });
-    const uncleanOwn = new UncleanBlocks({
+    const unpurgedLocal = new UnpurgedBlocks({
       ...common,
-      cleanTo: async () => emptyLog.index,
-      indexedFrom: () => asIndex(1 + (localWrites.shelf?.copied ?? 0)),
-      lookup: async (trace) => localWrites.shelf?.own.lookup(trace, unlimited) ?? [],
+      readPurgedIndex: async () => emptyLog.index,
+      indexedFrom: () => asIndex(1 + (localWrites.readSource?.replicatedTo ?? 0)),
+      lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
     });
-    const consumers: readonly LogConsumer[] = [erasures, index, unclean, localWrites, history, ...options.consumers];
+    const consumers: readonly LogConsumer[] = [
+      tombstoneTracker,
+      index,
+      unpurged,
+      localWrites,
+      history,
+      ...options.consumers,
+    ];
     const expiry = new Expiry({ ...node, clock: platform.clock, index, metadata });
-    // The replica calls `membersChanged` once before `group` is set, so `GroupStart` calls it, too.
+    // The replica calls `onMembershipChange` once before `group` is set, so `LogGroupStarter` calls it again.
     let group: LogGroup | null = null;
     const replica = await Replica.start({
       ...node,
@@ -241,88 +255,89 @@ export class LogGroup {
       consumers,
       metadata,
       getLocalLogEnd: () => localWrites.end,
-      onMembershipChange: () => group?.membersChanged(),
+      onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
-      // From now on, peers that cannot read the new level are refused, even if they were connected before.
+      // Reconnect, so that peers that cannot read the new level are rejected even if they are already connected.
       onFormatLevelChange: () => node.transport.onHelloChanged(),
-      entryTimeMs: (beforeMs) => expiry.entryTimeMs(beforeMs),
+      entryTimeMs: (previousMs) => expiry.entryTimeMs(previousMs),
       canAcceptBlocks: () => group?.health.canAcceptBlocks ?? false,
     });
     for (const { index: hole, reason } of log.opened.holes) entries.reportCorruption(hole, reason);
-    const followers = { index, localWrites, erasures, unclean, uncleanOwn, history, consumers };
-    group = new LogGroup(node, options, { replica, expiry, facts: metadata, ...followers });
+    const components = { index, localWrites, tombstoneTracker, unpurged, unpurgedLocal, history, consumers };
+    group = new LogGroup(node, options, { replica, expiry, metadata, ...components });
     return group;
   }
 
-  /** The deleted traces, as this node has applied the log. No read may show them. */
+  /** The deleted traces according to the applied log. No read may return them. */
   get erased(): TombstoneSet {
-    return this.erasures.traces;
+    return this.tombstoneTracker.traces;
   }
 
   /**
-   * In CP, the members that have not said yet that all they acknowledged in AP is in the log. Until they do, a linearizable read
-   * may lack such spans (rule H7).
+   * In CP mode, the members that have not yet reported that everything they acknowledged in AP mode is replicated.
+   * Until they do, a linearizable read may miss those spans (rule H7).
    */
   get unsettled(): readonly NodeId[] {
     const { self, peers } = this.#node;
-    const { modeEpoch } = this.facts.current;
+    const { modeEpoch } = this.metadata.current;
     if (modeEpoch === 0 || isAp({ modeEpoch })) return [];
     const { voters } = this.replica.configuration.configuration;
-    const isUnsettled = (voter: ReplicaId): boolean =>
-      voter === self ? this.localWrites.isUnsettled : peers.getDrainedEpoch(voter) < modeEpoch;
-    return voters.filter(isUnsettled).map(toNodeId);
+    const needsDrain = (voter: ReplicaId): boolean =>
+      voter === self ? this.localWrites.needsDrain : peers.getDrainedEpoch(voter) < modeEpoch;
+    return voters.filter(needsDrain).map(toNodeId);
   }
 
-  /** Resolves with true once this node has applied all that its disk knew to be committed at its start. */
-  whenReplayed(deadlineMs: number): Promise<boolean> {
+  /** Resolves with true once this node has applied everything that its hard state recorded as committed at startup. */
+  waitUntilReplayed(deadlineMs: number): Promise<boolean> {
     const { clock } = this.#node.platform;
     return waitUntil(clock, () => this.#isReplayed, { deadlineMs, pollIntervalMs });
   }
 
   get #isReplayed(): boolean {
-    return this.replica.status.applied >= this.#commitFound;
+    return this.replica.status.applied >= this.#initialCommit;
   }
 
-  /** Why this node cannot serve clients as the mode promises, as far as it knows; null: it can. */
+  /** The reason why this node cannot serve clients with the guarantees of its mode, or null if it can. */
   get waiting(): string | null {
     const { self, peers } = this.#node;
     const { status, isCaughtUp } = this.replica;
     const { configuration } = status.configuration;
-    // A learner is still catching up, and a node that was removed gets no new entries.
+    // A learner is still catching up, and a removed node receives no new entries.
     if (!isVoter(configuration, self)) {
-      // A node that was added learns of it from the log, so it must have that first.
+      // A newly added node learns of its membership from the log, so it must catch up first.
       const isBehind = status.applied === 0 || (status.leader !== null && !isCaughtUp);
       return hasMember(configuration, self) || isBehind
         ? 'this node is catching up with the log, and becomes a voter by itself once it has'
         : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its --data';
     }
     if (this.#leaving) return 'this node is stopping';
-    const behind = 'this node is catching up with the log';
-    const rebuilt = this.#consumers.find((consumer) => consumer.rebuilding);
-    const rebuilding = rebuilt === undefined ? null : `this node is rebuilding its ${rebuilt.name}`;
-    // In AP a node needs no other node, only what its own disk holds.
-    if (this.localWrites.acksAlone) return rebuilding ?? (this.#isReplayed ? null : behind);
+    const catchingUp = 'this node is catching up with the log';
+    const rebuildingConsumer = this.#consumers.find((consumer) => consumer.rebuilding);
+    const rebuilding =
+      rebuildingConsumer === undefined ? null : `this node is rebuilding its ${rebuildingConsumer.name}`;
+    // In AP mode, a node needs only its own disk.
+    if (this.localWrites.canAckLocally) return rebuilding ?? (this.#isReplayed ? null : catchingUp);
     if (status.leader === null) return explainNoLeader(status, peers.recovering);
-    if (!this.#reaches(status.leader))
+    if (!this.#canReach(status.leader))
       return `this node cannot reach the leader ${toNodeId(status.leader)}: check the network between them`;
     if (rebuilding !== null) return rebuilding;
-    if (!isCaughtUp) return behind;
-    return this.localWrites.isUnsettled && this.localWrites.mode === 'cp'
-      ? `this node is copying spans that it took in mode ap to the other nodes: ${this.localWrites.uncopied.spans} are left`
+    if (!isCaughtUp) return catchingUp;
+    return this.localWrites.needsDrain && this.localWrites.mode === 'cp'
+      ? `this node is copying spans that it took in mode ap to the other nodes: ${this.localWrites.unreplicated.spans} are left`
       : null;
   }
 
   /**
-   * Whether this node can send to the leader. It may receive the leader's messages and still be unable to send: then
-   * forwarded writes and reads would time out.
+   * Whether this node can send to the leader. In an asymmetric partition it may receive the leader's messages but be
+   * unable to send, so forwarded writes and reads would time out.
    */
-  #reaches(leader: ReplicaId): boolean {
+  #canReach(leader: ReplicaId): boolean {
     const { self, peers } = this.#node;
     return leader === self || peers.get(toNodeId(leader))?.connected === true;
   }
 
-  /** Checks a block from a peer. A damaged block must not get into the log, where every node would fail at it. */
-  #isWholeBlock(from: Hello, payload: Uint8Array): boolean {
+  /** Verifies a block from a peer. A corrupt block must not enter the log, where every node would fail on it. */
+  #isValidBlock(from: Hello, payload: Uint8Array): boolean {
     const { platform, logger } = this.#node;
     try {
       new BlockReader(payload, platform.codec).verifyFrames();
@@ -336,72 +351,80 @@ export class LogGroup {
     }
   }
 
-  /** Connects to new members, and offers the founding record to those that wait for one. */
-  membersChanged(): void {
+  /** Connects to new members, and offers the bootstrap record to those that are waiting for it. */
+  onMembershipChange(): void {
     const { addresses, peers, transport } = this.#node;
     addresses.pruneAbsent(peers.connected);
     transport.setPeers(addresses.routes);
-    for (const hello of peers.connected) this.offerFounding(hello);
+    for (const hello of peers.connected) this.offerBootstrapRecord(hello);
   }
 
-  /** Sends the founding record to an empty node, if this very incarnation is a founder or a member (rules B1, B2). */
-  offerFounding(hello: Hello): void {
+  /**
+   * Sends the bootstrap record to an empty node if its exact incarnation is an initial voter or a current member (rules
+   * B1, B2).
+   */
+  offerBootstrapRecord(hello: Hello): void {
     const { log, link } = this.#node;
     const { base } = log;
     if (base === null || hello.founded) return;
-    const wasFounder = base.configuration.voters.includes(hello.replica);
-    if (!wasFounder && !hasMember(this.replica.configuration.configuration, hello.replica)) return;
+    const isInitialVoter = base.configuration.voters.includes(hello.replica);
+    if (!isInitialVoter && !hasMember(this.replica.configuration.configuration, hello.replica)) return;
     const { clusterId, formatLevel } = base;
-    const { modeEpoch } = this.facts.current;
-    const founding: BootstrapRecord = { clusterId, voters: base.configuration.voters, formatLevel, modeEpoch };
-    link.send(hello.node, { kind: 'found', founding, admits: wasFounder ? null : hello.replica });
+    const { modeEpoch } = this.metadata.current;
+    const record: BootstrapRecord = { clusterId, voters: base.configuration.voters, formatLevel, modeEpoch };
+    link.send(hello.node, { kind: 'found', founding: record, admits: isInitialVoter ? null : hello.replica });
   }
 
-  /** As leader: a node need not have heard that it was removed. It must not go on to acknowledge alone (rule H11). */
-  #tellRemoved({ node, replica, founded }: Hello): void {
+  /**
+   * On the leader, stops a removed node from acknowledging locally, because it may not know that it was removed (rule
+   * H11).
+   */
+  #pauseRemovedNode({ node, replica, founded: isBootstrapped }: Hello): void {
     const { role, configuration, commit } = this.replica.status;
-    if (role !== 'leader' || !founded || this.localWrites.modeEpoch === 0) return;
+    if (role !== 'leader' || !isBootstrapped || this.localWrites.modeEpoch === 0) return;
     const isRemoved = configuration.index <= commit && !hasMember(configuration.configuration, replica);
     if (isRemoved) this.#node.link.send(node, { kind: 'settle' });
   }
 
-  /** Called several times a second. */
-  look(): void {
+  /** Called several times per second. */
+  poll(): void {
     const { self, formats, peers, space } = this.#node;
     raiseFormatLevel(this.replica, { ...this.#node, self: { replica: self, version, formats } });
     this.membership.replaceLostDisks();
     this.membership.recordAddressChanges();
     for (const hello of peers.connected) {
-      // An earlier offer may have been lost on the network.
-      this.offerFounding(hello);
-      this.#tellRemoved(hello);
+      // An earlier offer may have been lost in transit.
+      this.offerBootstrapRecord(hello);
+      this.#pauseRemovedNode(hello);
     }
-    // When disk space is down to the reserve, skip the index flush: the index can stay in memory.
+    // Skip the index flush when disk space is down to the reserve, because the index can stay in memory.
     if (space.level !== 'reserve') {
       for (const consumer of this.#consumers) void consumer.maybeFlush?.();
-      if (!this.erasures.rebuilding) this.cleaner.poll();
+      if (!this.tombstoneTracker.rebuilding) this.purger.poll();
     }
-    this.localWrites.look();
+    this.localWrites.poll();
     this.health.poll();
     this.expiry.poll();
-    this.history.update(this.#seen, this.leadership.lastHandOver);
-    this.#copyJournal();
-    void this.erasures.load();
+    this.history.update(this.#observations, this.leadership.lastHandOver);
+    this.#fetchArchiveJournal();
+    void this.tombstoneTracker.load();
   }
 
-  /** This node lacks what was trimmed before it came. It has copied it before the others are gone. */
-  #copyJournal(): void {
+  /**
+   * Fetches the archive journal entries that were trimmed before this node joined, while other nodes still have them.
+   */
+  #fetchArchiveJournal(): void {
     const { journal, log } = this.#node;
-    const archive = getArchiveState(this.facts.current, log.clusterId);
-    // Without an answer, it asks again.
+    const archive = getArchiveState(this.metadata.current, log.clusterId);
+    // A failed fetch is retried by the next poll.
     if (archive !== null && !journal.has(archive)) void journal.loadUpTo(archive).catch(() => undefined);
   }
 
-  /** What `history` watches. */
-  get #seen(): Observation[] {
+  /** The current observations for `history`. */
+  get #observations(): Observation[] {
     const { self, addresses, peers, space } = this.#node;
     const { configuration } = this.replica.configuration;
-    const ofMembers = [...addresses.best.keys()].flatMap((node): Observation[] => {
+    const memberObservations = [...addresses.best.keys()].flatMap((node): Observation[] => {
       const peer = peers.get(node);
       const isSelf = node === toNodeId(self);
       const votesNow = configuration.voters.some((voter) => toNodeId(voter) === node);
@@ -414,27 +437,27 @@ export class LogGroup {
     });
     const node = toNodeId(self);
     return [
-      ...ofMembers,
+      ...memberObservations,
       { subject: 'clock', node, state: this.expiry.clockAlarm ?? 'right' },
       { subject: 'mode', node, state: this.localWrites.mode },
     ];
   }
 
-  /** For how long nothing could be committed, as far as this node knows; null: it can. */
+  /** How long commits have been stalled from this node's perspective, or null if they are not. */
   get stalledMs(): number | null {
-    return this.history.getStalledMs((leader) => this.#reaches(leader));
+    return this.history.getStalledMs((leader) => this.#canReach(leader));
   }
 
   /**
-   * From now on this node is not ready. First it copies what only its own disk has, if it can (rule H11). Then, if it is
-   * the leader, it hands the lead over; see `Leadership.leave`.
+   * Marks this node as not ready, drains its local log if possible (rule H11), and then transfers leadership if it is
+   * the leader. See `Leadership.leave`.
    */
   async leave(): Promise<void> {
     if (this.#leaving) return;
     this.#leaving = true;
     const { peers, limits } = this.#node;
-    const isAlone = this.replica.status.leader === null && peers.connected.length === 0;
-    await this.localWrites.leave(isAlone ? 0 : limits.drainPatienceMs);
+    const isIsolated = this.replica.status.leader === null && peers.connected.length === 0;
+    await this.localWrites.leave(isIsolated ? 0 : limits.drainPatienceMs);
     await this.leadership.leave();
   }
 
@@ -443,7 +466,7 @@ export class LogGroup {
     this.replica.stop();
     for (const consumer of this.#consumers) consumer.stop?.();
     this.scrub.stop();
-    this.cleaner.stop();
+    this.purger.stop();
     this.expiry.stop();
     this.requests.close();
   }
@@ -452,7 +475,7 @@ export class LogGroup {
     this.stop();
     await this.replica.idle();
     await this.scrub.idle();
-    await this.cleaner.idle();
+    await this.purger.idle();
     await this.expiry.idle();
     for (const consumer of this.#consumers) await consumer.close();
   }

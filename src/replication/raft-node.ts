@@ -1,6 +1,6 @@
 /**
- * This node, as its peers see it: it opens the data directory, connects to the other nodes, and tells them about itself.
- * `GroupStart` brings it to its log.
+ * A node's peer-facing side. It opens the data directory, connects to the other nodes and reports its status to them.
+ * `LogGroupStarter` starts its replica.
  */
 import { QuorateError } from '../common/errors.ts';
 import { type ClientLimits, type FreeSpaceMin, limits, type RetentionLimits, type Tuning } from '../common/limits.ts';
@@ -29,45 +29,45 @@ import {
 import { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import { version } from '../common/version.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
-import { GroupStart, type GroupStartOptions } from './group-start.ts';
+import { LogGroupStarter, type LogGroupStarterOptions } from './log-group-starter.ts';
 import type { LogGroup, LogGroupOptions, NodeContext } from './log-group.ts';
-import { FilteredLog } from './shown-log.ts';
+import { FilteredLog } from './filtered-log.ts';
 
-export interface RaftNodeOptions extends GroupStartOptions {
+export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly platform: Platform;
   readonly transport: Transport;
   readonly node: NodeId;
   /** Base URL of this node's HTTP API. */
   readonly http: string;
-  /** The address where this node listens for its peers, `host:port`. */
+  /** This node's peer address, as `host:port`. */
   readonly address: string;
   readonly logger: Logger;
-  /** What clients may send and ask for; absent: the values of `limits`. */
+  /** Limits on client requests. Defaults to the values in `limits`. */
   readonly limits?: ClientLimits;
-  /** The rule that says what expires; absent: nothing expires. */
+  /** The retention policy. By default, nothing expires. */
   readonly retention?: RetentionLimits;
-  /** If less disk space than this is free, the node takes no data; absent: the default of `limits`. */
+  /** The free disk space below which the node accepts no data. Defaults to the values in `limits`. */
   readonly freeSpaceMin?: FreeSpaceMin;
   readonly tuning?: Partial<Tuning>;
-  /** The format levels that this node can read; absent: `formatRange`. */
+  /** The format levels that this node can read. Defaults to `formatRange`. */
   readonly formats?: FormatRange;
-  /** Aborted when the node must stop. `open` needs it, because it may wait for disk space. */
+  /** Aborts `open`, which may wait for disk space, when the node must stop. */
   readonly signal?: AbortSignal | undefined;
-  /** Called at most once, with the reason why the node must stop. */
+  /** Called at most once, with the error that forces the node to stop. */
   readonly fatal: (error: Error) => void;
 }
 
-/** How often a node reports to its peers: often enough to keep status pages up to date. */
-const reportEveryMs = 250;
+/** The interval between reports to peers, which is short enough to keep status pages current. */
+const reportIntervalMs = 250;
 
 export class RaftNode {
-  readonly parts: NodeContext;
+  readonly context: NodeContext;
   readonly acks: AckTimes;
   readonly #options: RaftNodeOptions;
-  readonly #start: GroupStart;
+  readonly #starter: LogGroupStarter;
   #stopped = false;
   #lastReport: Report | null = null;
-  #cancelReport: () => void = () => undefined;
+  #cancelPoll: () => void = () => undefined;
 
   private constructor(
     options: RaftNodeOptions,
@@ -82,26 +82,26 @@ export class RaftNode {
     const link = new PeerLink(transport);
     const addresses = new MemberAddresses({ ...options, log, hardState });
     const peers = new Peers({ node, clock, logger, addresses });
-    const others = {
+    const peerAccess = {
       peers: () => [...addresses.best.keys()].filter((peer) => peer !== node),
-      sendFetch: (peer: NodeId, wanted: EntryRef) => link.send(peer, { kind: 'fetch', ...wanted }),
+      sendFetch: (peer: NodeId, ref: EntryRef) => link.send(peer, { kind: 'fetch', ...ref }),
     };
-    const purge = (entry: Entry): Promise<Entry | null> => this.#cleaned(entry);
-    const entries = new LogReader({ log, clock, logger, ...others, purge, fatal });
-    const journal = new ArchiveJournal({ log, clock, ...others });
-    const eraseJournal = new TombstoneJournal({ log, clock, ...others });
+    const purge = (entry: Entry): Promise<Entry | null> => this.#purgeFetchedEntry(entry);
+    const entries = new LogReader({ log, clock, logger, ...peerAccess, purge, fatal });
+    const journal = new ArchiveJournal({ log, clock, ...peerAccess });
+    const tombstoneJournal = new TombstoneJournal({ log, clock, ...peerAccess });
     link.register({
-      fetch: (wanted, from) => void this.#give(from.node, wanted),
+      fetch: (ref, from) => void this.#serveEntry(from.node, ref),
       fetched: ({ entry }, from) => {
         entries.receive(from.node, entry);
         journal.receive(entry);
-        eraseJournal.receive(entry);
+        tombstoneJournal.receive(entry);
       },
-      lacking: (wanted, from) => entries.handleFetchMiss(from.node, wanted),
+      lacking: (ref, from) => entries.handleFetchMiss(from.node, ref),
       report: (report, from) => peers.recordReport(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
     this.acks = new AckTimes(clock);
-    this.parts = {
+    this.context = {
       platform,
       logger,
       limits: { ...limits, ...options.limits, ...options.tuning },
@@ -113,21 +113,21 @@ export class RaftNode {
       log,
       hardState,
       entries,
-      shown: new FilteredLog({ platform, entries, erased: () => this.#erased }),
+      filteredLog: new FilteredLog({ platform, entries, getTombstones: () => this.#tombstones }),
       journal,
-      eraseJournal,
+      tombstoneJournal,
       transport,
       link,
       peers,
       addresses,
       fatal,
     };
-    this.#start = new GroupStart(this.parts, options, () => this.#tellPeers());
+    this.#starter = new LogGroupStarter(this.context, options, () => this.#broadcastReport());
   }
 
   /**
-   * Waits until the disk has enough space, then opens and verifies the data directory. If that is impossible, rejects
-   * with one sentence that says why.
+   * Waits for enough disk space, and then opens and verifies the data directory. Rejects with a message for the
+   * operator on failure.
    */
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
     const { platform, logger, signal, freeSpaceMin, formats = formatRange, tuning } = options;
@@ -143,22 +143,22 @@ export class RaftNode {
     }
   }
 
-  /** Connects to the other nodes. If that fails, closes the node, and rejects with one sentence that says why. */
+  /** Connects to the other nodes. On failure, closes the node and rejects with a message for the operator. */
   async start(exports: LogGroupOptions['exports']): Promise<void> {
     try {
-      const damage = await this.#start.begin(exports);
-      this.#reachMembers();
+      const corruption = await this.#starter.start(exports);
+      this.#updatePeers();
       await this.#options.transport.start(() => this.hello, {
         admit: (hello) => this.#admit(hello),
-        onUp: (hello) => this.#peerUp(hello),
-        onDown: (node) => this.#peerDown(node),
+        onUp: (hello) => this.#onPeerUp(hello),
+        onDown: (node) => this.#onPeerDown(node),
         onMessage: (hello, message) => {
-          if (!this.#stopped) this.parts.link.receive(hello, message);
+          if (!this.#stopped) this.context.link.receive(hello, message);
         },
-        onRejected: (node, refusal) => this.#refused(node, refusal),
+        onRejected: (node, rejection) => this.#onRejected(node, rejection),
       });
-      if (damage !== null) this.#start.repair(damage);
-      this.#report();
+      if (corruption !== null) this.#starter.repair(corruption);
+      this.#poll();
     } catch (error) {
       await this.close();
       throw error;
@@ -166,78 +166,85 @@ export class RaftNode {
   }
 
   get group(): LogGroup | null {
-    return this.#start.group;
+    return this.#starter.group;
   }
 
-  /** null: this node has no log yet. Throws `not-ready` while this node does not know all deletions: then it must not show anything. */
-  get #erased(): TombstoneSet | null {
-    const { erased = null, erasures } = this.group ?? {};
-    if (erasures?.rebuilding !== true) return erased;
+  /**
+   * Null if this node has no log yet. Throws `not-ready` while tombstones are missing, because nothing may be served
+   * until then.
+   */
+  get #tombstones(): TombstoneSet | null {
+    const { erased = null, tombstoneTracker } = this.group ?? {};
+    if (tombstoneTracker?.rebuilding !== true) return erased;
     throw new QuorateError(
       'not-ready',
-      `this node is rebuilding its ${erasures.name}: ask another node, or retry later`,
+      `this node is rebuilding its ${tombstoneTracker.name}: ask another node, or retry later`,
     );
   }
 
-  /** An entry from another node without deleted traces: that node may still have them. null: this node does not know all deletions yet. */
-  async #cleaned(entry: Entry): Promise<Entry | null> {
-    if (this.group?.erasures.rebuilding === true) return null;
-    const { log, shown } = this.parts;
-    // The node needs this entry to start, and knows no deletions yet. Its index may have forgotten their traces, so the cleaner gets a note.
+  /**
+   * Purges deleted traces from an entry fetched from a peer, which may still have them. Returns null while tombstones
+   * are missing.
+   */
+  async #purgeFetchedEntry(entry: Entry): Promise<Entry | null> {
+    if (this.group?.tombstoneTracker.rebuilding === true) return null;
+    const { log, filteredLog } = this.context;
+    // The node needs this entry to start, before it has loaded any tombstones. The index may no longer list the deleted
+    // traces, so record the block for the purger.
     if (this.group === null && entry.kind === 'block') {
       const record = await log.compactor.readPurgeRecord();
       if (record !== null)
         await log.compactor.writePurgeRecord({ ...record, blocks: [...new Set([...record.blocks, entry.index])] });
     }
-    const { erasedTo } = shown;
-    const { payload } = await shown.shown(entry);
-    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, erasedTo);
+    const { tombstoneIndex } = filteredLog;
+    const { payload } = await filteredLog.filter(entry);
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, tombstoneIndex);
   }
 
-  /** Throws `not-ready` if this node belongs to no cluster yet, or stops. */
+  /** Throws `not-ready` if this node does not belong to a cluster yet, or is stopping. */
   requireGroup(): LogGroup {
-    if (this.stopping !== null) throw this.stopping;
-    if (this.group === null) throw this.withoutLog;
+    if (this.stoppingError !== null) throw this.stoppingError;
+    if (this.group === null) throw this.noClusterError;
     return this.group;
   }
 
   /** The error for requests while this node belongs to no cluster. */
-  get withoutLog(): QuorateError {
-    return new QuorateError('not-ready', this.#start.waiting);
+  get noClusterError(): QuorateError {
+    return new QuorateError('not-ready', this.#starter.waiting);
   }
 
-  /** The error for requests once this node stops; null before that. */
-  get stopping(): QuorateError | null {
+  /** The error for requests once this node is stopping, or null until then. */
+  get stoppingError(): QuorateError | null {
     return this.#stopped ? new QuorateError('not-ready', 'this node is stopping: ask another node') : null;
   }
 
-  /** Why this node cannot serve linearizable reads and writes, as far as it knows; null: it can. */
+  /** The reason why this node cannot serve linearizable reads and writes, or null if it can. */
   get waiting(): string | null {
-    return this.group === null ? this.#start.waiting : this.group.waiting;
+    return this.group === null ? this.#starter.waiting : this.group.waiting;
   }
 
-  #reachMembers(): void {
-    this.#options.transport.setPeers(this.parts.addresses.routes);
+  #updatePeers(): void {
+    this.#options.transport.setPeers(this.context.addresses.routes);
   }
 
-  /** Decides whether to talk to a peer. If an admitted peer gives a new address, this node connects to it there. */
+  /** Decides whether to admit a peer. If an admitted peer advertises a new address, this node dials it there. */
   #admit(hello: Hello): PeerRejection | null {
-    const { peers, addresses } = this.parts;
-    const refusal = peers.admit(hello, this.#start.clusterId);
-    if (refusal === null && addresses.recordAdvertised(hello)) this.#reachMembers();
-    return refusal;
+    const { peers, addresses } = this.context;
+    const rejection = peers.admit(hello, this.#starter.clusterId);
+    if (rejection === null && addresses.recordAdvertised(hello)) this.#updatePeers();
+    return rejection;
   }
 
-  /** What this node tells about itself to every peer that it connects to. */
+  /** The identity that this node presents on every peer connection. */
   get hello(): Hello {
     const { node, http, address } = this.#options;
-    const { self, boot, hardState, addresses, formats } = this.parts;
+    const { self, boot, hardState, addresses, formats } = this.context;
     return {
       protocol: protocolVersion,
       node,
       replica: self,
       boot,
-      clusterId: this.#start.clusterId,
+      clusterId: this.#starter.clusterId,
       founded: this.group !== null,
       hardStateCounter: hardState.initialCounter,
       http,
@@ -245,66 +252,66 @@ export class RaftNode {
       members: addresses.forHello,
       version,
       formats,
-      formatLevel: this.#start.formatLevel,
+      formatLevel: this.#starter.formatLevel,
       mode: this.#options.mode ?? null,
     };
   }
 
-  #refused(node: NodeId, refusal: PeerRejection): void {
-    const reason = this.parts.peers.recordRejection(node, refusal);
-    // A node that joins may have connected to a member before the cluster was founded, so a refusal must not stop it.
+  #onRejected(node: NodeId, rejection: PeerRejection): void {
+    const reason = this.context.peers.recordRejection(node, rejection);
+    // A joining node may have connected to a member before the cluster was bootstrapped, so a rejection must not stop
+    // it.
     if (this.group === null && this.#options.members.size === 0) return;
     if (reason !== null && this.group?.replica.status.leader == null) this.#fatal(new Error(reason));
   }
 
-  #peerUp(hello: Hello): void {
-    this.parts.peers.onConnect(hello);
-    this.parts.addresses.recordHello(hello);
-    this.#reachMembers();
-    this.#start.peerUp(hello);
+  #onPeerUp(hello: Hello): void {
+    this.context.peers.onConnect(hello);
+    this.context.addresses.recordHello(hello);
+    this.#updatePeers();
+    this.#starter.onPeerUp(hello);
   }
 
-  #peerDown(node: NodeId): void {
-    this.parts.peers.onDisconnect(node);
-    this.#start.peerDown(node);
+  #onPeerDown(node: NodeId): void {
+    this.context.peers.onDisconnect(node);
+    this.#starter.onPeerDown(node);
   }
 
   /**
-   * Sends an entry to a peer whose own copy is damaged (rule A4). This node need not know that the entry is committed,
-   * because the peer names it by its hash.
+   * Sends an entry to a peer whose own copy is corrupt (rule A4). This node does not need to know that the entry is
+   * committed, because the peer requests it by hash.
    */
-  async #give(node: NodeId, wanted: EntryRef): Promise<void> {
-    const { log, entries, link } = this.parts;
-    const entry = await entries.handleFetch(wanted).catch(this.#fatal);
+  async #serveEntry(node: NodeId, ref: EntryRef): Promise<void> {
+    const { log, entries, link } = this.context;
+    const entry = await entries.handleFetch(ref).catch(this.#fatal);
     if (entry === undefined || this.#stopped) return;
     const { base } = log;
-    if (entry === null && base !== null && wanted.index <= base.position.index)
-      link.send(node, { kind: 'trimmed', base });
-    else if (entry === null) link.send(node, { kind: 'lacking', index: wanted.index, hash: wanted.hash });
+    if (entry === null && base !== null && ref.index <= base.position.index) link.send(node, { kind: 'trimmed', base });
+    else if (entry === null) link.send(node, { kind: 'lacking', index: ref.index, hash: ref.hash });
     else link.send(node, { kind: 'fetched', entry }, 'bulk');
   }
 
-  #report(): void {
-    this.#tellPeers();
-    this.group?.look();
-    this.#cancelReport = this.#options.platform.clock.after(reportEveryMs, () => this.#report());
+  #poll(): void {
+    this.#broadcastReport();
+    this.group?.poll();
+    this.#cancelPoll = this.#options.platform.clock.after(reportIntervalMs, () => this.#poll());
   }
 
-  #tellPeers(): void {
-    const { link, addresses } = this.parts;
-    const report = this.#newReport();
+  #broadcastReport(): void {
+    const { link, addresses } = this.context;
+    const report = this.#buildReport();
     this.#lastReport = report;
     for (const member of addresses.best.keys()) if (member !== this.#options.node) link.send(member, report);
   }
 
-  /** What this node last told its peers about itself, a fraction of a second ago. */
+  /** The last report that this node sent to its peers, which is a fraction of a second old. */
   get lastReport(): Report {
-    return (this.#lastReport ??= this.#newReport());
+    return (this.#lastReport ??= this.#buildReport());
   }
 
-  #newReport(): Report {
+  #buildReport(): Report {
     const { platform } = this.#options;
-    const { hardState, space } = this.parts;
+    const { hardState, space } = this.context;
     const replica = this.group?.replica.status;
     return {
       kind: 'report',
@@ -314,24 +321,25 @@ export class RaftNode {
       hardStateCounter: hardState.counter,
       ...(this.group?.health.report ?? { writeMicros: null, space: space.level, transferAsLeader: null }),
       clockMs: Math.max(0, Math.round(platform.clock.nowMs())),
-      // With a later epoch and nothing to copy, peers would take this node for settled (rule H7).
-      modeEpoch: this.group?.localWrites.isCounted === true ? (hardState.state?.modeEpoch ?? 0) : 0,
-      acksEarly: this.group?.localWrites.acksAlone ?? false,
-      uncopied: this.group?.localWrites.uncopied ?? noUnreplicatedSpans,
-      mayStop: this.group?.stops.hasPermit ?? false,
+      // Until the local log is open, a later epoch with no backlog would make peers consider this node drained (rule
+      // H7).
+      modeEpoch: this.group?.localWrites.isOpen === true ? (hardState.state?.modeEpoch ?? 0) : 0,
+      acksEarly: this.group?.localWrites.canAckLocally ?? false,
+      uncopied: this.group?.localWrites.unreplicated ?? noUnreplicatedSpans,
+      mayStop: this.group?.stopPermits.hasPermit ?? false,
       vitals: this.#vitals,
       committed: hardState.state?.commit ?? asIndex(0),
-      clean: this.group?.cleaner.state ?? unknownPurgeStatus,
+      clean: this.group?.purger.state ?? unknownPurgeStatus,
     };
   }
 
   get #vitals(): Vitals {
-    const { log, space } = this.parts;
+    const { log, space } = this.context;
     const { freeBytes, totalBytes } = space.status;
     return {
       first: asIndex(log.durableBase + 1),
       last: log.durable.index,
-      // Some network file systems claim to have more bytes than a number can count.
+      // Some network file systems report sizes above the largest safe integer.
       freeBytes: Math.min(freeBytes, Number.MAX_SAFE_INTEGER),
       totalBytes: Math.min(totalBytes, Number.MAX_SAFE_INTEGER),
       leadsSinceMs: this.group?.history.leaderSinceMs ?? null,
@@ -347,35 +355,35 @@ export class RaftNode {
   };
 
   #stop(): void {
-    const { space, entries } = this.parts;
+    const { space, entries } = this.context;
     this.#stopped = true;
-    this.#cancelReport();
+    this.#cancelPoll();
     space.stop();
-    this.#start.stop();
+    this.#starter.stop();
     entries.close();
   }
 
   /**
-   * Prepares to stop: the node is no longer ready. If it is the leader, it hands the lead over, for at most
-   * `limits.handOverMs`. It continues to serve requests. Never rejects.
+   * Prepares for shutdown. Marks the node as not ready and, if it is the leader, spends at most `limits.handOverMs`
+   * transferring leadership. The node continues to serve requests. Never rejects.
    */
   async leave(): Promise<void> {
     if (this.#stopped || this.group === null) return;
-    const left = this.group.leave();
-    this.#tellPeers();
-    await left;
+    const leaving = this.group.leave();
+    this.#broadcastReport();
+    await leaving;
   }
 
   /**
-   * Hands the lead over, stops the replica, flushes the index and closes the data directory. Writes in flight end with
+   * Transfers leadership, stops the replica, flushes the index and closes the data directory. In-flight writes end with
    * an unknown outcome.
    */
   async close(): Promise<void> {
-    const { log, hardState, entries, space } = this.parts;
+    const { log, hardState, entries, space } = this.context;
     await this.leave();
     this.#stop();
     await this.#options.transport.close();
-    await this.#start.close();
+    await this.#starter.close();
     await entries.idle();
     await space.idle();
     await log.close();

@@ -55,9 +55,9 @@ export async function readWithConsistency<Result extends object>(
 ): Promise<Result & Freshness> {
   const group = node.requireGroup();
   const { localWrites } = group;
-  const { platform, logger, limits } = node.parts;
+  const { platform, logger, limits } = node.context;
   const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-  const consistency = requested ?? (localWrites.modeApplied === 'ap' ? 'stale' : 'linearizable');
+  const consistency = requested ?? (localWrites.appliedMode === 'ap' ? 'stale' : 'linearizable');
   const { applied, undrainedMembers } =
     consistency === 'linearizable' ? await linearize(group, deadlineMs) : await awaitLocalReplay(group, deadlineMs);
   try {
@@ -70,7 +70,7 @@ export async function readWithConsistency<Result extends object>(
     return { ...result, applied, mode: localWrites.mode, consistency, undrainedMembers };
   } catch (error) {
     if (error instanceof QuorateError) throw error;
-    if (node.stopping !== null) throw node.stopping;
+    if (node.stoppingError !== null) throw node.stoppingError;
     if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
     logger.error(
       { error: error.message },
@@ -122,7 +122,7 @@ async function linearize(
   const { replica, localWrites } = group;
   for (;;) {
     const { modeEpoch } = localWrites;
-    if (localWrites.modeApplied === 'ap')
+    if (localWrites.appliedMode === 'ap')
       throw new QuorateError(
         'conflict',
         'the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
@@ -130,7 +130,7 @@ async function linearize(
     // Capture this before the read index, because spans that a member replicates later may be missing from the result.
     const { unsettled: undrainedMembers } = group;
     await replica.linearize();
-    await localWrites.whenSettled(deadlineMs);
+    await localWrites.waitUntilDrained(deadlineMs);
     if (localWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, undrainedMembers };
   }
 }
@@ -145,9 +145,9 @@ async function awaitLocalReplay(
 ): Promise<Pick<Freshness, 'applied' | 'undrainedMembers'>> {
   const { localWrites, replica } = group;
   const hasCompleteLog = replica.status.lostTail === null;
-  if (localWrites.modeEpoch > 0 && hasCompleteLog && !(await group.whenReplayed(deadlineMs)))
+  if (localWrites.modeEpoch > 0 && hasCompleteLog && !(await group.waitUntilReplayed(deadlineMs)))
     throw new QuorateError('not-ready', 'this node still reads its log after its start: ask another node, or retry');
   // Otherwise, blocks that are in both logs would be counted twice.
-  await localWrites.whenExact(deadlineMs);
+  await localWrites.waitUntilExact(deadlineMs);
   return { applied: replica.status.applied, undrainedMembers: [] };
 }

@@ -71,7 +71,7 @@ class RecentBlockCache<Value> {
 /** Reads events from the log. All subscribers of a node share one instance. */
 export class EventReader {
   readonly #log: NodeContext['log'];
-  readonly #filteredLog: NodeContext['shown'];
+  readonly #filteredLog: NodeContext['filteredLog'];
   /** Limits the disk reads of lagging subscribers, so that lookups and writes do not queue behind them. */
   readonly #reads: DiskReadSemaphore;
   readonly #throttle: QueryThrottle;
@@ -83,12 +83,12 @@ export class EventReader {
   };
 
   /** `throttle` applies to lagging subscribers. */
-  constructor({ parts }: RaftNode, throttle: QueryThrottle) {
-    const { platform, log, shown } = parts;
+  constructor({ context }: RaftNode, throttle: QueryThrottle) {
+    const { platform, log, filteredLog } = context;
     this.#platform = platform;
     this.#log = log;
-    this.#filteredLog = shown;
-    this.#caches = shown.keeping(() => ({
+    this.#filteredLog = filteredLog;
+    this.#caches = filteredLog.memoizeUntilDeletion(() => ({
       unfilteredEvents: new RecentBlockCache(),
       traceCounts: new RecentBlockCache(),
     }));
@@ -109,7 +109,7 @@ export class EventReader {
     const { clock, executor, codec } = this.#platform;
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
     const read = (): Promise<Entry[]> => this.#filteredLog.readRange(first, last, limits.appendBytesMax, deadlineMs);
-    const { erasedTo } = this.#filteredLog;
+    const { tombstoneIndex } = this.#filteredLog;
     const { unfilteredEvents, traceCounts } = this.#caches();
     const isRecent = this.#log.getCached(first, last) !== null;
     const entries = await (isRecent ? read() : this.#reads.limiter(deadlineMs)(read));
@@ -117,7 +117,9 @@ export class EventReader {
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
       // A change event from before a deletion may mention deleted data.
-      .filter(({ kind, index }) => kind === 'block' || (kind === 'notice' && filter.withChanges && index > erasedTo))
+      .filter(
+        ({ kind, index }) => kind === 'block' || (kind === 'notice' && filter.withChanges && index > tombstoneIndex),
+      )
       .map(async (entry) => {
         const { index } = entry;
         if (entry.kind === 'notice') return createChangeEvent(decodeChange(entry), filter, identify(index));
@@ -159,7 +161,7 @@ export class Events {
    * The time that the next entry would get, which a wrong clock on this node alone does not affect. Throws `not-ready`.
    */
   get logTimeMs(): number {
-    return this.#node.requireGroup().expiry.entryTimeMs(this.#node.parts.log.lastTimeMs);
+    return this.#node.requireGroup().expiry.entryTimeMs(this.#node.context.log.lastTimeMs);
   }
 
   /** The index just before the oldest retained event. */
@@ -197,12 +199,12 @@ export class Events {
    * index that both logs share. A predecessor is omitted once that index has expired. Rejects like `read`.
    */
   async listAncestors(): Promise<ReadonlyMap<string, LogIndex>> {
-    const { shown, platform } = this.#node.parts;
+    const { filteredLog, platform } = this.#node.context;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     const lastSharedIndexes = new Map<string, LogIndex>();
     let index = this.#node.requireGroup().replica.status.configuration.index;
     while (index > this.baseIndex) {
-      const { previous, recovery } = decodeConfiguration((await shown.read(index, deadlineMs)).payload);
+      const { previous, recovery } = decodeConfiguration((await filteredLog.read(index, deadlineMs)).payload);
       if (recovery !== null) lastSharedIndexes.set(getClusterEpoch(recovery.clusterId), asIndex(index - 1));
       index = previous;
     }
@@ -211,13 +213,13 @@ export class Events {
 
   /** Binary search for the index just before the first entry at or after `timeMs`. Rejects like `read`. */
   async findIndexBefore(timeMs: number): Promise<LogIndex> {
-    const { shown, platform } = this.#node.parts;
+    const { filteredLog, platform } = this.#node.context;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     let [low, high] = [this.baseIndex, this.appliedIndex];
     // Entry times never decrease (rule E3).
     while (low < high) {
       const middle = asIndex(Math.ceil((low + high) / 2));
-      const entry = await shown.read(middle, deadlineMs);
+      const entry = await filteredLog.read(middle, deadlineMs);
       if (entry.timeMs < timeMs) low = middle;
       else high = asIndex(middle - 1);
     }
@@ -274,8 +276,8 @@ export class Events {
   }
 
   get #base(): BaseRecord {
-    const { base } = this.#node.parts.log;
-    if (base === null) throw this.#node.withoutLog;
+    const { base } = this.#node.context.log;
+    if (base === null) throw this.#node.noClusterError;
     return base;
   }
 

@@ -33,9 +33,9 @@ export class ReadResources {
 
   /** `countLookups` returns the number of lookups that the node has started. */
   constructor(node: RaftNode, countLookups: () => number) {
-    const { platform, shown } = node.parts;
+    const { platform, filteredLog } = node.context;
     const { clock } = platform;
-    this.lookupReads = new DiskReadSemaphore(clock, node.parts.limits.lookupReadsAtOnce);
+    this.lookupReads = new DiskReadSemaphore(clock, node.context.limits.lookupReadsAtOnce);
     this.searchReads = new DiskReadSemaphore(clock, limits.searchReadsAtOnce);
     this.searches = new Semaphore({
       clock,
@@ -51,7 +51,7 @@ export class ReadResources {
       ...platform,
       otherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
     });
-    this.caches = shown.keeping(() => ({
+    this.caches = filteredLog.memoizeUntilDeletion(() => ({
       calleeResolver: new CalleeResolver(clock),
       callGraphSampler: new CallGraphSampler(),
       rebuiltWindows: new RebuiltWindowCache(platform),
@@ -109,8 +109,8 @@ export class ReadViews {
    * before the deadline, and with `not-ready` while an index is rebuilt or if the node has not applied `upTo`.
    */
   async open(context: ReadContext, { kind, workMs = Infinity, upTo }: ViewRequest): Promise<OpenView> {
-    const { parts } = this.node;
-    const { platform, shown } = parts;
+    const { context: parts } = this.node;
+    const { platform, filteredLog } = parts;
     const { resources, visibility } = this;
     const isAggregation = kind === 'aggregation';
     const releases: (() => void)[] = [];
@@ -137,7 +137,7 @@ export class ReadViews {
         logs: [...local, covered],
         limiter,
         rebuiltWindows: resources.caches().rebuiltWindows,
-        isDeleted: (traceId) => shown.erased?.has(Buffer.from(traceId, 'hex')) === true,
+        isDeleted: (traceId) => filteredLog.erased?.has(Buffer.from(traceId, 'hex')) === true,
       });
       return { view, covered, limiter, release };
     } catch (error) {
@@ -153,8 +153,8 @@ export const createNodeBehindError = (): QuorateError =>
 /** The blocks that still hold deleted traces on disk. */
 type UnpurgedBlocks = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
 
-async function listUnpurged({ unclean, uncleanOwn }: LogGroup): Promise<UnpurgedBlocks> {
-  const [raft, local] = await Promise.all([unclean.known(), uncleanOwn.known()]);
+async function listUnpurged({ unpurged, unpurgedLocal }: LogGroup): Promise<UnpurgedBlocks> {
+  const [raft, local] = await Promise.all([unpurged.findForReads(), unpurgedLocal.findForReads()]);
   return { raft, local };
 }
 
@@ -180,7 +180,7 @@ function pinLogs(
 }
 
 function pinRaftLog(
-  { log, shown }: NodeContext,
+  { log, filteredLog }: NodeContext,
   { group, deadlineMs }: ReadContext,
   { limiter, unpurged, releases }: PinOptions,
 ): PinnedLog {
@@ -193,7 +193,7 @@ function pinRaftLog(
     upTo: group.index.applied,
     read: async (index) => {
       try {
-        return await shown.read(index, deadlineMs, limiter);
+        return await filteredLog.read(index, deadlineMs, limiter);
       } catch (error) {
         // Only a base received from another node can remove a pinned entry.
         const hasExpired = index <= (log.base?.position.index ?? emptyLog.index);
@@ -202,22 +202,22 @@ function pinRaftLog(
       }
     },
     lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
-    unpurged: async () => unpurged?.raft ?? group.unclean.known(),
+    unpurged: async () => unpurged?.raft ?? group.unpurged.findForReads(),
   };
 }
 
 function pinLocalLog(
-  { shown }: NodeContext,
+  { filteredLog }: NodeContext,
   { group }: ReadContext,
   { limiter, unpurged, releases }: PinOptions,
 ): PinnedLog[] {
-  const { shelf } = group.localWrites;
-  if (shelf === null) return [];
-  const { own: localLog, copied, origin } = shelf;
+  const { readSource } = group.localWrites;
+  if (readSource === null) return [];
+  const { localLog, replicatedTo, origin } = readSource;
   const pin = localLog.pin();
   releases.push(() => pin.release());
-  const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, copied);
-  const windows = localLog.searchableAbove(copied).map((window) => ({
+  const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, replicatedTo);
+  const windows = localLog.searchableAbove(replicatedTo).map((window) => ({
     ...window,
     resentSpans: [
       ...window.resentSpans,
@@ -228,15 +228,15 @@ function pinLocalLog(
     {
       name: origin,
       windows,
-      above: copied,
+      above: replicatedTo,
       upTo: localLog.end.index,
       // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.
       read: async (index) => {
         const entry = await limiter(() => localLog.read(index));
-        return entry && shown.shown(entry);
+        return entry && filteredLog.filter(entry);
       },
       lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
-      unpurged: async () => unpurged?.local ?? group.uncleanOwn.known(),
+      unpurged: async () => unpurged?.local ?? group.unpurgedLocal.findForReads(),
     },
   ];
 }

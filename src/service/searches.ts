@@ -204,14 +204,14 @@ export class Searches {
 
   /** Returns the archive files with entries that have expired from the log, oldest first. */
   async #listExpiredFiles(): Promise<readonly ArchivedFile[]> {
-    const { base } = this.#views.node.parts.log;
+    const { base } = this.#views.node.context.log;
     const files = (await this.#archiveDeps.archive?.files()) ?? [];
     return files.filter(({ first }) => first <= (base?.position.index ?? emptyLog.index));
   }
 
   /** Returns the time of the oldest entry that the search covers, or 0 if it covers the entire history. */
   #getOldestCoveredMs([oldest]: readonly ArchivedFile[]): number {
-    if (oldest === undefined) return this.#views.node.parts.log.base?.timeMs ?? 0;
+    if (oldest === undefined) return this.#views.node.context.log.base?.timeMs ?? 0;
     return oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
   }
 
@@ -227,7 +227,7 @@ export class Searches {
     const { context, ...freshness } = await readWithConsistency(this.#views.node, consistency, async (readContext) => ({
       context: readContext,
     }));
-    const deadlineMs = this.#views.node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
+    const deadlineMs = this.#views.node.context.platform.clock.monotonicMs() + limits.archiveSearchMs;
     return { ...(await read({ ...context, deadlineMs })), ...freshness };
   }
 

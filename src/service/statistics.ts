@@ -134,7 +134,8 @@ export class Statistics {
     const { node, resources } = this.#views;
     return this.#read(consistency, (view) => {
       // Half of the time is reserved for weighting the sample.
-      const isLate = (): boolean => view.clock.monotonicMs() >= view.deadlineMs - node.parts.limits.readDeadlineMs / 2;
+      const isLate = (): boolean =>
+        view.clock.monotonicMs() >= view.deadlineMs - node.context.limits.readDeadlineMs / 2;
       return resources.caches().callGraphSampler.sample(view, time, isLate);
     });
   }

@@ -104,7 +104,7 @@ export class TraceStore {
   #lookupCount = 0;
 
   private constructor(node: RaftNode, { redactor = null, archive = null, archiveReader = null }: TraceStoreOptions) {
-    const { platform, self, boot, limits } = node.parts;
+    const { platform, self, boot, limits } = node.context;
     this.id = toNodeId(self);
     this.#node = node;
     this.#ingest = new Ingest({
@@ -113,11 +113,11 @@ export class TraceStore {
       limits,
       redactor,
       getTombstones: () => (node.group?.erased.isEmpty === false ? node.group.erased : null),
-      lacksTombstones: () => node.group?.erasures.rebuilding ?? false,
+      lacksTombstones: () => node.group?.tombstoneTracker.rebuilding ?? false,
       propose: (id, payload) => {
         const { group } = node;
         if (group === null) return Promise.resolve('unknown');
-        return group.localWrites.acksAlone ? group.localWrites.write(payload) : group.replica.propose(id, payload);
+        return group.localWrites.canAckLocally ? group.localWrites.write(payload) : group.replica.propose(id, payload);
       },
       formatLevel: () => node.group?.replica.status.formatLevel ?? formatRange.oldest,
       confirmLocalAck: () => node.group?.localWrites.confirm() ?? 'unknown',
@@ -136,7 +136,7 @@ export class TraceStore {
     this.statistics = statistics;
     this.events = events;
     this.changes = new ChangeService({
-      parts: node.parts,
+      parts: node.context,
       events,
       throttle,
       createReads: (visibility) => this.#createReads(visibility),
@@ -173,10 +173,10 @@ export class TraceStore {
    * 4. by `DiskSpaceMonitor.refuses`, on each follower: there is space for the entry
    */
   get admissionError(): QuorateError | null {
-    const { group, parts } = this.#node;
-    if (parts.space.refusal !== null) return parts.space.refusal;
+    const { group, context } = this.#node;
+    if (context.space.refusal !== null) return context.space.refusal;
     if (group === null) return null;
-    if (group.replica.isLeaderless && !group.localWrites.acksAlone) return group.replica.createUnavailableError();
+    if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
     if (!this.#ingest.isBehind) return null;
     if (!this.ready) return group.replica.createUnavailableError();
     return new QuorateError('overloaded', 'too many exports wait on this node: send this one again later', {
@@ -186,13 +186,13 @@ export class TraceStore {
 
   /** The error for a write that was not confirmed in time. The write may still be stored. */
   get unconfirmedWriteError(): QuorateError {
-    return this.#node.group?.replica.createUnavailableError() ?? this.#node.withoutLog;
+    return this.#node.group?.replica.createUnavailableError() ?? this.#node.noClusterError;
   }
 
   /** Stores an ExportTraceServiceRequest. See `Ingest.write`. */
   async write(request: Uint8Array, { origin }: { readonly origin?: ExportOrigin } = {}): Promise<WriteResult> {
     this.#node.requireGroup();
-    const { space } = this.#node.parts;
+    const { space } = this.#node.context;
     if (space.refusal !== null) throw space.refusal;
     return this.#ingest.write(request, origin);
   }
@@ -252,11 +252,11 @@ export class TraceStore {
     requested: Consistency | null,
     { after = null, visibility = Visibility.all, upTo = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
-    const { platform, limits, log, shown } = this.#node.parts;
+    const { platform, limits, log, filteredLog } = this.#node.context;
     this.#lookupCount += 1;
     const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TracePage> => {
       if (upTo !== null && upTo > group.index.applied) throw createNodeBehindError();
-      const entries = shown.for(traceId);
+      const entries = filteredLog.forTrace(traceId);
       if (entries === null) return deletedTracePage;
       const limiter = this.#resources.lookupReads.limiter(deadlineMs);
       return lookUpTrace(
@@ -273,7 +273,8 @@ export class TraceStore {
     };
     const page = await readWithConsistency(this.#node, requested, lookUp, ({ release }) => release());
     const archive = this.#readableArchive;
-    if (archive === null || (after !== null && !isArchiveCursor(after)) || shown.for(traceId) === null) return page;
+    if (archive === null || (after !== null && !isArchiveCursor(after)) || filteredLog.forTrace(traceId) === null)
+      return page;
     // Read this after the lookup, because the index can drop entries in the meantime.
     const indexedFrom = this.#node.requireGroup().index.first;
     return addArchivedSpans(
@@ -309,9 +310,9 @@ const deletedTracePage: TracePage = {
 };
 
 function getLocalSource({ localWrites }: LogGroup, limiter: Limiter): LocalLogSource | null {
-  const { shelf } = localWrites;
-  if (shelf === null) return null;
-  const { own: localLog, copied: replicatedIndex, origin } = shelf;
+  const { readSource } = localWrites;
+  if (readSource === null) return null;
+  const { localLog, replicatedTo: replicatedIndex, origin } = readSource;
   return {
     origin,
     replicatedIndex,

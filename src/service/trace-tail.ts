@@ -53,7 +53,7 @@ export class TraceTail {
    * expired.
    */
   async next(after: LogIndex): Promise<TailPage> {
-    const { parts } = this.#views.node;
+    const { context: parts } = this.#views.node;
     const { clock } = parts.platform;
     const group = this.#views.node.requireGroup();
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
@@ -67,7 +67,7 @@ export class TraceTail {
       while (lastIndex < covered.upTo && clock.monotonicMs() < workDeadlineMs) {
         const first = asIndex(lastIndex + 1);
         const entries = await limiter(() =>
-          parts.shown.readRange(first, covered.upTo, limits.appendBytesMax, deadlineMs),
+          parts.filteredLog.readRange(first, covered.upTo, limits.appendBytesMax, deadlineMs),
         );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')

@@ -15,7 +15,7 @@ function setUp(names: readonly string[], verify: (file: ArchivedFile) => readonl
   const clock = new ManualClock();
   const logged: object[] = [];
   const log = (fields: object): void => void logged.push(fields);
-  const node = { parts: { platform: { clock }, logger: { ...silentLogger, warn: log, error: log } } };
+  const node = { context: { platform: { clock }, logger: { ...silentLogger, warn: log, error: log } } };
   const archive = { files: names.map(fileNamed), loadFiles: async () => archive.files };
   const listeners: ArchiveListener[] = [];
   const integrity = new ArchiveIntegrity(node as unknown as RaftNode, {

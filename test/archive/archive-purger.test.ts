@@ -43,15 +43,17 @@ function createCleaner(
   options: Omit<PurgerOptions, 'node'>,
 ): { readonly cleaner: ArchivePurger; readonly work: () => Promise<PurgeStep | null> } {
   const clock = { monotonicMs: () => 0, nowMs: () => 0 };
-  const eraseJournal = {
+  const tombstoneJournal = {
     loadUpTo: async () => [{ index: erasedTo, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
   };
-  const node = { parts: { journal: { entries }, eraseJournal, platform: { clock }, limits, logger: silentLogger } };
+  const node = {
+    context: { journal: { entries }, tombstoneJournal, platform: { clock }, limits, logger: silentLogger },
+  };
   const group = {
     erased: { isEmpty: false, newest: erasedTo },
-    erasures: { rebuilding: false },
+    tombstoneTracker: { rebuilding: false },
     replica: { status: { applied: asIndex(20) } },
-    facts: { current: { erased: {} } },
+    metadata: { current: { erased: {} } },
   };
   const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveState;
   const cleaner = new ArchivePurger({ node: node as unknown as RaftNode, ...options });

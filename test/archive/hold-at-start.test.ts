@@ -6,8 +6,8 @@ import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { emptyLog } from '../../src/raft/types.ts';
 
 const newLeader = {
-  group: { replica: { status: { role: 'leader' } }, facts: { current: {} } },
-  parts: { log: { clusterId: 'c'.repeat(32) } },
+  group: { replica: { status: { role: 'leader' } }, metadata: { current: {} } },
+  context: { log: { clusterId: 'c'.repeat(32) } },
 } as unknown as RaftNode;
 const hold = { what: 'hold', traceId: '1'.repeat(32), ticket: 'case 12', by: 'ada', seen: emptyLog.index } as const;
 

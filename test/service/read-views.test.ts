@@ -1,7 +1,7 @@
 /** Which windows an answer reads: those whose spans start in its time, and nothing twice in mode ap. */
 import { describe, expect, test } from 'vitest';
 import type { NodeContext } from '../../src/replication/log-group.ts';
-import { FilteredLog } from '../../src/replication/shown-log.ts';
+import { FilteredLog } from '../../src/replication/filtered-log.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { ReadContext } from '../../src/service/consistency.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
@@ -36,13 +36,13 @@ interface Logs {
 
 async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Counted> {
   const { indexer, log, machine } = common;
-  const shelf =
+  const readSource =
     own === undefined
       ? null
       : {
           origin: 'own',
-          copied: own.copied(),
-          own: {
+          replicatedTo: own.copied(),
+          localLog: {
             pin: () => own.node.log.pin(),
             searchableAbove: (above: LogIndex) => own.node.indexer.searchableAbove(above),
             end: own.node.log.last,
@@ -52,17 +52,17 @@ async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Coun
           },
         };
   const { platform } = machine;
-  const shown = new FilteredLog({ platform, entries: log, erased: () => null });
-  const parts = { log, shown, platform, limits } as unknown as NodeContext;
-  const clean = { known: async () => [] };
-  const group = { index: indexer, localWrites: { shelf }, unclean: clean, uncleanOwn: clean };
+  const filteredLog = new FilteredLog({ platform, entries: log, getTombstones: () => null });
+  const context = { log, filteredLog, platform, limits } as unknown as NodeContext;
+  const clean = { findForReads: async () => [] };
+  const group = { index: indexer, localWrites: { readSource }, unpurged: clean, unpurgedLocal: clean };
   const fresh = {
     group,
     consistency: 'stale',
     applied: indexer.applied,
     deadlineMs: Infinity,
   } as unknown as ReadContext;
-  const node = { parts } as RaftNode;
+  const node = { context } as RaftNode;
   const views = new ReadViews(node, new ReadResources(node, () => 0), Visibility.all);
   const { view, release } = await views.open(fresh, { kind: 'aggregation' });
   const windows = await view.rollupWindows(wanted);

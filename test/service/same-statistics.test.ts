@@ -169,7 +169,7 @@ test('in mode ap, while blocks move to the common log, no total falls or exceeds
     }
     await cluster.runFor(stage.random.below(8));
   }
-  await cluster.until(() => cluster.nodes.every(({ opened }) => opened.cluster.uncopied.blocks === 0));
+  await cluster.until(() => cluster.nodes.every(({ opened }) => opened.cluster.unreplicated.blocks === 0));
   await cluster.caughtUp();
   for (const node of cluster.nodes) expect(await stage.counted(node)).toEqual(stage.scanned);
 });

@@ -1,5 +1,5 @@
 /** What would be left on one simulated disk if its machine lost power now: read from the platter, not from the code under test. */
-import { localStores } from '../../src/replication/ap/own-log.ts';
+import { localStores } from '../../src/replication/ap/local-log.ts';
 import { formatLevelOfRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
 import { asIndex, type Configuration, type Entry, type EntryKind, type LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';

@@ -517,7 +517,7 @@ class Simulation {
       await this.#until(
         convergeWithinMs,
         'every node that is there has copied what it took in mode ap',
-        () => members().every(({ store }) => store?.cluster.uncopied.blocks === 0) && equal(),
+        () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && equal(),
       );
     const readers = targetsOf(everyone ? nodes : [this.#random.pick(nodes)]);
     for (const target of readers) {

@@ -67,9 +67,9 @@ export async function clusterRoutes(
   });
 
   serve(routes.getClusterHistory, async () => {
-    const { past } = cluster;
-    if (past === null) throw new QuorateError('not-ready', 'this node belongs to no cluster yet: retry later');
-    return past;
+    const { history } = cluster;
+    if (history === null) throw new QuorateError('not-ready', 'this node belongs to no cluster yet: retry later');
+    return history;
   });
 
   serve(routes.addMember, async ({ body }) => formatMembership(await cluster.changeMembers({ kind: 'add', ...body })));
@@ -83,8 +83,8 @@ export async function clusterRoutes(
   serve(routes.requestStopPermit, async ({ body }) => {
     const { id } = cluster.status;
     const forMs = limits.stopPermitMs;
-    if (body.all) return { id, okToStop: true, nodes: cluster.letAllStop(), forMs };
-    return { id, ...(await cluster.askToStop()), forMs };
+    if (body.all) return { id, okToStop: true, nodes: cluster.allowAllToStop(), forMs };
+    return { id, ...(await cluster.requestStop()), forMs };
   });
 
   serve(routes.changeMode, async ({ body }) => {

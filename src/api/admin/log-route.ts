@@ -10,7 +10,7 @@ export async function logRoute(server: FastifyInstance, { clock, cluster }: ApiO
   const serve = createRouter(server, clock);
 
   serve(routes.downloadLog, async ({ query }, reply) => {
-    const { commit, piece: chunks } = await cluster.copyLog(query.after);
+    const { commit, segment: chunks } = await cluster.copyLog(query.after);
     // The spans are already compressed. `identity` disables response compression.
     void reply
       .type('application/octet-stream')

@@ -70,15 +70,15 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
     ],
     quorate_uncopied_spans: [
       'Acknowledged spans that are on the disk of this node alone. 0 in mode cp.',
-      () => cluster.uncopied.spans,
+      () => cluster.unreplicated.spans,
     ],
     quorate_uncopied_bytes: [
       'Bytes of acknowledged spans that are on the disk of this node alone.',
-      () => cluster.uncopied.bytes,
+      () => cluster.unreplicated.bytes,
     ],
     quorate_uncopied_seconds: [
       'Age in seconds of the oldest acknowledged span that is on the disk of this node alone; 0: there is none.',
-      () => cluster.uncopied.ageMs / 1_000,
+      () => cluster.unreplicated.ageMs / 1_000,
     ],
     quorate_retention_age_seconds: [
       '--retention of this node, in seconds; 0: spans do not expire by age.',

@@ -7,7 +7,7 @@ import type { SelfTraces } from './self-traces.ts';
 interface Options {
   readonly id: NodeId;
   readonly clock: Clock;
-  readonly cluster: Pick<ClusterAdmin, 'replicaStatus' | 'past'>;
+  readonly cluster: Pick<ClusterAdmin, 'replicaStatus' | 'history'>;
   readonly traces: Pick<SelfTraces, 'add'>;
 }
 
@@ -24,7 +24,7 @@ export function traceLeaders({ id, clock, cluster, traces }: Options): () => voi
   const poll = (): void => {
     cancel = clock.after(pollIntervalMs, poll);
     if ((cluster.replicaStatus?.term ?? 0) <= seenTerm) return;
-    for (const { atMs, term, leader, before, gapMs, why } of cluster.past?.leaders ?? []) {
+    for (const { atMs, term, leader, before, gapMs, why } of cluster.history?.leaders ?? []) {
       if (term <= seenTerm || atMs > clock.nowMs() - pollIntervalMs) continue;
       seenTerm = term;
       // There is no gap if the cluster was just bootstrapped, or this node has just started.

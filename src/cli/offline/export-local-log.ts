@@ -2,7 +2,7 @@
  * Sends the spans that a stopped node acknowledged in AP mode but had not replicated, as OTLP requests (rule H10).
  * Resending is harmless, because identical spans are deduplicated. Opening the log modifies its files, so pass a copy.
  */
-import { localStores, openOwnLog } from '../../replication/ap/own-log.ts';
+import { localStores, openLocalBlockLog } from '../../replication/ap/local-log.ts';
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
@@ -27,7 +27,7 @@ export interface ExportedLog {
 }
 
 export async function exportLocalLog({ platform, send, progress }: ExportOptions): Promise<ExportedLog> {
-  const log = await openOwnLog(await platform.disk.openKeyValue(localStores.log));
+  const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStores.log));
   const corruptBlocks: string[] = [];
   let [spans, blocks] = [0, 0];
   try {

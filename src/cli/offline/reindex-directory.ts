@@ -3,7 +3,7 @@
  * known to be committed, and the next start applies them. It can be interrupted at any time: whatever has been flushed
  * is a valid index, and the next start continues from there.
  */
-import { localStores } from '../../replication/ap/own-log.ts';
+import { localStores } from '../../replication/ap/local-log.ts';
 import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';

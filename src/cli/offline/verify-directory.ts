@@ -4,7 +4,7 @@
  *
  * A state that a crash can leave behind is not a finding (interrupted-writes.ts).
  */
-import { localStores } from '../../replication/ap/own-log.ts';
+import { localStores } from '../../replication/ap/local-log.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';

@@ -46,11 +46,11 @@ export class ChangePublisher {
       if (published.some((other) => isSameChange(other, change))) continue;
       if (replica.control.proposeNotice(encodeChange(change), term) !== 'appended') return;
       const { last: index } = replica.status;
-      const { clock } = this.#node.parts.platform;
-      const isDone = (): boolean => replica.status.applied >= index || this.#node.stopping !== null;
+      const { clock } = this.#node.context.platform;
+      const isDone = (): boolean => replica.status.applied >= index || this.#node.stoppingError !== null;
       await waitUntil(clock, isDone, { deadlineMs: Infinity, pollIntervalMs });
-      if (this.#node.stopping !== null) return;
-      const entry = await this.#node.parts.shown.read(index, clock.monotonicMs() + limits.readDeadlineMs);
+      if (this.#node.stoppingError !== null) return;
+      const entry = await this.#node.context.filteredLog.read(index, clock.monotonicMs() + limits.readDeadlineMs);
       // Another leader has overwritten the entry.
       if (entry.term !== term) return;
       published.push(change);

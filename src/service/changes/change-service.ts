@@ -63,7 +63,9 @@ export class ChangeService {
     this.#options = options;
     const { parts, events, throttle } = options;
     const { clock, codec } = parts.platform;
-    this.#cache = parts.shown.keeping(() => new BoundedCache<string, CachedResult>(maxCachedResults));
+    this.#cache = parts.filteredLog.memoizeUntilDeletion(
+      () => new BoundedCache<string, CachedResult>(maxCachedResults),
+    );
     this.#log = {
       get appliedIndex() {
         return events.appliedIndex;
@@ -72,14 +74,14 @@ export class ChangeService {
         return events.logTimeMs;
       },
       get lastDeletionIndex() {
-        return parts.shown.erasedTo;
+        return parts.filteredLog.tombstoneIndex;
       },
       findIndexBefore: (timeMs) => events.findIndexBefore(timeMs),
       readAfter: async (index) => {
         const { appliedIndex } = events;
         if (appliedIndex <= index) return [];
         const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-        return parts.shown.readRange(asIndex(index + 1), appliedIndex, limits.appendBytesMax, deadlineMs);
+        return parts.filteredLog.readRange(asIndex(index + 1), appliedIndex, limits.appendBytesMax, deadlineMs);
       },
     };
     this.#watcher = new ChangeWatcher({ clock, codec, throttle, logger: parts.logger, log: this.#log });

@@ -78,7 +78,7 @@ export class Deletions {
 
   constructor(node: RaftNode) {
     this.#node = node;
-    const { link } = node.parts;
+    const { link } = node.context;
     link.register({
       'erase-traces': ({ requestId, payload }, from) =>
         link.send(from.node, { kind: 'traces-erased', requestId, result: this.#proposeAsLeader(payload) }),
@@ -105,7 +105,7 @@ export class Deletions {
       );
     if (command.traceIds.length === 0 || command.traceIds.length % traceIdBytes !== 0)
       throw new QuorateError('bad-request', 'a deletion needs the ids of traces, with 16 bytes each');
-    const atMs = Math.max(0, Math.round(this.#node.parts.platform.clock.nowMs()));
+    const atMs = Math.max(0, Math.round(this.#node.context.platform.clock.nowMs()));
     for (;;) {
       const last = await this.#appendAll(splitIntoParts(command, atMs), await this.#awaitIdle());
       // Another deletion came first. An incomplete deletion has no effect, so it is safe to restart.
@@ -131,7 +131,7 @@ export class Deletions {
    * abandoned.
    */
   async #awaitIdle(): Promise<TombstonePart | null> {
-    const { clock } = this.#node.parts.platform;
+    const { clock } = this.#node.context.platform;
     let newest = (await this.#readCommittedParts()).at(-1);
     let deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     while (newest?.isLast === false && clock.monotonicMs() < deadlineMs) {
@@ -145,10 +145,10 @@ export class Deletions {
 
   /** Returns all tombstone entries that were committed before this call. */
   async #readCommittedParts(): Promise<readonly TombstonePart[]> {
-    const { replica, facts } = this.#node.requireGroup();
+    const { replica, metadata } = this.#node.requireGroup();
     await replica.linearize();
-    const { erased } = facts.current;
-    return erased === undefined ? [] : this.#node.parts.eraseJournal.loadUpTo(erased);
+    const { erased } = metadata.current;
+    return erased === undefined ? [] : this.#node.context.tombstoneJournal.loadUpTo(erased);
   }
 
   /**
@@ -156,7 +156,7 @@ export class Deletions {
    * first.
    */
   async #append(record: TombstoneRecord): Promise<TombstonePart | null> {
-    const { clock } = this.#node.parts.platform;
+    const { clock } = this.#node.context.platform;
     const payload = encodeTombstoneRecord(record);
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (;;) {
@@ -185,7 +185,7 @@ export class Deletions {
 
   /** Proposes a part, or returns `busy` if this node is not the leader. */
   #proposeAsLeader(payload: Uint8Array): TombstoneResult {
-    const { group, parts } = this.#node;
+    const { group, context } = this.#node;
     if (group?.replica.status.role !== 'leader') return busy;
     const { deletion, traceIds, isLast, ticket } = decodeTombstoneRecord(payload);
     const [holds, earlierParts] = [this.#getHolds(group), isLast ? this.#getEarlierParts(group, deletion) : []];
@@ -195,19 +195,19 @@ export class Deletions {
     if (held.length > 0) return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(held) };
     const result = group.replica.control.proposeTombstone(payload);
     if (result !== 'appended') return busy;
-    parts.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
+    context.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
     return { outcome: 'begun' };
   }
 
   /** Returns the trace IDs of the earlier parts of a deletion, or null while this node is still loading them. */
-  #getEarlierParts({ facts }: LogGroup, deletion: number): readonly Uint8Array[] | null {
-    const { eraseJournal } = this.#node.parts;
-    const { erased } = facts.current;
-    if (erased !== undefined && !eraseJournal.has(erased)) {
-      void eraseJournal.loadUpTo(erased).catch(() => undefined);
+  #getEarlierParts({ metadata }: LogGroup, deletion: number): readonly Uint8Array[] | null {
+    const { tombstoneJournal } = this.#node.context;
+    const { erased } = metadata.current;
+    if (erased !== undefined && !tombstoneJournal.has(erased)) {
+      void tombstoneJournal.loadUpTo(erased).catch(() => undefined);
       return null;
     }
-    return eraseJournal.entries.filter((part) => part.deletion === deletion).map(({ traceIds }) => traceIds);
+    return tombstoneJournal.entries.filter((part) => part.deletion === deletion).map(({ traceIds }) => traceIds);
   }
 
   /**
@@ -215,8 +215,8 @@ export class Deletions {
    * to them.
    */
   #getHolds(group: LogGroup): readonly Hold[] | null {
-    const { journal, log } = this.#node.parts;
-    const archive = getArchiveState(group.facts.current, log.clusterId);
+    const { journal, log } = this.#node.context;
+    const archive = getArchiveState(group.metadata.current, log.clusterId);
     if (archive === null) return [];
     if (journal.has(archive)) return journal.holds;
     void journal.loadUpTo(archive).catch(() => undefined);
@@ -225,13 +225,13 @@ export class Deletions {
 
   /** Waits for the connected nodes, after which even their stale reads omit the traces, including after a restart. */
   async #awaitPropagation({ index, deletion }: TombstonePart): Promise<void> {
-    const { clock } = this.#node.parts.platform;
+    const { clock } = this.#node.context.platform;
     // A node that has just crashed counts as connected for a while.
     const deadlineMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
     const getLagging = (): readonly NodeId[] => this.listLaggingNodes(index);
     if (await waitUntil(clock, () => getLagging().length === 0, { deadlineMs, pollIntervalMs })) return;
     // The deletion has taken effect regardless, so the client gets no error.
-    this.#node.parts.logger.warn(
+    this.#node.context.logger.warn(
       { deletion, nodes: getLagging() },
       'nodes that are behind may show deleted traces in stale reads until they have caught up with the log',
     );
@@ -239,7 +239,7 @@ export class Deletions {
 
   /** Returns the connected members that may still return the traces of the deletion that took effect at `index`. */
   listLaggingNodes(index: LogIndex): readonly NodeId[] {
-    const { peers, hardState, self } = this.#node.parts;
+    const { peers, hardState, self } = this.#node.context;
     return this.#listMembers(this.#node.requireGroup()).filter((member) => {
       const peer = peers.get(member);
       if (member === toNodeId(self)) return (hardState.state?.commit ?? 0) < index;
@@ -258,7 +258,7 @@ export class Deletions {
 
   /** The completed deletions known to this node, oldest first. */
   get all(): readonly Deletion[] {
-    const parts = this.#node.parts.eraseJournal.entries;
+    const parts = this.#node.context.tombstoneJournal.entries;
     if (this.#listCache.parts !== parts) this.#listCache = { parts, deletions: listCompletedDeletions(parts) };
     return this.#listCache.deletions;
   }
@@ -268,10 +268,10 @@ export class Deletions {
     const index = this.all.find((candidate) => candidate.deletion === deletion)?.index;
     if (index === undefined) throw new QuorateError('not-found', `there is no deletion ${deletion}`);
     const group = this.#node.requireGroup();
-    const { peers, self } = this.#node.parts;
+    const { peers, self } = this.#node.context;
     return this.#listMembers(group).map((id) => {
       const peer = peers.get(id);
-      const purgeState = id === toNodeId(self) ? group.cleaner.state : peer?.report?.clean;
+      const purgeState = id === toNodeId(self) ? group.purger.state : peer?.report?.clean;
       if (purgeState !== undefined && purgeState.cleanTo >= index)
         return { id, state: 'clean', sinceMs: purgeState.sinceMs };
       return { id, state: id === toNodeId(self) || peer?.connected === true ? 'cleaning' : 'away', sinceMs: null };

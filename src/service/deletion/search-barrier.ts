@@ -23,7 +23,7 @@ const pollIntervalMs = 20;
 /** In mode cp, rejects like a linearizable read. */
 export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier> {
   const group = node.requireGroup();
-  const { clock } = node.parts.platform;
+  const { clock } = node.context.platform;
   const isCurrent = await catchUp(group);
   if (group.localWrites.modeEpoch === 0) return { isStale: !isCurrent, undrainedMembers: [] };
 
@@ -32,7 +32,7 @@ export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier>
   const isDone = (): boolean => {
     pending = pending.filter(({ hasDrained }) => !hasDrained());
     const canDrain = ({ id }: { readonly id: NodeId }): boolean =>
-      id === toNodeId(node.parts.self) || node.parts.peers.get(id)?.connected === true;
+      id === toNodeId(node.context.self) || node.context.peers.get(id)?.connected === true;
     return !isCurrent || !pending.some(canDrain);
   };
   await waitUntil(clock, isDone, { deadlineMs: clock.monotonicMs() + limits.readDeadlineMs, pollIntervalMs });
@@ -47,14 +47,14 @@ async function catchUp({ replica, localWrites }: LogGroup): Promise<boolean> {
     await replica.linearize();
     return true;
   } catch (error) {
-    if (error instanceof QuorateError && localWrites.modeApplied === 'ap') return false;
+    if (error instanceof QuorateError && localWrites.appliedMode === 'ap') return false;
     throw error;
   }
 }
 
 /** Returns a predicate to poll: whether the member has replicated all spans that it acknowledged before this call. */
 function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean {
-  const { peers, self, platform } = node.parts;
+  const { peers, self, platform } = node.context;
   const { localWrites } = group;
   const startMs = platform.clock.monotonicMs();
   const elapsedMs = (): number => platform.clock.monotonicMs() - startMs;
@@ -62,8 +62,8 @@ function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean 
   /** When the previous report arrived, since the start. A report that arrives later was created after that. */
   let previousReportMs: number | null = null;
   return () => {
-    if (localWrites.modeApplied === 'cp') return !group.unsettled.includes(id);
-    if (id === toNodeId(self)) return localWrites.isCounted && isOnlyRecent(localWrites.uncopied, elapsedMs());
+    if (localWrites.appliedMode === 'cp') return !group.unsettled.includes(id);
+    if (id === toNodeId(self)) return localWrites.isOpen && isOnlyRecent(localWrites.unreplicated, elapsedMs());
     const report = peers.get(id)?.report ?? null;
     if (report === null || report === lastReport) return false;
     const createdAfterMs = previousReportMs;

@@ -125,7 +125,7 @@ test('a new leader makes a span of the time without one, and of nobody else', ()
     get replicaStatus() {
       return { term: seen().at(-1)?.term ?? 0 };
     },
-    get past() {
+    get history() {
       return { leaders: seen() };
     },
   } as unknown as ClusterAdmin;

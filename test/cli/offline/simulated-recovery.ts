@@ -13,7 +13,7 @@ export async function backup(cluster: StoreCluster, { opened }: ClusterNode): Pr
   return cluster.scheduler.complete(
     (async () => {
       const chunks: Uint8Array[] = [];
-      for await (const chunk of (await opened.cluster.copyLog(null)).piece) chunks.push(chunk);
+      for await (const chunk of (await opened.cluster.copyLog(null)).segment) chunks.push(chunk);
       return fileOf(chunks);
     })(),
   );

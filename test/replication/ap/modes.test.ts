@@ -1,6 +1,6 @@
 /** Mode AP and the live switch, through real stores: what each node acknowledges, shows, keeps and says (rules H1 to H13). */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { localStores } from '../../../src/replication/ap/own-log.ts';
+import { localStores } from '../../../src/replication/ap/local-log.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { asIndex, asNodeId, type LogIndex, type Mode } from '../../../src/raft/types.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
@@ -73,9 +73,9 @@ describe('in mode ap', () => {
     await cluster.start(n3);
     expect(await write(cluster, n3, [4])).toEqual(['ap']);
     expect(await shown(cluster, n3, [1, 2, 3, 4])).toEqual(textsOf([1, 2, 3, 4]));
-    expect(n3.opened.cluster.uncopied).toMatchObject({ blocks: 3, spans: 3 });
+    expect(n3.opened.cluster.unreplicated).toMatchObject({ blocks: 3, spans: 3 });
     await cluster.start(n1, n2);
-    await cluster.until(() => n3.opened.cluster.uncopied.blocks === 0);
+    await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);
     await cluster.caughtUp();
     for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2, 3, 4])).toEqual(textsOf([1, 2, 3, 4]));
   });
@@ -124,7 +124,7 @@ describe('in mode ap', () => {
     n3.crash();
     n3.disk.flipBit(localStores.log, { gte: entryKey(2), lt: entryKey(3) });
     await cluster.start(n1, n2, n3);
-    await cluster.until(() => n3.opened.ready && n3.opened.cluster.uncopied.blocks === 0);
+    await cluster.until(() => n3.opened.ready && n3.opened.cluster.unreplicated.blocks === 0);
     await cluster.caughtUp();
     expect(await shown(cluster, n1, [1, 2, 3])).toEqual(textsOf([1, 3]));
     expect(n3.log.filter((line) => line.startsWith('error: a block of spans'))).toHaveLength(1);
@@ -146,7 +146,7 @@ describe('in mode ap', () => {
     expect(n3.log.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);
     await write(cluster, n3, [4, 5]);
     await cluster.start(n1, n2);
-    await cluster.until(() => n3.opened.cluster.uncopied.blocks === 0);
+    await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);
     await cluster.caughtUp();
     expect(await shown(cluster, n1, [1, 2, 4, 5])).toEqual(textsOf([1, 2, 4, 5]));
   });

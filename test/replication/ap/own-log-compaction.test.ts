@@ -1,6 +1,6 @@
 /** In mode ap, a crash can come between the deletion of a copied block from the own log and its compaction. */
 import { expect, test } from 'vitest';
-import { LocalLog } from '../../../src/replication/ap/own-log.ts';
+import { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import { blockOf } from '../../archive/process/made-blocks.ts';
@@ -17,7 +17,7 @@ async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }):
     platform.disk.openKeyValue = async (...args) =>
       Object.assign(await openKeyValue(...args), { compact: async () => undefined });
   return LocalLog.open({
-    ...{ platform, logger: silentLogger, origin: 'ab'.repeat(8), start: 1, promised: null },
+    ...{ platform, logger: silentLogger, origin: 'ab'.repeat(8), start: 1, recordedEnd: null },
     isLowOnSpace: () => false,
     fatal: (error) => expect.fail(error.message),
   });
@@ -29,8 +29,8 @@ test('a block that was deleted but not compacted before a restart leaves the fil
   const number = await crashing.append(blockOf(exportWithWord('1'.repeat(32), word)));
   await crashing.trimTo(number);
   const isDeleted = (log: LocalLog) => (): boolean => {
-    log.look();
-    return log.hasForgotten(number);
+    log.poll();
+    return log.isPurgedTo(number);
   };
   await expect.poll(isDeleted(crashing)).toBe(true);
   await crashing.close();

@@ -6,7 +6,7 @@ import { type ClusterNode, readyStage, type Stage, StoreCluster } from '../../se
 const goOn = 'yes: the other nodes go on without it';
 
 async function asking(node: ClusterNode): Promise<string> {
-  const { okToStop, reason } = await node.opened.cluster.askToStop();
+  const { okToStop, reason } = await node.opened.cluster.requestStop();
   return `${okToStop ? 'yes' : 'no'}: ${reason}`;
 }
 const ask = ({ cluster }: Stage, node: ClusterNode): Promise<string> => cluster.scheduler.complete(asking(node));
@@ -79,14 +79,14 @@ test('without a leader a node waits, unless an operator lets all go', async () =
   await cluster.scheduler.complete(Promise.all([leader.stop(), followers[0].stop()]));
   await cluster.runFor(2_000);
   expect(await ask(stage, followers[1])).toBe('no: the cluster has no leader');
-  expect(followers[1].opened.cluster.letAllStop()).toEqual([followers[1].id]);
+  expect(followers[1].opened.cluster.allowAllToStop()).toEqual([followers[1].id]);
   expect(await ask(stage, followers[1])).toBe('yes: an operator lets all nodes stop');
 });
 
 test('an operator lets all go by asking one node', async () => {
   const stage = await readyStage(500);
   const { cluster, leader } = stage;
-  expect(leader.opened.cluster.letAllStop()).toEqual(expect.arrayContaining(cluster.nodes.map(({ id }) => id)));
+  expect(leader.opened.cluster.allowAllToStop()).toEqual(expect.arrayContaining(cluster.nodes.map(({ id }) => id)));
   await cluster.runFor(100);
   const answers = await cluster.scheduler.complete(Promise.all(cluster.nodes.map(asking)));
   expect(answers).toEqual(cluster.nodes.map(() => 'yes: an operator lets all nodes stop'));

@@ -1,5 +1,5 @@
 /** What a node says of changes while it reads the log again. */
-import { FilteredLog } from '../../../src/replication/shown-log.ts';
+import { FilteredLog } from '../../../src/replication/filtered-log.ts';
 import { expect, test } from 'vitest';
 import type { NodeContext } from '../../../src/replication/log-group.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -14,9 +14,13 @@ test('after a time without questions, nothing old is said while the log is read 
   const { platform } = machine;
   const place = asIndex(1);
   let placeBefore = async (): Promise<LogIndex> => place;
-  const shown = new FilteredLog({ platform, entries: { read: never, readRange: never }, erased: () => null });
+  const filteredLog = new FilteredLog({
+    platform,
+    entries: { read: never, readRange: never },
+    getTombstones: () => null,
+  });
   const changes = new ChangeService({
-    parts: { platform, shown, logger: silentLogger } as unknown as NodeContext,
+    parts: { platform, filteredLog, logger: silentLogger } as unknown as NodeContext,
     events: { appliedIndex: place, logTimeMs: 1e12, findIndexBefore: () => placeBefore() },
     throttle: { run: async () => [] } as never,
     createReads: () => {

@@ -87,7 +87,7 @@ test('in mode ap, nodes that keep acknowledging spans do not make the search inc
   keepWriting(2);
   await cluster.runFor(100);
   expect(await find(stage, leader)).toMatchObject({ traces: 1, complete: true });
-  expect(followers[0].opened.cluster.uncopied.blocks).toBeGreaterThan(0);
+  expect(followers[0].opened.cluster.unreplicated.blocks).toBeGreaterThan(0);
 });
 
 test('in mode cp, a node that is down is named, and the deletion is complete', async () => {

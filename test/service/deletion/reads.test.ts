@@ -12,7 +12,7 @@ async function founded(mode: Mode, traces: readonly number[]): Promise<StoreClus
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await write(cluster, cluster.nodes[2], traces);
-  await cluster.until(() => cluster.nodes[2].opened.cluster.uncopied.blocks === 0);
+  await cluster.until(() => cluster.nodes[2].opened.cluster.unreplicated.blocks === 0);
   await cluster.caughtUp();
   return cluster;
 }
@@ -39,7 +39,7 @@ test('in mode ap, a node that has spans alone hides them as soon as it knows tha
   for (const node of [n1, n2]) node.crash();
   await cluster.runFor(3_000);
   await write(cluster, n3, [1, 4, 5]);
-  expect(n3.opened.cluster.uncopied.blocks).toBe(3);
+  expect(n3.opened.cluster.unreplicated.blocks).toBe(3);
   n3.crash();
   await cluster.start(n1, n2);
   await cluster.until(() => n1.opened.ready && n2.opened.ready);
@@ -49,7 +49,7 @@ test('in mode ap, a node that has spans alone hides them as soon as it knows tha
   const looked = await cluster.scheduler.complete(n3.opened.read(traceIdOf(4), 'stale'));
   expect(looked.trace).toBeNull();
   expect(await counted(cluster, n3)).toBe(3);
-  await cluster.until(() => n3.opened.cluster.uncopied.blocks === 0);
+  await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);
   await cluster.caughtUp();
   for (const node of [n1, n2, n3]) expect(await counted(cluster, node)).toBe(3);
 });

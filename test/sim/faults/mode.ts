@@ -1,6 +1,6 @@
 /** What only matters where a cluster is in mode AP at times: operators who switch, nodes that are left alone, damaged own logs. */
 import { toError, QuorateError } from '../../../src/common/errors.ts';
-import { localStores } from '../../../src/replication/ap/own-log.ts';
+import { localStores } from '../../../src/replication/ap/local-log.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { modes } from '../../../src/raft/types.ts';
 import { anyNode, type Fault, type FaultContext } from './context.ts';

@@ -180,7 +180,7 @@ const stateChange = object({
   to: [string.nullable(), 'The new state.'],
 });
 
-export const clusterHistory = schemaFor<NonNullable<Cluster['past']>>()(
+export const clusterHistory = schemaFor<NonNullable<Cluster['history']>>()(
   object({
     sinceMs: [number, 'When this node began to record, in milliseconds since the Unix epoch.'],
     toMs: [number, 'The end of the last step, in milliseconds since the Unix epoch.'],

@@ -9,7 +9,7 @@ import { verifyWorker } from '../../../common/program-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level-files.ts';
-import { localStores } from '../../../replication/ap/own-log.ts';
+import { localStores } from '../../../replication/ap/local-log.ts';
 import type { Finding } from '../../../store/finding.ts';
 import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
 import { defineCommand, CommandError } from '../../command.ts';

@@ -1,13 +1,13 @@
 /**
- * The own log of a node in AP (rules H1, H4, H12): the blocks that this node acknowledges from its own disk. A block
- * stays here until the Raft log on this disk holds it, too. Must always hold:
+ * A node's local log in AP mode (rules H1, H4, H12), which holds the blocks that the node acknowledges from its own
+ * disk. A block stays here until the Raft log on this disk also contains it. Invariant:
  *
- *   base <= copied <= end on disk
+ *   base <= replicated <= durable end
  *
- * - A block is named by its place here: origin, start and number. The number is the index of its entry.
- * - Nothing here is ever replaced, and all entries have term 0. So an intact entry is right, whatever is damaged around
- *   it. No other node has these blocks: a damaged one is lost, and reported.
- * - The index of this log finds the blocks of a trace, as the index of the Raft log does.
+ * - A block's ID is its position here: origin, start and number, where the number is its entry index.
+ * - Entries are never replaced and all have term 0, so an intact entry is valid regardless of corruption around it. No
+ *   other node has these blocks, so a corrupt one is lost and reported.
+ * - Like the Raft log, this log has an index that finds the blocks of a trace.
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -31,72 +31,75 @@ import { TrimmedEntryDeleter } from '../maintenance/trimmed-entry-deleter.ts';
 /** The names of the two stores in the data directory. */
 export const localStores = { log: 'log-own', index: 'index-own' } as const;
 
-export interface OwnLogOptions {
+export interface LocalLogOptions {
   readonly platform: Platform;
   readonly logger: Logger;
-  /** Names the blocks of this disk: `getOrigin`. */
+  /** Identifies this disk in block IDs. */
   readonly origin: string;
-  /** Grows with every start of this node. */
+  /** Increases with every start of this node. */
   readonly start: number;
-  /** The end that the hard state names; null: none. */
-  readonly promised: LogPosition | null;
-  /** Whether disk space is short. */
+  /** The end of the local log as recorded in the hard state, or null if none is recorded. */
+  readonly recordedEnd: LogPosition | null;
+  /** Whether disk space is low. */
   readonly isLowOnSpace: () => boolean;
-  /** The node must stop: a write failed (rule A5). */
+  /** Stops the node after a failed write (rule A5). */
   readonly fatal: (error: Error) => void;
 }
 
-/** Blocks, and what they weigh. */
-export interface OwnBlocks {
+/** The number and size of a set of blocks. */
+export interface BlockTotals {
   readonly blocks: number;
   readonly spans: number;
   readonly bytes: number;
 }
 
-/** The log belongs to this directory, whatever cluster that is in. */
+/**
+ * Used in place of a cluster ID and incarnation, because the local log belongs to its directory rather than to a
+ * cluster.
+ */
 const identity = 'own';
-/** When the end of the log is damaged, the newest intact entry is searched among this many. */
-const searchedMax = 1_024;
-/** While a backlog grows, so many windows of the index are written at a time. */
-const windowsAtOnce = 8;
-/** The index is written by windows, not by entries. */
-const entriesInMemory = 1 << 20;
-const readBytes = 1024 * 1024;
+/** If the tail is corrupt, the maximum number of entries to scan for the newest intact one. */
+const maxScannedEntries = 1_024;
+/** The number of index windows per flush while a backlog is growing. */
+const windowsPerFlush = 8;
+/** Large enough that the index is flushed by window, not by entry count. */
+const maxUnflushedEntries = 1 << 20;
+const replayBatchBytes = 1024 * 1024;
 
 export class LocalLog {
-  readonly #options: OwnLogOptions;
+  readonly #options: LocalLogOptions;
   readonly #log: BlockLog;
   readonly #index: TraceIndexer;
-  readonly #trimming: TrimmedEntryDeleter;
-  /** Entries that are being written, oldest first. */
-  #writing: { readonly entry: Entry; readonly synced: () => void }[] = [];
+  readonly #deleter: TrimmedEntryDeleter;
+  /** The entries that are being written, oldest first. */
+  #writing: { readonly entry: Entry; readonly onSynced: () => void }[] = [];
   #flushing: Promise<void> | null = null;
   #sequence = 0;
   #stopped = false;
 
-  private constructor(options: OwnLogOptions, log: BlockLog, index: TraceIndexer) {
+  private constructor(options: LocalLogOptions, log: BlockLog, index: TraceIndexer) {
     this.#options = options;
     this.#log = log;
     this.#index = index;
-    this.#trimming = new TrimmedEntryDeleter({ ...options, clock: options.platform.clock, compactor: log.compactor });
+    this.#deleter = new TrimmedEntryDeleter({ ...options, clock: options.platform.clock, compactor: log.compactor });
     log.onWriteFailure((error) => this.#fail(error));
   }
 
-  /** Nothing is written after a failed write (rule A5). */
+  /** Nothing may be written after a failed write (rule A5). */
   #fail(error: unknown): void {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#options.fatal(toError(error));
   }
 
-  /** Opens the own log, and creates it when it is absent. Then brings its index up to date. */
-  static async open(options: OwnLogOptions): Promise<LocalLog> {
-    const { platform, logger, promised } = options;
-    const keyValue = await platform.disk.openKeyValue(localStores.log).catch(explain);
-    const log = await openOwnLog(keyValue);
+  /** Opens or creates the local log, and brings its index up to date. */
+  static async open(options: LocalLogOptions): Promise<LocalLog> {
+    const { platform, logger, recordedEnd } = options;
+    const keyValue = await platform.disk.openKeyValue(localStores.log).catch(rethrowWithAdvice);
+    const log = await openLocalBlockLog(keyValue);
     if (log.base === null)
       await log.bootstrap({ clusterId: identity, configuration: createVoterConfiguration([]), formatLevel: 2 });
-    const missing = Math.max(0, (promised?.index ?? 0) - log.last.index);
+    const missing = Math.max(0, (recordedEnd?.index ?? 0) - log.last.index);
     if (missing > 0)
       logger.error(
         { blocks: missing, end: log.last.index },
@@ -105,37 +108,43 @@ export class LocalLog {
     const index = await TraceIndexer.open({
       platform,
       log,
-      entries: { readRange: (first, last, bytesMax) => readAll(log, first, last, bytesMax) },
+      entries: { readRange: (first, last, maxBytes) => readRangeSkippingCorrupt(log, first, last, maxBytes) },
       logger,
       store: localStores.index,
       incarnation: identity,
       expiredWindows: 0,
-      flushWindows: windowsAtOnce,
-      flushEntries: entriesInMemory,
+      flushWindows: windowsPerFlush,
+      flushEntries: maxUnflushedEntries,
     });
     while (index.applied < log.last.index) {
-      for (const entry of await readAll(log, asIndex(index.applied + 1), log.last.index, readBytes)) index.apply(entry);
+      for (const entry of await readRangeSkippingCorrupt(
+        log,
+        asIndex(index.applied + 1),
+        log.last.index,
+        replayBatchBytes,
+      ))
+        index.apply(entry);
       await index.maybeFlush();
       await platform.executor.nextTurn();
     }
-    const own = new LocalLog(options, log, index);
-    own.#trimming.wake();
-    return own;
+    const localLog = new LocalLog(options, log, index);
+    localLog.#deleter.wake();
+    return localLog;
   }
 
-  /** The last entry on disk. */
+  /** The last durable entry. */
   get end(): LogPosition {
     return this.#log.durable;
   }
 
-  /** All entries up to here are gone from the own log. */
+  /** All entries up to this index have been trimmed. */
   get base(): LogIndex {
     return this.#log.base?.position.index ?? emptyLog.index;
   }
 
-  /** Whether no file of the own log has anything of the blocks up to `number` any more. */
-  hasForgotten(number: LogIndex): boolean {
-    return this.#log.compactor.hasDeletedTo(number) && this.#index.hasDeletedTo(number);
+  /** Whether the files of the local log contain no data from the blocks up to `blockIndex`. */
+  isPurgedTo(blockIndex: LogIndex): boolean {
+    return this.#log.compactor.hasDeletedTo(blockIndex) && this.#index.hasDeletedTo(blockIndex);
   }
 
   /**
@@ -147,7 +156,7 @@ export class LocalLog {
     return this.#index.compactDropped();
   }
 
-  /** Names a block by its place, and appends it. Resolves with its number once it is on disk and can be looked up. */
+  /** Assigns the block its ID and appends it. Resolves with its index once it is durable and visible to lookups. */
   async append(payload: Uint8Array): Promise<LogIndex> {
     const { platform, origin, start } = this.#options;
     const { last, lastTimeMs } = this.#log;
@@ -164,8 +173,8 @@ export class LocalLog {
     });
     this.#sequence += 1;
     this.#log.stage({ sequence: this.#sequence, truncateFrom: null, entries: [entry] });
-    await new Promise<void>((synced) => {
-      this.#writing.push({ entry, synced });
+    await new Promise<void>((onSynced) => {
+      this.#writing.push({ entry, onSynced });
       this.#flush();
     });
     return index;
@@ -176,7 +185,7 @@ export class LocalLog {
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         this.#flushing = null;
-        // An entry may have been staged while the last write was ending.
+        // An entry may have been staged while the last write was finishing.
         if (this.#log.hasStaged && !this.#stopped) this.#flush();
       });
   }
@@ -185,46 +194,46 @@ export class LocalLog {
     while (this.#log.hasStaged && !this.#stopped) {
       const { position } = await this.#log.flush();
       while (this.#writing[0] !== undefined && this.#writing[0].entry.index <= position.index) {
-        const { entry, synced } = this.#writing[0];
+        const { entry, onSynced } = this.#writing[0];
         this.#writing.shift();
         this.#index.apply(entry);
-        synced();
+        onSynced();
       }
       this.#index.trimTo(this.#log.durableBase);
     }
   }
 
-  /** The entry with this number; null if it is damaged, and so lost. */
-  async read(number: LogIndex): Promise<Entry | null> {
+  /** Returns null if the entry is corrupt, and therefore lost. */
+  async read(blockIndex: LogIndex): Promise<Entry | null> {
     try {
-      return await this.#log.read(number);
+      return await this.#log.read(blockIndex);
     } catch (error) {
       if (error instanceof CorruptEntryError) return null;
       throw error;
     }
   }
 
-  /** Reads an entry for a lookup. Rejects with `CorruptEntryError`. */
-  readBlock(number: LogIndex): Promise<Entry> {
-    return this.#log.read(number);
+  /** Reads an entry for a lookup. Rejects with `CorruptEntryError` if it is corrupt. */
+  readBlock(blockIndex: LogIndex): Promise<Entry> {
+    return this.#log.read(blockIndex);
   }
 
-  /** Keeps the entries readable; see `BlockLog.pin`. */
+  /** Keeps the entries readable. See `BlockLog.pin`. */
   pin(): Pin {
     return this.#log.pin();
   }
 
-  /** The entries that may hold a trace; see `TraceIndexer.lookup`. */
+  /** Returns the entries that may contain a trace. See `TraceIndexer.lookup`. */
   lookup(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
     return this.#index.lookup(fingerprint, limiter);
   }
 
-  /** The windows of its index; see `TraceIndexer.searchableAbove`. */
+  /** Returns the index windows above an entry. */
   searchableAbove(above: LogIndex): readonly SearchableWindow[] {
     return this.#index.searchableAbove(above);
   }
 
-  /** The exports of the last minutes. */
+  /** The exports of the last few minutes, for duplicate detection. */
   get exports(): RecentExports {
     return this.#index.exports;
   }
@@ -233,14 +242,17 @@ export class LocalLog {
     return this.#index.rebuilding;
   }
 
-  /** Deletes the entries up to `number` in the background. The Raft log on this disk holds their blocks (rule H5). */
-  async trimTo(number: LogIndex): Promise<void> {
-    if (number <= this.base || this.#stopped) return;
-    const name = await this.#log.getExpectedHash(number).catch(() => null);
-    // If the entry above is damaged, a later trim goes past it.
-    if (name === null || number <= this.base || this.#stopped) return;
+  /**
+   * Deletes the entries up to `blockIndex` in the background. The Raft log on this disk must contain their blocks (rule
+   * H5).
+   */
+  async trimTo(blockIndex: LogIndex): Promise<void> {
+    if (blockIndex <= this.base || this.#stopped) return;
+    const expected = await this.#log.getExpectedHash(blockIndex).catch(() => null);
+    // If the following entry is corrupt, a later trim will skip past it.
+    if (expected === null || blockIndex <= this.base || this.#stopped) return;
     const base = {
-      position: { index: number, term: emptyLog.term, hash: name.hash },
+      position: { index: blockIndex, term: emptyLog.term, hash: expected.hash },
       timeMs: 0,
       configuration: createVoterConfiguration([]),
       configurationIndex: emptyLog.index,
@@ -251,24 +263,24 @@ export class LocalLog {
     this.#flush();
   }
 
-  /** Called a few times a second. */
-  look(): void {
-    if (this.#log.compactor.hasTrimmed) this.#trimming.wake();
+  /** Called a few times per second. */
+  poll(): void {
+    if (this.#log.compactor.hasTrimmed) this.#deleter.wake();
     void this.#index.maybeFlush();
   }
 
   async close(): Promise<void> {
     this.#stopped = true;
-    this.#trimming.stop();
+    this.#deleter.stop();
     await this.#flushing;
-    await this.#trimming.idle();
+    await this.#deleter.idle();
     await this.#index.close();
     await this.#log.close();
   }
 }
 
-/** The own log has no copy anywhere, so only the operator can decide to go on without it. */
-function explain(error: unknown): never {
+/** The local log has no replica, so only the operator can decide to continue without it. */
+function rethrowWithAdvice(error: unknown): never {
   if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
   throw new Error(
     `the spans that only this node may have cannot be read (${error.message}). Move the directory ${localStores.log} out of --data, and start the node again: it goes on without them`,
@@ -276,15 +288,21 @@ function explain(error: unknown): never {
   );
 }
 
-/** Opens an own log for a node, or for a tool. Its `base` is null if there is none yet. */
-export async function openOwnLog(keyValue: KeyValueStore): Promise<BlockLog> {
-  const tail = await newestIntact(keyValue);
+/**
+ * Opens a local log's entries, for a node or an offline tool. The result's `base` is null if the log does not exist
+ * yet.
+ */
+export async function openLocalBlockLog(keyValue: KeyValueStore): Promise<BlockLog> {
+  const tail = await findNewestIntactEntry(keyValue);
   return BlockLog.open({ keyValue, durableTail: tail && { tail, commit: tail.index } });
 }
 
-/** The newest intact entry. With it as a promise, no damage cuts the log: damaged entries become holes. */
-async function newestIntact(keyValue: KeyValueStore): Promise<LogPosition | null> {
-  const keys = await keyValue.keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: searchedMax });
+/**
+ * Finds the newest intact entry. Using it as the durable tail turns corrupt entries into holes instead of truncating
+ * the log.
+ */
+async function findNewestIntactEntry(keyValue: KeyValueStore): Promise<LogPosition | null> {
+  const keys = await keyValue.keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: maxScannedEntries });
   for (const key of keys) {
     const index = parseEntryKey(key);
     const record = index === null ? undefined : await keyValue.get(key).catch(() => undefined);
@@ -299,14 +317,19 @@ async function newestIntact(keyValue: KeyValueStore): Promise<LogPosition | null
   return null;
 }
 
-/** Like `BlockLog.readRange`, with an empty entry in the place of a damaged one. */
-async function readAll(log: BlockLog, first: LogIndex, last: LogIndex, bytesMax: number): Promise<Entry[]> {
+/** Like `BlockLog.readRange`, but substitutes an empty entry for a corrupt one. */
+async function readRangeSkippingCorrupt(
+  log: BlockLog,
+  first: LogIndex,
+  last: LogIndex,
+  maxBytes: number,
+): Promise<Entry[]> {
   try {
-    return await log.readRange(first, last, bytesMax);
+    return await log.readRange(first, last, maxBytes);
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;
     const hash = await log.getExpectedHash(first).then(
-      (name) => name.hash,
+      (expected) => expected.hash,
       () => zeroHash,
     );
     const payload = new Uint8Array();
@@ -321,8 +344,7 @@ async function readAll(log: BlockLog, first: LogIndex, last: LogIndex, bytesMax:
   }
 }
 
-/** What a block weighs. */
-export const weightOfBlock = ({ payload }: Pick<Entry, 'payload'>): OwnBlocks => ({
+export const getBlockTotals = ({ payload }: Pick<Entry, 'payload'>): BlockTotals => ({
   blocks: 1,
   spans: readSpanCount(payload),
   bytes: payload.length,

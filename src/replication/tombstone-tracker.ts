@@ -1,6 +1,6 @@
 /**
- * What this node knows of the deleted traces. It follows the log, and reads the entries that the log has trimmed from the journal, or from
- * other nodes. Until it has all of them, the node is not ready.
+ * Maintains the set of deleted traces on this node. It consumes the log, and loads tombstones that have been trimmed
+ * from the journal or from other nodes. The node is not ready until it has all of them.
  */
 import { toError } from '../common/errors.ts';
 import type { Logger } from '../common/logger.ts';
@@ -11,20 +11,20 @@ import { decodeTombstoneRecord } from '../store/log/tombstone-record.ts';
 import type { TombstoneJournal } from '../store/log/tombstone-journal.ts';
 import type { LogMetadataTracker } from '../store/log/log-metadata.ts';
 
-export interface ErasuresOptions {
-  readonly eraseJournal: TombstoneJournal;
-  readonly facts: Pick<LogMetadataTracker, 'current'>;
+export interface TombstoneTrackerOptions {
+  readonly tombstoneJournal: TombstoneJournal;
+  readonly metadata: Pick<LogMetadataTracker, 'current'>;
   readonly logger: Logger;
 }
 
-export class Erasures implements LogConsumer {
+export class TombstoneTracker implements LogConsumer {
   readonly name = 'list of deleted traces';
   readonly applied = null;
-  readonly #options: ErasuresOptions;
+  readonly #options: TombstoneTrackerOptions;
   readonly #table = new TombstoneTable();
   #loading: Promise<void> | null = null;
 
-  constructor(options: ErasuresOptions) {
+  constructor(options: TombstoneTrackerOptions) {
     this.#options = options;
   }
 
@@ -33,7 +33,7 @@ export class Erasures implements LogConsumer {
   }
 
   get #newest(): LogIndex {
-    return this.#options.facts.current.erased?.newest.index ?? emptyLog.index;
+    return this.#options.metadata.current.erased?.newest.index ?? emptyLog.index;
   }
 
   get rebuilding(): boolean {
@@ -43,16 +43,21 @@ export class Erasures implements LogConsumer {
   apply({ kind, index, payload }: Entry): void {
     if (kind !== 'erase' || index <= this.#table.applied) return;
     const record = decodeTombstoneRecord(payload);
-    // Otherwise entries before this one are missing, and `load` brings it with them. In a restored cluster, the list begins anew.
-    const { index: before } = record.previous;
-    if (before === this.#table.applied || before === emptyLog.index) this.#table.apply({ ...record, index });
+    // Otherwise earlier tombstones are missing, and `load` fetches this one with them. A restored cluster starts a new
+    // chain.
+    const { index: previousIndex } = record.previous;
+    if (previousIndex === this.#table.applied || previousIndex === emptyLog.index)
+      this.#table.apply({ ...record, index });
   }
 
-  /** Gets what the journal lacks, and with it what is missing here. Called again until that succeeds. Never rejects. */
+  /**
+   * Fetches any tombstones that are missing from the journal, and adds them. Called repeatedly until it succeeds. Never
+   * rejects.
+   */
   load(): Promise<void> {
-    const { eraseJournal, facts } = this.#options;
-    const { erased } = facts.current;
-    if (erased === undefined || eraseJournal.has(erased)) return Promise.resolve();
+    const { tombstoneJournal, metadata } = this.#options;
+    const { erased: state } = metadata.current;
+    if (state === undefined || tombstoneJournal.has(state)) return Promise.resolve();
     this.#loading ??= this.#load()
       .catch((error: unknown) => this.#options.logger.debug({}, toError(error).message))
       .finally(() => (this.#loading = null));
@@ -60,19 +65,19 @@ export class Erasures implements LogConsumer {
   }
 
   async #load(): Promise<void> {
-    const { eraseJournal, facts } = this.#options;
+    const { tombstoneJournal, metadata } = this.#options;
     for (
-      let { erased } = facts.current;
-      erased !== undefined && !eraseJournal.has(erased);
-      { erased } = facts.current
+      let { erased: state } = metadata.current;
+      state !== undefined && !tombstoneJournal.has(state);
+      { erased: state } = metadata.current
     ) {
-      const entries = await eraseJournal.loadUpTo(erased);
+      const entries = await tombstoneJournal.loadUpTo(state);
       for (const entry of entries) if (entry.index > this.#table.applied) this.#table.apply(entry);
     }
   }
 
   trimTo(): void {
-    // Nothing is forgotten.
+    // Tombstones never expire.
   }
 
   installBase(): void {

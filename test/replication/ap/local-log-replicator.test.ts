@@ -1,7 +1,7 @@
 /** How a node brings its own log into the common one, where a block cannot be read any more. */
 import { expect, test } from 'vitest';
-import { Drain } from '../../../src/replication/ap/drain.ts';
-import type { LocalLog } from '../../../src/replication/ap/own-log.ts';
+import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
+import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, emptyLog } from '../../../src/raft/types.ts';
 import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
@@ -14,18 +14,18 @@ test('who waits for a block that is damaged hears that it is lost, and never tha
     end: { ...emptyLog, index: asIndex(1) },
     read: async () => null,
   };
-  const drain = new Drain({
+  const drain = new LocalLogReplicator({
     ...machine.platform,
-    own: own as LocalLog,
+    localLog: own as LocalLog,
     replica: { sendLocalBlock: () => true },
-    facts: new LogMetadataTracker(),
+    metadata: new LogMetadataTracker(),
     logger: silentLogger,
     fatal: (error) => {
       throw error;
     },
   });
-  const stored = drain.whenCopied(asIndex(1));
-  drain.look();
+  const stored = drain.waitUntilReplicated(asIndex(1));
+  drain.poll();
   expect(await machine.wait(stored)).toBe(false);
-  expect(drain.copied).toBe(1);
+  expect(drain.replicatedTo).toBe(1);
 });

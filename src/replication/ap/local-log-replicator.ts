@@ -1,0 +1,267 @@
+/**
+ * Replicates the blocks of the local log into the Raft log, in order and exactly once (rule H2). A block that appears
+ * lost is retransmitted, and the leader discards duplicates. A block counts as replicated once this node has applied it
+ * from the Raft log, or has installed a base that covers it.
+ *
+ *   replicated <= sent <= end of the local log
+ */
+import { toError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Executor } from '../../platform/executor.ts';
+import { asIndex, type LogIndex, type LocalPosition } from '../../raft/types.ts';
+import type { Replica } from '../replica/replica.ts';
+import { type LocalBlockId, readLocalBlockId } from '../../store/blocks/block-format.ts';
+import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
+import type { UnreplicatedSpans } from '../transport/transport.ts';
+import { type BlockTotals, type LocalLog, getBlockTotals } from './local-log.ts';
+
+export interface LocalLogReplicatorOptions {
+  readonly localLog: LocalLog;
+  readonly replica: Pick<Replica, 'sendLocalBlock'>;
+  readonly metadata: LogMetadataTracker;
+  readonly clock: Clock;
+  readonly executor: Executor;
+  readonly logger: Logger;
+  readonly fatal: (error: Error) => void;
+}
+
+/** A block that has been sent but is not replicated yet. */
+interface SentBlock extends BlockTotals {
+  readonly blockIndex: LogIndex;
+  /** Null if the block is corrupt. It is then lost, and nothing waits for it. */
+  readonly id: LocalBlockId | null;
+  readonly timeMs: number;
+}
+
+interface Waiter {
+  readonly blockIndex: LogIndex;
+  readonly resolve: (isReplicated: boolean) => void;
+}
+
+const maxInFlightBytes = 8 * 1024 * 1024;
+/**
+ * New blocks are batched for this long, so that they share one Raft log write and leave the disk free for
+ * acknowledgements.
+ */
+const batchDelayMs = 50;
+
+export class LocalLogReplicator {
+  readonly #options: LocalLogReplicatorOptions;
+  /** Oldest first. */
+  #inFlight: SentBlock[] = [];
+  #inFlightBytes = 0;
+  /** The newest block sent for each origin, which the next block names as its predecessor. */
+  #predecessors = new Map<string, LocalPosition>();
+  #next: LogIndex;
+  #replicatedTo: LogIndex;
+  /** Blocks up to this index may be in the Raft log, because this process or an earlier one has sent them. */
+  #sentTo: LogIndex;
+  /** The newest block that was found to be unreplicated when it was read or scheduled for retransmission. */
+  #knownUnreplicated: SentBlock | null = null;
+  #lastProgressMs: number;
+  #sending = false;
+  /** Whether there may be blocks to send that the running loop has not seen. */
+  #hasPendingWork = false;
+  #stopped = false;
+  #cancelBatchDelay: (() => void) | null = null;
+  /** Callers that are waiting for a block to be replicated, oldest first. */
+  #waiters: Waiter[] = [];
+  /** The unreplicated blocks that have been counted so far. */
+  #backlog: BlockTotals = { blocks: 0, spans: 0, bytes: 0 };
+  /** The blocks that the local log held at startup have been counted up to this index. */
+  #countedTo: LogIndex;
+  readonly #initialEnd: LogIndex;
+  /** The wall-clock time at which the oldest unreplicated block was acknowledged. */
+  #oldestMs: number | null = null;
+
+  constructor(options: LocalLogReplicatorOptions) {
+    this.#options = options;
+    const { localLog, clock } = options;
+    this.#replicatedTo = localLog.base;
+    this.#countedTo = localLog.base;
+    this.#initialEnd = localLog.end.index;
+    this.#sentTo = localLog.end.index;
+    this.#next = asIndex(localLog.base + 1);
+    this.#lastProgressMs = clock.monotonicMs();
+    void this.#guard(this.#countInitialBacklog());
+  }
+
+  /** Every block up to this index is in the Raft log and has been applied by this node. */
+  get replicatedTo(): LogIndex {
+    return this.#replicatedTo;
+  }
+
+  /**
+   * Whether `replicatedTo` covers all local blocks that are in the Raft log. After startup, this requires reading the
+   * local log. From then on, `replicatedTo` advances synchronously when this node applies a block.
+   */
+  get isExact(): boolean {
+    return (
+      this.#replicatedTo >= this.#sentTo ||
+      this.#inFlight.length > 0 ||
+      this.#knownUnreplicated?.blockIndex === this.#replicatedTo + 1
+    );
+  }
+
+  /** The spans that only this node has. After a restart with a large backlog, counting them takes some time. */
+  get unreplicated(): UnreplicatedSpans {
+    const isEmpty = this.#replicatedTo >= this.#options.localLog.end.index;
+    const ageMs = isEmpty || this.#oldestMs === null ? 0 : Math.max(0, this.#options.clock.nowMs() - this.#oldestMs);
+    const { blocks, spans, bytes } = this.#backlog;
+    return { blocks: isEmpty ? 0 : Math.max(1, blocks), spans, bytes, ageMs: Math.round(ageMs) };
+  }
+
+  /** Called when a new block is durable in the local log. */
+  onAppended(entry: { readonly payload: Uint8Array }, timeMs: number): void {
+    this.#adjustBacklog(getBlockTotals(entry), 1);
+    this.#oldestMs ??= timeMs;
+    this.#cancelBatchDelay ??= this.#options.clock.after(batchDelayMs, () => {
+      this.#cancelBatchDelay = null;
+      this.#wake();
+    });
+  }
+
+  /** Resolves with true once all blocks up to `blockIndex` are replicated, or with false if one of them is lost. */
+  waitUntilReplicated(blockIndex: LogIndex): Promise<boolean> {
+    if (blockIndex <= this.#replicatedTo) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      this.#waiters.push({ blockIndex, resolve });
+    });
+  }
+
+  /** Called when this node has applied more of the Raft log. */
+  onApplied(): void {
+    const previous = this.#replicatedTo;
+    const candidate = this.#knownUnreplicated;
+    // This block was sent before the last `resend`, or before startup.
+    if (this.#inFlight.length === 0 && candidate?.blockIndex === this.#next && this.#isReplicated(candidate))
+      this.#recordSent(candidate);
+    for (let [oldest] = this.#inFlight; oldest !== undefined && this.#isReplicated(oldest); [oldest] = this.#inFlight) {
+      this.#inFlight.shift();
+      this.#inFlightBytes -= oldest.bytes;
+      this.#replicatedTo = oldest.blockIndex;
+      if (oldest.blockIndex > this.#initialEnd || oldest.blockIndex <= this.#countedTo) this.#adjustBacklog(oldest, -1);
+    }
+    if (this.#replicatedTo === previous) return;
+    this.#lastProgressMs = this.#options.clock.monotonicMs();
+    this.#oldestMs = this.#inFlight[0]?.timeMs ?? null;
+    while (this.#waiters[0] !== undefined && this.#waiters[0].blockIndex <= this.#replicatedTo)
+      this.#waiters.shift()?.resolve(true);
+    this.#wake();
+  }
+
+  /** Retransmits all unreplicated blocks, because a new leader has started its term or the blocks appear lost. */
+  resend(): void {
+    this.#next = asIndex(this.#replicatedTo + 1);
+    this.#knownUnreplicated = this.#inFlight[0] ?? this.#knownUnreplicated;
+    this.#inFlight = [];
+    this.#inFlightBytes = 0;
+    this.#predecessors = new Map();
+    this.#lastProgressMs = this.#options.clock.monotonicMs();
+    this.#wake();
+  }
+
+  /** Called a few times per second. */
+  poll(): void {
+    const waitedMs = this.#options.clock.monotonicMs() - this.#lastProgressMs;
+    if (this.#inFlight.length > 0 && waitedMs >= limits.forwardRetryMs) this.resend();
+    else this.#wake();
+  }
+
+  #adjustBacklog({ blocks, spans, bytes }: BlockTotals, sign: 1 | -1): void {
+    const backlog = this.#backlog;
+    this.#backlog = {
+      blocks: backlog.blocks + sign * blocks,
+      spans: backlog.spans + sign * spans,
+      bytes: backlog.bytes + sign * bytes,
+    };
+  }
+
+  #wake(): void {
+    this.#hasPendingWork = true;
+    if (this.#sending || this.#stopped) return;
+    this.#sending = true;
+    void this.#guard(this.#runSendLoop());
+  }
+
+  async #runSendLoop(): Promise<void> {
+    while (this.#hasPendingWork) {
+      this.#hasPendingWork = false;
+      await this.#sendBatch();
+    }
+    this.#sending = false;
+  }
+
+  async #sendBatch(): Promise<void> {
+    const { localLog, replica, logger } = this.#options;
+    while (!this.#stopped && this.#next <= localLog.end.index && this.#inFlightBytes < maxInFlightBytes) {
+      const blockIndex = this.#next;
+      const entry = await localLog.read(blockIndex);
+      // `resend` may have rewound the position during the read.
+      if (this.#next !== blockIndex) continue;
+      const id = entry === null ? null : readLocalBlockId(entry.payload);
+      if (entry === null || id === null) {
+        logger.error(
+          { block: blockIndex },
+          'a block of spans that this node had acknowledged in mode ap is damaged on its disk. It is lost, unless it was copied to the other nodes before. Check the disk',
+        );
+        for (const { resolve } of this.#waiters.splice(0)) resolve(false);
+        this.#recordSent({ blockIndex, id: null, timeMs: 0, blocks: 0, spans: 0, bytes: 0 });
+      } else {
+        const sent = { blockIndex, id, timeMs: entry.timeMs, ...getBlockTotals(entry) };
+        const after = this.#predecessors.get(id.origin) ?? null;
+        if (this.#inFlight.length === 0) this.#oldestMs = entry.timeMs;
+        if (!this.#isReplicated(sent)) {
+          this.#knownUnreplicated = sent;
+          if (!replica.sendLocalBlock(entry.payload, after)) return;
+        }
+        this.#recordSent(sent);
+      }
+      if (this.#inFlight.length === 1) this.onApplied();
+    }
+  }
+
+  /** Records that the next block is in flight or has already been replicated. */
+  #recordSent(sent: SentBlock): void {
+    if (sent.id !== null) this.#predecessors.set(sent.id.origin, sent.id);
+    this.#inFlight.push(sent);
+    this.#inFlightBytes += sent.bytes;
+    this.#next = asIndex(sent.blockIndex + 1);
+    if (sent.blockIndex > this.#sentTo) this.#sentTo = sent.blockIndex;
+  }
+
+  /** Counts the backlog that an earlier process left behind. */
+  async #countInitialBacklog(): Promise<void> {
+    const { localLog, executor } = this.#options;
+    while (this.#countedTo < this.#initialEnd && !this.#stopped) {
+      const blockIndex = asIndex(Math.max(this.#countedTo, this.#replicatedTo) + 1);
+      if (blockIndex > this.#initialEnd) break;
+      const entry = await localLog.read(blockIndex).catch(() => null);
+      if (blockIndex > this.#replicatedTo && entry !== null) {
+        this.#adjustBacklog(getBlockTotals(entry), 1);
+        this.#oldestMs = Math.min(this.#oldestMs ?? Infinity, entry.timeMs);
+      }
+      this.#countedTo = blockIndex;
+      await executor.nextTurn();
+    }
+  }
+
+  async #guard(work: Promise<void>): Promise<void> {
+    try {
+      await work;
+    } catch (error) {
+      if (!this.#stopped) this.#options.fatal(toError(error));
+    }
+  }
+
+  #isReplicated({ id }: SentBlock): boolean {
+    return id === null || this.#options.metadata.hasApplied(id);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#cancelBatchDelay?.();
+  }
+}

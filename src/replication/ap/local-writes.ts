@@ -1,0 +1,321 @@
+/**
+ * Implements AP mode on one node (docs/protocol.md, section H). It acknowledges exports from the local log, and
+ * replicates their blocks into the Raft log. In a cluster that has never been in AP mode, it does nothing and there is
+ * no local log.
+ */
+import { toError, QuorateError } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
+import { waitUntil } from '../../platform/timers.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { emptyLog, type Entry, type LogIndex, type LogPosition, type Mode, type ReplicaId } from '../../raft/types.ts';
+import type { LogConsumer } from '../replica/log-consumer.ts';
+import type { ProposalOutcome } from '../replica/proposals.ts';
+import type { Replica } from '../replica/replica.ts';
+import { getOrigin, readLocalBlockId } from '../../store/blocks/block-format.ts';
+import type { BlockLog } from '../../store/log/block-log.ts';
+import type { HardStateFile } from '../../store/log/hard-state.ts';
+import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
+import { noUnreplicatedSpans, type UnreplicatedSpans } from '../transport/transport.ts';
+import { LocalLogReplicator } from './local-log-replicator.ts';
+import { LocalLog } from './local-log.ts';
+
+export interface LocalWritesOptions {
+  readonly self: ReplicaId;
+  readonly platform: Platform;
+  readonly logger: Logger;
+  readonly log: Pick<BlockLog, 'durableBase'>;
+  readonly hardState: HardStateFile;
+  readonly metadata: LogMetadataTracker;
+  /** Whether disk space is low. */
+  readonly isLowOnSpace: () => boolean;
+  /** Stops the node after a failed write or a violated invariant (rule A5). */
+  readonly fatal: (error: Error) => void;
+}
+
+/**
+ * The local blocks up to `localIndex` may be deleted once the durable hard state reaches this commit index (rule H5).
+ */
+interface PendingTrim {
+  readonly localIndex: LogIndex;
+  readonly commit: LogIndex;
+}
+
+/** How long `pause` suspends local acknowledgements. A departing node is paused again before this expires. */
+const pauseMs = 10_000;
+const pollIntervalMs = 5;
+/** Each trim costs a compaction, so local blocks are deleted in batches. */
+const trimIntervalMs = 5_000;
+
+export class LocalWrites implements LogConsumer {
+  readonly name = 'own log';
+  readonly applied = null;
+  readonly #options: LocalWritesOptions;
+  /** Identifies this disk in block IDs. */
+  readonly #origin: string;
+  #replica: Replica | null = null;
+  #localLog: LocalLog | null = null;
+  #replicator: LocalLogReplicator | null = null;
+  #opening: Promise<void> | null = null;
+  #pendingTrim: PendingTrim | null = null;
+  #trimming: Promise<void> = Promise.resolve();
+  #lastTrimMs = 0;
+  #pausedUntilMs = 0;
+  #leaving = false;
+  #stopped = false;
+
+  constructor(options: LocalWritesOptions) {
+    this.#options = options;
+    this.#origin = getOrigin(options.self.slice(options.self.indexOf('#') + 1));
+  }
+
+  /** Opens the local log if the cluster has ever been in AP mode. */
+  async open(): Promise<void> {
+    const { metadata, hardState, platform } = this.#options;
+    if (metadata.current.modeEpoch === 0 || this.#stopped) return;
+    this.#opening ??= LocalLog.open({
+      ...this.#options,
+      platform,
+      origin: this.#origin,
+      start: hardState.initialCounter,
+      recordedEnd: hardState.state?.own ?? null,
+    }).then(async (localLog) => {
+      if (this.#stopped) return localLog.close();
+      this.#localLog = localLog;
+      if (this.#replica !== null) this.#startReplicator(localLog, this.#replica);
+    });
+    await this.#opening;
+  }
+
+  /** Called once the replica is running. */
+  start(replica: Replica): void {
+    this.#replica = replica;
+    if (this.#localLog === null) this.#openInBackground();
+    else this.#startReplicator(this.#localLog, replica);
+  }
+
+  #openInBackground(): void {
+    this.open().catch((error: unknown) => {
+      if (!this.#stopped) this.#options.fatal(toError(error));
+    });
+  }
+
+  #startReplicator(localLog: LocalLog, replica: Replica): void {
+    const { clock, executor } = this.#options.platform;
+    this.#replicator ??= new LocalLogReplicator({ ...this.#options, localLog, replica, clock, executor });
+  }
+
+  /** The durable end of the local log, for the hard state (rule H12). */
+  get end(): LogPosition | null {
+    return this.#localLog?.end ?? null;
+  }
+
+  /** See `LocalLog.isPurgedTo`. */
+  isPurgedTo(blockIndex: LogIndex): boolean {
+    return this.#localLog?.isPurgedTo(blockIndex) ?? true;
+  }
+
+  /** See `LocalLog.compactTrimmed`. */
+  async compactTrimmed(): Promise<boolean> {
+    return this.#localLog?.compactTrimmed() ?? true;
+  }
+
+  /** The mode in which this node acknowledges. It comes from the hard state, so it survives a crash (rule H6). */
+  get mode(): Mode {
+    return isAp(this.#options.hardState.state ?? { modeEpoch: 0 }) ? 'ap' : 'cp';
+  }
+
+  /** The mode according to the applied log. */
+  get appliedMode(): Mode {
+    return isAp(this.#options.metadata.current) ? 'ap' : 'cp';
+  }
+
+  /**
+   * Whether an export may be acknowledged from the local log right now (rules H6, H11). This is false while the node is
+   * leaving, because its disk may soon be gone. It is also false while the node has a lost tail, because the lost
+   * entries may have removed it from the cluster.
+   */
+  get canAckLocally(): boolean {
+    const { metadata, hardState, platform, self } = this.#options;
+    const { modeEpoch } = metadata.current;
+    if (this.#replicator === null || this.#leaving || this.#stopped || !isAp({ modeEpoch })) return false;
+    if (hardState.state?.modeEpoch !== modeEpoch || platform.clock.monotonicMs() < this.#pausedUntilMs) return false;
+    const status = this.#replica?.status;
+    if (status === undefined || status.lostTail !== null) return false;
+    const { configuration } = status.configuration;
+    // During joint consensus, a departing node still votes as one of the outgoing voters, so check the incoming set.
+    return configuration.voters.includes(self) && !configuration.learners.some(({ replaces }) => replaces === self);
+  }
+
+  /**
+   * Stores a block in the local log. Resolves with `alone` once it is durable, after which the caller must call
+   * `confirm`.
+   */
+  async write(payload: Uint8Array): Promise<ProposalOutcome> {
+    const [localLog, replicator] = [this.#localLog, this.#replicator];
+    if (localLog === null || replicator === null) return 'unknown';
+    await localLog.append(payload);
+    replicator.onAppended({ payload }, this.#options.platform.clock.nowMs());
+    return 'alone';
+  }
+
+  /**
+   * Called right before acknowledging an export whose blocks are in the local log, because the mode may have changed
+   * since they were written (rule H6). Returns `alone` if the export may be acknowledged now. Otherwise resolves once
+   * all blocks are in the Raft log, or with `unknown` if one was lost.
+   */
+  confirm(): 'alone' | Promise<ProposalOutcome> {
+    if (this.canAckLocally) return 'alone';
+    const last = this.#localLog?.end.index ?? emptyLog.index;
+    const replicated = this.#replicator?.waitUntilReplicated(last) ?? Promise.resolve(false);
+    return replicated.then((isReplicated) => (isReplicated ? 'committed' : 'unknown'));
+  }
+
+  /** The mode epoch according to the applied log. */
+  get modeEpoch(): number {
+    return this.#options.metadata.current.modeEpoch;
+  }
+
+  /** Whether the local log is open. Until then, `unreplicated` is empty regardless of the log's contents. */
+  get isOpen(): boolean {
+    return this.#replicator !== null;
+  }
+
+  /** The spans that only this node has (rule H11). */
+  get unreplicated(): UnreplicatedSpans {
+    return this.#replicator?.unreplicated ?? noUnreplicatedSpans;
+  }
+
+  /** Whether this node has unreplicated spans, or still acknowledges in an older mode. */
+  get needsDrain(): boolean {
+    const isModeStale = (this.#options.hardState.state?.modeEpoch ?? 0) < this.#options.metadata.current.modeEpoch;
+    return isModeStale || this.unreplicated.blocks > 0;
+  }
+
+  /**
+   * Resolves once the Raft log contains everything that this node acknowledged locally (rule H7), or the cluster is
+   * back in AP mode. Rejects with `unavailable` at the monotonic time `deadlineMs`.
+   */
+  async waitUntilDrained(deadlineMs: number): Promise<void> {
+    const { clock } = this.#options.platform;
+    const isDone = (): boolean => !this.needsDrain || (this.appliedMode === 'ap' && !this.#leaving);
+    await waitUntil(clock, () => isDone() || this.#stopped, { deadlineMs, pollIntervalMs });
+    if (isDone()) return;
+    throw new QuorateError(
+      'unavailable',
+      'this node is still copying spans that it took in mode ap to the others: retry, ask another node, or ask with consistency=stale',
+    );
+  }
+
+  /** Resolves once `readSource` reports exactly which blocks are also in the Raft log, or at `deadlineMs`. */
+  async waitUntilExact(deadlineMs: number): Promise<void> {
+    const { clock } = this.#options.platform;
+    await waitUntil(clock, () => this.#replicator?.isExact !== false || this.#stopped, {
+      deadlineMs,
+      pollIntervalMs,
+    });
+  }
+
+  /**
+   * The local log for reads, or null if there is none. The blocks up to `replicatedTo` are also in the Raft log's
+   * index.
+   */
+  get readSource(): { readonly localLog: LocalLog; readonly replicatedTo: LogIndex; readonly origin: string } | null {
+    if (this.#localLog === null) return null;
+    const replicatedTo = this.#replicator?.replicatedTo ?? emptyLog.index;
+    return { localLog: this.#localLog, replicatedTo, origin: this.#origin };
+  }
+
+  get rebuilding(): boolean {
+    return this.#localLog?.rebuilding ?? false;
+  }
+
+  /** Temporarily suspends local acknowledgements, because this node is leaving or has left the cluster (rule H11). */
+  pause(): void {
+    this.#pausedUntilMs = this.#options.platform.clock.monotonicMs() + pauseMs;
+  }
+
+  /**
+   * Permanently stops local acknowledgements. Resolves once the local log is drained, or after `timeoutMs`. Any
+   * remaining blocks stay on disk, and the next start replicates them.
+   */
+  async leave(timeoutMs: number): Promise<void> {
+    this.#leaving = true;
+    const deadlineMs = this.#options.platform.clock.monotonicMs() + timeoutMs;
+    if (this.unreplicated.blocks === 0) return;
+    await this.waitUntilDrained(deadlineMs).catch(() => {
+      const { blocks, spans, bytes } = this.unreplicated;
+      this.#options.logger.warn(
+        { blocks, spans, bytes },
+        'this node stops with acknowledged spans that no other node has. Keep its --data: the next start copies them',
+      );
+    });
+  }
+
+  apply(entry: Entry): void {
+    if (entry.kind === 'mode') this.#openInBackground();
+    const replicator = this.#replicator;
+    if (replicator === null) return;
+    // This is the first entry of a term, so its leader now accepts local blocks.
+    if (entry.kind === 'noop') replicator.resend();
+    else if (entry.kind === 'block' && readLocalBlockId(entry.payload) !== null) replicator.onApplied();
+  }
+
+  trimTo(): void {
+    // The local log is trimmed according to what this disk has replicated, not by age (rule H10).
+  }
+
+  installBase(): void {
+    this.#openInBackground();
+    this.#replicator?.onApplied();
+  }
+
+  /** Called a few times per second. */
+  poll(): void {
+    const [localLog, replicator, replica] = [this.#localLog, this.#replicator, this.#replica];
+    if (localLog === null || replicator === null || replica === null) return;
+    replicator.poll();
+    localLog.poll();
+    // Without a leader, this node would not learn that it has been removed, so extend the pause.
+    const isPaused = this.#options.platform.clock.monotonicMs() < this.#pausedUntilMs;
+    if (isPaused && replica.status.leader === null) this.pause();
+    this.#trim(localLog, replicator, replica);
+    // An idle Raft log does not write the hard state, but a pending trim has to wait for one.
+    const { own: saved = null } = this.#options.hardState.requested ?? {};
+    if (this.#pendingTrim !== null || localLog.end.index > (saved?.index ?? 0)) replica.saveHardState();
+  }
+
+  /**
+   * Deletes local blocks once this node could serve them from its own copy of the Raft log, even after restarting
+   * without its peers. Being applied is not enough, because the entry may be durable only on other nodes (rule H5).
+   */
+  #trim(localLog: LocalLog, replicator: LocalLogReplicator, replica: Replica): void {
+    const { hardState, log } = this.#options;
+    const durableCommit = Math.max(hardState.state?.commit ?? 0, log.durableBase);
+    if (this.#pendingTrim !== null && this.#pendingTrim.commit <= durableCommit) {
+      const { localIndex: blockIndex } = this.#pendingTrim;
+      this.#pendingTrim = null;
+      this.#trimming = this.#trimming.then(() => localLog.trimTo(blockIndex));
+    }
+    const nowMs = this.#options.platform.clock.monotonicMs();
+    if (
+      this.#pendingTrim !== null ||
+      replicator.replicatedTo <= localLog.base ||
+      nowMs - this.#lastTrimMs < trimIntervalMs
+    )
+      return;
+    this.#lastTrimMs = nowMs;
+    this.#pendingTrim = { localIndex: replicator.replicatedTo, commit: replica.status.applied };
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#replicator?.stop();
+  }
+
+  async close(): Promise<void> {
+    this.stop();
+    await this.#opening?.catch(() => undefined);
+    await this.#trimming;
+    await this.#localLog?.close();
+  }
+}

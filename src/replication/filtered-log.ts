@@ -1,0 +1,88 @@
+/**
+ * A view of the log whose blocks omit the spans of deleted traces. All code that serves clients reads the log through
+ * it, so no response can miss a deletion. The lint rule `quorate/no-raw-log` enforces this.
+ *
+ * Blocks on disk are purged in the background. Until then, an affected block is rebuilt on every read.
+ */
+import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import { mayContainTraces, removeTraces } from '../store/blocks/trace-removal.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
+import type { Limiter } from '../platform/semaphore.ts';
+import { withPurgedPayload } from '../store/log/entry.ts';
+import type { LogReader } from '../store/log/log-reader.ts';
+import type { Platform } from '../platform/platform.ts';
+
+export interface FilteredLogOptions {
+  readonly platform: Pick<Platform, 'codec' | 'executor'>;
+  readonly entries: Pick<LogReader, 'read' | 'readRange'>;
+  /** Returns null if this node has no log yet. */
+  readonly getTombstones: () => TombstoneSet | null;
+}
+
+export class FilteredLog {
+  readonly #options: FilteredLogOptions;
+
+  constructor(options: FilteredLogOptions) {
+    this.#options = options;
+  }
+
+  /** See `LogReader.read`. */
+  async read(index: LogIndex, deadlineMs?: number, limiter?: Limiter): Promise<Entry> {
+    return this.filter(await this.#options.entries.read(index, deadlineMs, limiter));
+  }
+
+  /** See `LogReader.readRange`. */
+  async readRange(first: LogIndex, last: LogIndex, maxBytes: number, deadlineMs?: number): Promise<Entry[]> {
+    const entries = await this.#options.entries.readRange(first, last, maxBytes, deadlineMs);
+    if (this.erased === null) return entries;
+    const filtered: Entry[] = [];
+    for (const entry of entries) filtered.push(await this.filter(entry));
+    return filtered;
+  }
+
+  /** Removes deleted traces from an entry of the Raft log or a local log. */
+  async filter(entry: Entry): Promise<Entry> {
+    const { erased: tombstones } = this;
+    const { codec, executor } = this.#options.platform;
+    if (tombstones === null || entry.kind !== 'block' || !mayContainTraces(entry.payload, tombstones, codec))
+      return entry;
+    const { newest } = tombstones;
+    const payload = await executor.run(removeTraces(entry.payload, tombstones, codec));
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, newest);
+  }
+
+  /**
+   * Returns a reader for looking up a single trace, or null if that trace is deleted. A lookup decodes no other traces,
+   * so its blocks need no filtering.
+   */
+  forTrace(traceId: Uint8Array): Pick<LogReader, 'read'> | null {
+    return this.erased?.has(traceId) === true ? null : this.#options.entries;
+  }
+
+  /** Null if no trace has ever been deleted. */
+  get erased(): TombstoneSet | null {
+    const traces = this.#options.getTombstones();
+    return traces === null || traces.isEmpty ? null : traces;
+  }
+
+  /** The index of the newest deletion that this view applies. */
+  get tombstoneIndex(): LogIndex {
+    return this.erased?.newest ?? emptyLog.index;
+  }
+
+  /**
+   * Memoizes state that is derived from spans, and recreates it after each deletion. Operations that started before a
+   * deletion must keep using the instance that they already have.
+   */
+  memoizeUntilDeletion<Value>(create: () => Value): () => Value {
+    let { tombstoneIndex } = this;
+    let value = create();
+    return () => {
+      if (this.tombstoneIndex !== tombstoneIndex) {
+        ({ tombstoneIndex } = this);
+        value = create();
+      }
+      return value;
+    };
+  }
+}

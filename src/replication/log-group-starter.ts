@@ -1,0 +1,267 @@
+/**
+ * Starts a node's `LogGroup` (rules A4, B1, B2). A node that belongs to a cluster starts it immediately, or after
+ * repairing a corrupt entry. Any other node bootstraps a cluster with the nodes in `--cluster`, or waits to be added to
+ * one.
+ */
+import { toError } from '../common/errors.ts';
+import { Bootstrapper } from './membership/bootstrap.ts';
+import { createVoterConfiguration } from '../raft/configuration.ts';
+import type { LogBase, Mode, NodeId, TermRun } from '../raft/types.ts';
+import type { LogConsumer } from './replica/log-consumer.ts';
+import { CorruptEntryError } from '../store/storage-errors.ts';
+import type { HardState } from '../store/log/hard-state.ts';
+import type { BootstrapRecord, Hello } from './transport/transport.ts';
+import { LogGroup, type LogGroupOptions, type NodeContext } from './log-group.ts';
+import type { Logger } from '../common/logger.ts';
+import type { BlockLog } from '../store/log/block-log.ts';
+
+export interface LogGroupStarterOptions {
+  /** The nodes in `--cluster` and their addresses, including this node. Empty for a joining node. */
+  readonly members: ReadonlyMap<NodeId, string>;
+  /** The mode of a new cluster, CP by default. An existing cluster keeps its own mode (rule H13). */
+  readonly mode?: Mode | null;
+  /** Log consumers in addition to the built-in ones. */
+  readonly consumers?: readonly LogConsumer[];
+}
+
+export class LogGroupStarter {
+  readonly #context: NodeContext;
+  readonly #options: LogGroupStarterOptions;
+  readonly #broadcastReport: () => void;
+  #exports: LogGroupOptions['exports'] = { isBehind: false };
+  #group: LogGroup | null = null;
+  #bootstrapper: Bootstrapper | null = null;
+  /** A running or finished bootstrap or repair. */
+  #background: Promise<void> | null = null;
+  #stopped = false;
+
+  constructor(context: NodeContext, options: LogGroupStarterOptions, broadcastReport: () => void) {
+    this.#context = context;
+    this.#options = options;
+    this.#broadcastReport = broadcastReport;
+  }
+
+  /** Null until this node belongs to a cluster and has the entries that it needs to start. */
+  get group(): LogGroup | null {
+    return this.#group;
+  }
+
+  /** The reason why there is no group yet. */
+  get waiting(): string {
+    if (this.#bootstrapper !== null) return this.#bootstrapper.waiting;
+    return this.#context.entries.corruptCount > 0
+      ? 'this node gets a damaged log entry from another node'
+      : 'this node is starting';
+  }
+
+  get clusterId(): string | null {
+    return this.#state.clusterId ?? this.#context.log.clusterId;
+  }
+
+  /** The cluster's format level as known to this node, or null while it belongs to no cluster. */
+  get formatLevel(): number | null {
+    if (this.#group !== null) return this.#group.replica.status.formatLevel;
+    const { base } = this.#context.log;
+    const { clusterId, formatLevel } = this.#state;
+    return base === null && clusterId === null ? null : Math.max(base?.formatLevel ?? 1, formatLevel);
+  }
+
+  get #state(): HardState {
+    const { state } = this.#context.hardState;
+    if (state === null) throw new Error('the hard state is gone');
+    return state;
+  }
+
+  /**
+   * Called before this node connects to its peers. Resolves with an error if a corrupt entry must be repaired first.
+   */
+  async start(exports: LogGroupOptions['exports']): Promise<CorruptEntryError | null> {
+    this.#exports = exports;
+    await this.#resumeBootstrap();
+    const { base } = this.#context.log;
+    // If the hard state and the log name the same cluster, this incarnation is an initial member or was added later.
+    if (base === null || base.clusterId !== this.#state.clusterId) {
+      this.#bootstrapper = this.#createBootstrapper();
+      return null;
+    }
+    const terms = await this.#findTerms();
+    if (terms instanceof CorruptEntryError) return terms;
+    await this.#startGroup(terms);
+    return null;
+  }
+
+  /** Fetches a corrupt entry from a peer, and then starts the group. */
+  repair(corruption: CorruptEntryError): void {
+    void this.#runInBackground(this.#repairAndStart(corruption));
+  }
+
+  #runInBackground(work: Promise<void>): Promise<void> {
+    this.#background = work.catch((error: unknown) => this.#context.fatal(toError(error)));
+    return this.#background;
+  }
+
+  onPeerUp(hello: Hello): void {
+    this.#bootstrapper?.onPeerUp(hello);
+    this.#group?.offerBootstrapRecord(hello);
+  }
+
+  onPeerDown(node: NodeId): void {
+    this.#bootstrapper?.onPeerDown(node);
+    this.#group?.replica.onDisconnect(node);
+  }
+
+  /**
+   * Completes a bootstrap that a crash interrupted after the record was written but before the hard state named the
+   * cluster. The record lists this exact incarnation, so this node does not need its peers, none of which may have the
+   * record yet.
+   */
+  async #resumeBootstrap(): Promise<void> {
+    const { log, self } = this.#context;
+    const { base } = log;
+    if (base === null || this.#state.clusterId !== null) return;
+    if (!base.configuration.voters.includes(self)) return;
+    await this.#writeBootstrappedState(base);
+  }
+
+  #createBootstrapper(): Bootstrapper {
+    return new Bootstrapper({
+      ...this.#options,
+      ...this.#context,
+      ...this.#context.platform,
+      clusterId: this.clusterId,
+      joinCluster: (record) => this.#runInBackground(this.#joinCluster(record)),
+    });
+  }
+
+  /** Syncs the bootstrap record, and then starts the replica. */
+  async #joinCluster(record: BootstrapRecord): Promise<void> {
+    const { log } = this.#context;
+    if (log.base === null) {
+      const { clusterId, voters, formatLevel, modeEpoch } = record;
+      const metadataField = modeEpoch === 0 ? {} : { facts: { modeEpoch, early: {} } };
+      await log.bootstrap({
+        clusterId,
+        configuration: createVoterConfiguration(voters),
+        formatLevel,
+        ...metadataField,
+      });
+    }
+    await this.#writeBootstrappedState(record);
+    if (this.#stopped) return;
+    // A log that has lost its base record may also be corrupt elsewhere.
+    const terms = await this.#findTerms();
+    this.#bootstrapper = null;
+    await (terms instanceof CorruptEntryError ? this.#repairAndStart(terms) : this.#startGroup(terms));
+  }
+
+  /**
+   * Writes the hard state of a node that has the bootstrap record. It includes the format level, so that a binary that
+   * cannot read that level fails to start.
+   */
+  #writeBootstrappedState({
+    clusterId,
+    formatLevel,
+  }: Pick<BootstrapRecord, 'clusterId' | 'formatLevel'>): Promise<void> {
+    const state = this.#state;
+    return this.#context.hardState.write({
+      ...state,
+      clusterId,
+      formatLevel: Math.max(state.formatLevel, formatLevel),
+      formatLevelWritten: Math.max(state.formatLevelWritten, formatLevel),
+    });
+  }
+
+  #findTerms(): Promise<readonly TermRun[] | CorruptEntryError> {
+    const { log, logger } = this.#context;
+    return findTermsOrTruncate(log, this.#state, logger);
+  }
+
+  /**
+   * Fetches a corrupt entry that hides a term boundary from a peer, and then starts the replica. A peer can serve the
+   * entry even if its own replica is not running.
+   */
+  async #repairAndStart(corruption: CorruptEntryError): Promise<void> {
+    const { log, entries, link } = this.#context;
+    const { commit } = this.#state;
+    entries.setRaftState({ committed: () => commit, termAt: () => undefined });
+    let terms: readonly TermRun[] | CorruptEntryError = corruption;
+    while (terms instanceof CorruptEntryError) {
+      const offeredBase = new Promise<LogBase>((resolve) => link.register({ trimmed: ({ base }) => resolve(base) }));
+      const result = await Promise.race([entries.read(terms.index), offeredBase]);
+      // If the entry has expired in the meantime, this node no longer needs it.
+      if ('position' in result) await log.adoptBase(result);
+      terms = await findTerms(log);
+    }
+    if (!this.#stopped) await this.#startGroup(terms);
+  }
+
+  async #startGroup(terms: readonly TermRun[]): Promise<void> {
+    const { consumers = [] } = this.#options;
+    const options = { terms, consumers, exports: this.#exports, broadcastReport: this.#broadcastReport };
+    this.#group = await LogGroup.start(this.#context, options);
+    // The node may have been stopped in the meantime, before there was a group to stop.
+    if (this.#stopped) return this.#group.stop();
+    this.#group.onMembershipChange();
+    this.#context.transport.onHelloChanged();
+    this.#warnOnModeMismatch(this.#group);
+  }
+
+  /** A stale `--mode` is only a warning, because all nodes must be able to restart after a power failure (rule H13). */
+  #warnOnModeMismatch({ localWrites }: LogGroup): void {
+    const { mode = null } = this.#options;
+    if (mode === null || mode === localWrites.appliedMode) return;
+    this.#context.logger.warn(
+      { mode: localWrites.appliedMode },
+      `the cluster is in mode ${localWrites.appliedMode}, so --mode ${mode} of this node has no effect. Correct --mode, or switch the cluster with \`quorate cluster mode ${mode}\``,
+    );
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#group?.stop();
+  }
+
+  /**
+   * Call after `stop`. Waits for a running bootstrap, which would otherwise use a closed log and leak a replica and an
+   * index.
+   */
+  async close(): Promise<void> {
+    await this.#background;
+    await this.#group?.close();
+  }
+}
+
+/**
+ * Returns the log's term runs, which Raft needs to start, or the error for a corrupt entry that hides a term boundary.
+ */
+async function findTerms(log: BlockLog): Promise<readonly TermRun[] | CorruptEntryError> {
+  try {
+    return await log.readTermRuns();
+  } catch (error) {
+    if (error instanceof CorruptEntryError) return error;
+    throw error;
+  }
+}
+
+/**
+ * Like `findTerms`, but returns a corrupt entry only if other nodes must have it, meaning that the log contains its
+ * durable tail and the entry is committed. Any other entry may have been replaced on all other nodes, so none could
+ * serve it. In that case, the log is truncated before the entry, and the node recovers the rest from its peers (rule
+ * A2).
+ */
+async function findTermsOrTruncate(
+  log: BlockLog,
+  { promised: durableTail, commit }: Pick<HardState, 'promised' | 'commit'>,
+  logger: Logger,
+): Promise<readonly TermRun[] | CorruptEntryError> {
+  for (;;) {
+    const terms = await findTerms(log);
+    if (!(terms instanceof CorruptEntryError)) return terms;
+    if (terms.index <= commit && (await log.contains(durableTail))) return terms;
+    logger.warn(
+      { end: terms.index - 1 },
+      `the log is damaged (${terms.message}), so this node keeps the entries up to ${terms.index - 1}. It gets the others from the other nodes by itself`,
+    );
+    await log.deleteFrom(terms.index);
+  }
+}

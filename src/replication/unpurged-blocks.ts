@@ -1,0 +1,153 @@
+/**
+ * Tracks the blocks of a log that still contain spans of deleted traces. The index's precomputed rollups include those
+ * spans, so they must not be used for these blocks.
+ *
+ * The traces of each deletion are looked up in the index once. Spans that arrive later, for example from another node's
+ * local log, are detected when their block is applied. After a restart, previously purged traces are looked up again,
+ * because they may have reappeared just before it. Only the purger waits for that, not reads.
+ */
+import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import type { Platform } from '../platform/platform.ts';
+import type { LogConsumer } from './replica/log-consumer.ts';
+import type { Fingerprint } from '../store/blocks/fingerprint.ts';
+import { mayContainTraces } from '../store/blocks/trace-removal.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
+import type { TraceIndexer } from '../store/index/trace-indexer.ts';
+
+export interface UnpurgedBlocksOptions {
+  readonly tombstones: TombstoneSet;
+  readonly platform: Pick<Platform, 'codec' | 'executor'>;
+  /** Returns the last deletion that this node had purged before it started. */
+  readonly readPurgedIndex: () => Promise<LogIndex>;
+  /** Returns the first entry that the index covers. */
+  readonly indexedFrom: () => LogIndex;
+  /** Returns the blocks that may contain a trace. */
+  readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
+  /** Allows a full index scan for large deletions. If absent, each trace is looked up individually. */
+  readonly index?: Pick<TraceIndexer, 'windows' | 'findBlocks'>;
+}
+
+/** The number of lookups per event loop turn. Each takes about 0.2 ms in an index that covers a week. */
+const lookupBatchSize = 8;
+/** The estimated number of lookups that cost as much as scanning one index window. */
+const lookupsPerWindow = 64;
+
+export class UnpurgedBlocks implements LogConsumer {
+  readonly name = 'list of blocks with deleted traces';
+  readonly applied = null;
+  readonly #options: UnpurgedBlocksOptions;
+  readonly #blocks = new Set<LogIndex>();
+  /** The newest deletion whose traces have been looked up, or null if none has been since startup. */
+  #searchedTo: LogIndex | null = null;
+  #searching: Promise<void> | null = null;
+  /** The search for traces that were purged before startup. */
+  #recheck: Promise<void> | null = null;
+  #stopped = false;
+
+  constructor(options: UnpurgedBlocksOptions) {
+    this.#options = options;
+  }
+
+  /** Whether no unpurged block is currently known. */
+  get isEmpty(): boolean {
+    return this.#blocks.size === 0;
+  }
+
+  /**
+   * Returns the blocks in ascending order, including expired ones that the index still lists. Rejects if an index
+   * lookup fails.
+   */
+  async find(): Promise<readonly LogIndex[]> {
+    await this.#searchNewDeletions();
+    this.#recheck ??= this.#recheckPurged().catch((error: unknown) => {
+      this.#recheck = null;
+      throw error;
+    });
+    await this.#recheck;
+    return this.#sorted;
+  }
+
+  /** Like `find`, but for reads: it does not wait for previously purged traces to be rechecked. */
+  async findForReads(): Promise<readonly LogIndex[]> {
+    await this.#searchNewDeletions();
+    return this.#sorted;
+  }
+
+  get #sorted(): readonly LogIndex[] {
+    const first = this.#options.indexedFrom();
+    for (const block of this.#blocks) if (block < first) this.#blocks.delete(block);
+    return [...this.#blocks].toSorted((a, b) => a - b);
+  }
+
+  async #searchNewDeletions(): Promise<void> {
+    const { tombstones } = this.#options;
+    while (!tombstones.isEmpty && (this.#searchedTo ?? -1) < tombstones.newest) {
+      this.#searching ??= this.#searchOnce().finally(() => (this.#searching = null));
+      await this.#searching;
+    }
+  }
+
+  async #searchOnce(): Promise<void> {
+    const { tombstones, readPurgedIndex } = this.#options;
+    const { newest } = tombstones;
+    await this.#search(tombstones, this.#searchedTo ?? (await readPurgedIndex()));
+    this.#searchedTo = newest;
+  }
+
+  async #recheckPurged(): Promise<void> {
+    const { tombstones, readPurgedIndex } = this.#options;
+    await this.#search(tombstones.asOf(await readPurgedIndex()), emptyLog.index);
+  }
+
+  /** Finds the blocks of the traces in `tombstones` that were deleted after the entry `after`. */
+  async #search(tombstones: TombstoneSet, after: LogIndex): Promise<void> {
+    const { index } = this.#options;
+    const traceCount = tombstones.size - tombstones.asOf(after).size;
+    if (index === undefined || traceCount <= lookupsPerWindow * Math.max(1, index.windows.length))
+      return this.#lookUp(tombstones.fingerprintsAfter(after));
+    for (const block of await index.findBlocks((trace) => tombstones.hasFingerprint(trace))) this.#blocks.add(block);
+  }
+
+  async #lookUp(traces: Iterable<Fingerprint>): Promise<void> {
+    const { lookup, platform } = this.#options;
+    let batch: Promise<readonly LogIndex[]>[] = [];
+    const flushBatch = async (): Promise<void> => {
+      for (const block of (await Promise.all(batch)).flat()) this.#blocks.add(block);
+      batch = [];
+    };
+    for (const trace of traces) {
+      batch.push(lookup(trace));
+      if (batch.length < lookupBatchSize) continue;
+      await flushBatch();
+      if (this.#stopped) return;
+      await platform.executor.nextTurn();
+    }
+    await flushBatch();
+  }
+
+  /** Records that neither the block nor its index data contains deleted spans any longer. */
+  markPurged(block: LogIndex): void {
+    this.#blocks.delete(block);
+  }
+
+  apply({ kind, index, payload }: Entry): void {
+    const { tombstones, platform } = this.#options;
+    if (kind === 'block' && !tombstones.isEmpty && mayContainTraces(payload, tombstones, platform.codec))
+      this.#blocks.add(index);
+  }
+
+  trimTo(): void {
+    // The index may still list some of the expired blocks.
+  }
+  installBase(): void {
+    // As in `trimTo`, the index may still list them.
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled([this.#searching, this.#recheck]);
+  }
+}
