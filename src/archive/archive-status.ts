@@ -78,10 +78,10 @@ const rateWindowMs = 6 * hourMs;
 /** `diskFullMs` is the estimated time until the disk is full, or null if it is unknown. */
 export function formatArchiveAlarm({ lagMs, failure }: ArchiverProgress, diskFullMs: number | null): string | null {
   if (lagMs < limits.archiveLagMsMax && failure !== missingFlagMessage) return null;
-  const format = (ms: number): string => formatLongDuration(Math.round(ms / 1_000));
+  const formatMs = (ms: number): string => formatLongDuration(Math.round(ms / 1_000));
   const reason = failure === null ? 'it is slower than the spans come in' : failure.replace(/\.$/, '');
   const diskWarning =
-    diskFullMs === null ? '' : `, and the disk of the leader will be full in about ${format(diskFullMs)}`;
+    diskFullMs === null ? '' : `, and the disk of the leader will be full in about ${formatMs(diskFullMs)}`;
   if (failure === missingFlagMessage) return `${missingFlagMessage}. Nothing expires until then${diskWarning}`;
-  return `the archive is ${format(lagMs)} behind: ${reason}. Nothing expires until it has caught up${diskWarning}`;
+  return `the archive is ${formatMs(lagMs)} behind: ${reason}. Nothing expires until it has caught up${diskWarning}`;
 }

@@ -517,9 +517,9 @@ export class Archiver {
 
   #write(range: Omit<ArchiveRange, 'dueMs'>, isLowOnSpace: boolean): Promise<readonly ArchivedFile[]> {
     const { first, last, settings } = range;
-    const { erased } = this.#node.requireGroup();
+    const { erased: tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
-    const snapshot = erased.asOf(erased.newest);
+    const snapshot = tombstones.asOf(tombstones.newest);
     const blocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> => this.#readBlocks(from, last, snapshot);
     const { keep, proofs = false } = settings;
     const files = this.#options.worker.write({

@@ -45,7 +45,7 @@ function hashFnv1a(bytes: Uint8Array, start: number, end: number, seed: number):
 }
 
 export class FilterBuilder {
-  readonly #groups: { readonly head: GroupHeader; readonly traces: Uint8Array; readonly shards: Uint8Array }[] = [];
+  readonly #groups: { readonly header: GroupHeader; readonly traces: Uint8Array; readonly shards: Uint8Array }[] = [];
   #hashes = new Set<number>();
 
   /** Adds an attribute to the current row group. */
@@ -67,7 +67,7 @@ export class FilterBuilder {
     for (const hash of this.#hashes) filter.add(getFilterShard(hash) * shardBytes, hash);
     this.#hashes = new Set();
     this.#groups.push({
-      head: { spans: rows.length, traceBytes: traces.length, shardBytes },
+      header: { spans: rows.length, traceBytes: traces.length, shardBytes },
       traces,
       shards,
     });
@@ -75,7 +75,7 @@ export class FilterBuilder {
 
   finish(): Uint8Array {
     const headerJson = Buffer.from(
-      JSON.stringify({ format: formatVersion, groups: this.#groups.map(({ head }) => head) }),
+      JSON.stringify({ format: formatVersion, groups: this.#groups.map(({ header }) => header) }),
     );
     const prefix = Buffer.concat([
       new Uint8Array(headerOffset),
@@ -85,7 +85,7 @@ export class FilterBuilder {
     prefix.writeUInt32BE(headerJson.length, checksumBytes);
     writeChecksum(prefix);
     const parts = Array.from({ length: filterShards }, (_, part) => {
-      const shards = this.#groups.map(({ head: { shardBytes: size }, shards: groupShards }) =>
+      const shards = this.#groups.map(({ header: { shardBytes: size }, shards: groupShards }) =>
         groupShards.subarray(part * size, (part + 1) * size),
       );
       const bytes = Buffer.concat([new Uint8Array(checksumBytes), ...shards]);

@@ -72,11 +72,11 @@ export function computePurgeProgress(
 ): ArchivePurgeProgress | null {
   const left = listUnpurgedFiles(entries, deletionIndex).length;
   const purgeEntries = entries.filter((entry) => entry.what === 'clean').filter(({ index }) => index > deletionIndex);
-  const completedAt = purgeEntries.findIndex(({ cleanTo }) => cleanTo >= deletionIndex);
-  const relevant = completedAt < 0 ? purgeEntries : purgeEntries.slice(0, completedAt + 1);
+  const completionIndex = purgeEntries.findIndex(({ cleanTo }) => cleanTo >= deletionIndex);
+  const relevant = completionIndex < 0 ? purgeEntries : purgeEntries.slice(0, completionIndex + 1);
   const files = relevant.reduce((sum, { names }) => sum + names.length, 0);
-  if (files === 0 && completedAt < 0 && left === 0) return null;
-  return { files, left, sinceMs: left > 0 ? null : (purgeEntries[completedAt]?.atMs ?? null) };
+  if (files === 0 && completionIndex < 0 && left === 0) return null;
+  return { files, left, sinceMs: left > 0 ? null : (purgeEntries[completionIndex]?.atMs ?? null) };
 }
 
 /**

@@ -54,7 +54,7 @@ export interface SweepStore {
   read(key: string, start: number, end: number): Promise<Uint8Array | null>;
   remove(key: string): Promise<void>;
   removeStaleTempFiles(includeRecent: boolean): Promise<void>;
-  removeVersions?(predicate: (key: string) => Promise<boolean>, newest: string | null): Promise<void>;
+  removeVersions?(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void>;
 }
 
 /** Larger than any filter file. */

@@ -28,9 +28,9 @@ import type { LocationControl } from './location-control.ts';
 import { listEpochs } from './ownership.ts';
 import { planTakeOver, type TakeOverPlan } from './take-over-plan.ts';
 
-/** `to` defaults to the current value. `isWhole` marks a list of all holds. */
-type TakeOverStep<Record = ArchiveRecord> = Record extends ArchiveRecord
-  ? Omit<Record, 'epoch' | 'previous' | 'settings' | 'to'> & { readonly to?: LogIndex; readonly isWhole?: boolean }
+/** `to` defaults to the current value. `isSnapshot` marks a list of all holds. */
+type TakeOverStep<Variant = ArchiveRecord> = Variant extends ArchiveRecord
+  ? Omit<Variant, 'epoch' | 'previous' | 'settings' | 'to'> & { readonly to?: LogIndex; readonly isSnapshot?: boolean }
   : never;
 
 export interface TakeOverDeps {
@@ -201,8 +201,8 @@ export class TakeOver {
     return this.#append(async () => {
       const archive = await this.#readJournal();
       const settings = journal.entries.at(-1)?.settings ?? this.#deps.settings;
-      const { isWhole = false, ...step } = build(archive);
-      const links = isWhole ? { previous: journal.links.previous } : journal.links;
+      const { isSnapshot = false, ...step } = build(archive);
+      const links = isSnapshot ? { previous: journal.links.previous } : journal.links;
       const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };
       return this.#group.replica.control.proposeArchive(record, archive.newest.index) === 'appended';
     });

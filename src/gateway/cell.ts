@@ -81,7 +81,7 @@ export class Cell {
       all.filter((member) => isDiscovered(member) && !member.isDown).map(({ status }) => status?.id),
     );
     return all.filter((member) =>
-      this.#options.urls.includes(member.url) ? !discoveredIds.has(member.status?.id) : member.isKnown,
+      this.#options.urls.includes(member.url) ? !discoveredIds.has(member.status?.id) : member.hasResponded,
     );
   }
 
@@ -92,7 +92,7 @@ export class Cell {
 
   /** Whether any member responds, with or without a quorum. */
   get isReachable(): boolean {
-    return this.members.some(({ isKnown, isDown }) => isKnown && !isDown);
+    return this.members.some(({ hasResponded, isDown }) => hasResponded && !isDown);
   }
 
   /** Whether the cell is writable, and some member accepts spans. */
@@ -113,7 +113,7 @@ export class Cell {
     const { clock } = this.#options;
     const { kind, signal = null, prefersLeader = false } = request;
     const startedMs = clock.monotonicMs();
-    this.#retryBudget.asked();
+    this.#retryBudget.recordRequest();
     const leader = prefersLeader && this.members.find(({ isReady, status }) => isReady && status?.role === 'leader');
     const first = leader || this.#pickMember(kind, null);
     if (first === null) throw this.#createUnavailableError();
@@ -153,7 +153,7 @@ export class Cell {
    * fails, the others have most of its spans.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
-    const ready = this.members.filter(({ isKnown, isReady }) => isKnown && isReady);
+    const ready = this.members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
     if (!ready.some(({ status }) => status?.mode === 'ap')) return [this];
     return ready.map((member) => ({
       name: `${this.name}/${member.status?.id}`,

@@ -106,7 +106,7 @@ export class Member {
     this.#pools = this.#connect();
   }
 
-  get isKnown(): boolean {
+  get hasResponded(): boolean {
     return this.#hasResponded;
   }
 

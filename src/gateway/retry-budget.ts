@@ -11,7 +11,7 @@ export class RetryBudget {
   retryCount = 0;
 
   /** Each request earns a fraction of a token. */
-  asked(): void {
+  recordRequest(): void {
     this.#tokens = Math.min(limits.secondTriesSaved, this.#tokens + limits.secondTriesPercentMax / 100);
   }
 

@@ -102,10 +102,13 @@ export class SignalProxy {
   }
 
   async #send(signal: string, headers: Readonly<Record<string, string>>, body: Readable): Promise<MemberResponse> {
-    const base = this.#urls.get(signal) ?? '';
-    const { origin, pathname } = new URL(base);
+    const baseUrl = this.#urls.get(signal) ?? '';
+    const { origin, pathname } = new URL(baseUrl);
     if (this.#inFlight >= limits.otherSignalsMax)
-      throw new QuorateError('overloaded', `${base} is too slow for the ${signal} that come in: send them again later`);
+      throw new QuorateError(
+        'overloaded',
+        `${baseUrl} is too slow for the ${signal} that come in: send them again later`,
+      );
     this.#inFlight += 1;
     try {
       const path = `${pathname.replace(/\/$/, '')}/v1/${signal}`;
@@ -122,7 +125,7 @@ export class SignalProxy {
       this.#inFlight -= 1;
       throw new QuorateError(
         'unavailable',
-        `${base} does not answer, where this gateway sends ${signal}: send them again later, and check --${signal}-to`,
+        `${baseUrl} does not answer, where this gateway sends ${signal}: send them again later, and check --${signal}-to`,
       );
     }
   }

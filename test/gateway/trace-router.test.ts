@@ -51,7 +51,7 @@ function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledge
   const writable = ['a', 'b', 'c'].map((name) => ({
     name,
     weight: 1,
-    takesSpans: name !== down,
+    acceptsSpans: name !== down,
     mayHaveServiceRetention: true,
     request: () => expect.unreachable(),
   }));

@@ -53,11 +53,11 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
    * filter is faulty, the prefix is rebuilt from the Parquet file.
    */
   async readFilterPrefix(file: ArchivedFile): Promise<Uint8Array> {
-    const readFilter = await this.#options.files.readAll(toFilterObject(file)).catch((error: unknown) => {
+    const filter = await this.#options.files.readAll(toFilterObject(file)).catch((error: unknown) => {
       if (!(error instanceof ArchiveFileError)) throw error;
       return buildTraceFilter(this.#openBytes(file, false));
     });
-    return readFilter.subarray(0, new FilterReader(readFilter, `the filter ${file.name}`).bytes);
+    return filter.subarray(0, new FilterReader(filter, `the filter ${file.name}`).bytes);
   }
 
   /** Lookups run one at a time, because the decoded rows of a few row groups would exhaust memory. */

@@ -10,14 +10,14 @@ import { VerifiedFiles } from './object-store/verified-files.ts';
 import type { ReaderRequest } from './reading-process.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 
-const [, , location = '', scratch = '', duckdb = '', digestDirectory = ''] = process.argv;
+const [, , location = '', scratchDirectory = '', duckdb = '', digestDirectory = ''] = process.argv;
 const shutdown = new AbortController();
-const files = new VerifiedFiles(openObjectStore(location, scratch), {
+const files = new VerifiedFiles(openObjectStore(location, scratchDirectory), {
   digestDirectory,
   listener: emitEvent,
   signal: shutdown.signal,
 });
-const reader = new FileReader({ files, scratchDirectory: scratch, duckdb: duckdb === '' ? null : duckdb });
+const reader = new FileReader({ files, scratchDirectory, duckdb: duckdb === '' ? null : duckdb });
 
 try {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
@@ -25,7 +25,7 @@ try {
   // Changing the priority may be forbidden, as in the systemd unit. The process then keeps the node's priority.
 }
 // Remove the leftovers of a killed process.
-rmSync(scratch, { recursive: true, force: true });
+rmSync(scratchDirectory, { recursive: true, force: true });
 serveRequests(handleRequest, () => shutdown.abort());
 
 function handleRequest(request: ReaderRequest, { signal }: RequestContext): Promise<unknown> {

@@ -64,7 +64,7 @@ export interface CellResponse {
 }
 
 /** Null values are omitted from the query string. */
-export type QueryParameters = Readonly<Record<string, string | number | bigint | readonly string[] | null>>;
+export type CellParameters = Readonly<Record<string, string | number | bigint | readonly string[] | null>>;
 
 interface OpenOptions {
   readonly accept?: string;
@@ -141,7 +141,7 @@ export class CellFanOut {
   /** Fetches from all cells, except those for which `getParameters` returns null. Rejects as `fetchOne` does. */
   async fetchAll(
     path: string,
-    getParameters: (cell: string) => QueryParameters | null,
+    getParameters: (cell: string) => CellParameters | null,
     accept = 'application/json',
   ): Promise<CellResponse[]> {
     const responses = await Promise.all(
@@ -154,7 +154,7 @@ export class CellFanOut {
   }
 
   /** Fetches from all cells, and parses each response as JSON. */
-  async fetchJson<Body>(path: string, parameters: QueryParameters): Promise<Body[]> {
+  async fetchJson<Body>(path: string, parameters: CellParameters): Promise<Body[]> {
     const responses = await this.fetchAll(path, () => parameters);
     return responses.map(({ body }) => JSON.parse(body.toString()) as Body);
   }
@@ -162,8 +162,8 @@ export class CellFanOut {
   /** Like `fetchJson`, but retries without `optionalParameters` on nodes of older versions that reject them. */
   async fetchJsonWithOptional<Body>(
     path: string,
-    parameters: QueryParameters,
-    optionalParameters: QueryParameters,
+    parameters: CellParameters,
+    optionalParameters: CellParameters,
   ): Promise<Body[]> {
     const responses = await Promise.all(
       this.names.map(async (cell) => {
@@ -185,7 +185,7 @@ export class CellFanOut {
   async open(
     name: string,
     path: string,
-    parameters: QueryParameters,
+    parameters: CellParameters,
     { accept = 'application/json', signal = this.#client?.signal }: OpenOptions = {},
   ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
     const cell = this.#cells.find((target) => target.name === name);
@@ -210,7 +210,7 @@ export class CellFanOut {
   async fetchOne(
     name: string,
     path: string,
-    parameters: QueryParameters,
+    parameters: CellParameters,
     accept = 'application/json',
   ): Promise<CellResponse | null> {
     const client = this.#client;
@@ -276,7 +276,7 @@ export class CellFanOut {
   }
 }
 
-function toSearchParams(parameters: QueryParameters): URLSearchParams {
+function toSearchParams(parameters: CellParameters): URLSearchParams {
   const pairs = Object.entries(parameters).flatMap(([name, value]) =>
     [value ?? []].flat().map((item): [string, string] => [name, String(item)]),
   );

@@ -30,7 +30,7 @@ import { extractFromMessages } from '../../query/scan/trace-spans.ts';
 import { ensureRanked } from '../../query/search/ranking.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { createDisconnectSignal } from '../client-signal.ts';
-import { CellFanOut, type QueryParameters, createCellUnavailableError } from './fan-out.ts';
+import { CellFanOut, type CellParameters, createCellUnavailableError } from './fan-out.ts';
 import type { FederationOptions } from './federated-reads.ts';
 import { readAllPages } from './trace-pages.ts';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -50,11 +50,11 @@ interface CellEvent {
 /** What a listener requests from each cell. */
 interface Subscription {
   readonly path: string;
-  readonly parameters: QueryParameters;
+  readonly parameters: CellParameters;
   /** Aborts all streams. */
   readonly signal: AbortSignal;
   /** Converts a cell's message into the gateway's. Returns null to drop it. */
-  readonly translate: (json: string) => Promise<string | null>;
+  readonly transform: (json: string) => Promise<string | null>;
 }
 
 export async function federatedEventRoutes(
@@ -71,7 +71,7 @@ export async function federatedEventRoutes(
       path: '/api/v1/events',
       parameters: { service, errors: errors ? 'true' : null },
       signal: AbortSignal.any([createDisconnectSignal(reply), stopping.signal]),
-      translate: async (json: string) => json,
+      transform: async (json: string) => json,
     };
     if (wantsEventStream(request) || isUpgrade(request.raw)) return follow(request, reply, cells, subscription);
     const { events, cursors } = await pollEvents(cells, await resolveCursors(request, cells), subscription, timeoutMs);
@@ -93,7 +93,7 @@ export async function federatedEventRoutes(
       path: '/api/v1/tail',
       parameters: { q: formatQuery({ traces: { kind: 'some', spans }, lastMs: null }) },
       signal: AbortSignal.any([createDisconnectSignal(reply), stopping.signal]),
-      translate: createTailTransform(traces, cells, options),
+      transform: createTailTransform(traces, cells, options),
     });
   });
 
@@ -111,7 +111,7 @@ export async function federatedEventRoutes(
     const sources = streams.map((stream, i) =>
       followCell(cells.names[i] as string, stream instanceof QuorateError ? null : stream, cursors),
     );
-    const updates = toUpdates(mergeStreams(sources), cursors, subscription.translate);
+    const updates = toUpdates(mergeStreams(sources), cursors, subscription.transform);
     if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => updates);
     return sendEventStream(reply, formatServerSentEvents(formatCursors(cursors), updates));
 
@@ -235,7 +235,7 @@ async function pollEvents(
 async function* toUpdates(
   events: AsyncIterable<CellEvent>,
   cursors: Map<string, string>,
-  transform: Subscription['translate'],
+  transform: Subscription['transform'],
 ): AsyncGenerator<StreamUpdate, void, void> {
   for await (const { cell, id, data } of events) {
     const json = data === null ? null : await transform(data);
@@ -256,7 +256,7 @@ function createTailTransform(
   condition: TraceCondition,
   cells: CellFanOut,
   { executor }: Pick<FederationOptions, 'executor'>,
-): Subscription['translate'] {
+): Subscription['transform'] {
   const checker = new TraceMatcher(ensureRanked(condition), allTime);
   return async (json) => {
     const { traces, skipped, truncated } = JSON.parse(json) as TailMessage;

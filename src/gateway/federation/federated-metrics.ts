@@ -11,7 +11,7 @@ import { limits } from '../../common/limits.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { measureSpans, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
 import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
-import { CellFanOut, type FanOutOptions, type CellResponse, type QueryParameters } from './fan-out.ts';
+import { CellFanOut, type FanOutOptions, type CellResponse, type CellParameters } from './fan-out.ts';
 
 export async function federatedMetricRoutes(
   server: FastifyInstance,
@@ -22,16 +22,16 @@ export async function federatedMetricRoutes(
     metricRequest,
   ): CountSpans => {
     const metrics = listBaseMetrics(metricRequest);
-    return async ({ spans, metric }, gridOf) => {
+    return async ({ spans, metric }, getGrid) => {
       if (getMetricSpanCondition(spans, metric) === null) {
         const { searches } = options.store.getScopedReads(principal.services);
         const result = await searches.withSearchView(limits.searchStreamMs, null, (searchOptions) =>
-          measureSpans(spans, metric, gridOf(false), searchOptions),
+          measureSpans(spans, metric, getGrid(false), searchOptions),
         );
         return { ...result, isByMinute: false, wholeFromNs: result.searchedToNs };
       }
       const baseParameters = {
-        ...(query as QueryParameters),
+        ...(query as CellParameters),
         ...toRangeParameters(metricRequest),
         counts: metrics.findIndex((candidate) => candidate.metric === metric),
       };
@@ -41,13 +41,13 @@ export async function federatedMetricRoutes(
           const responses = await cells.fetchAll(routeOptions.url ?? '', () => parameters, cellCountsContentType);
           return responses.map(parseCounts);
         };
-        const hasSubMinuteGrid = !isSameGrid(gridOf(false), gridOf(true));
+        const hasSubMinuteGrid = !isSameGrid(getGrid(false), getGrid(true));
         let responses = await fetchCounts(!hasSubMinuteGrid);
         const isByMinute = responses.some((response) => response.isByMinute);
         // A cell with many spans returns only per-minute rollups, so all cells must then use that resolution.
         if (hasSubMinuteGrid && isByMinute && !responses.every((response) => response.isByMinute))
           responses = await fetchCounts(true);
-        const series = new MetricSeries(metric, gridOf(isByMinute));
+        const series = new MetricSeries(metric, getGrid(isByMinute));
         for (const { counts } of responses) series.addCounts(counts);
         const searchedToNs = mergeProgress(responses.map((response) => response.searchedToNs));
         const wholeFromNs = mergeProgress(responses.map((response) => response.wholeFromNs));
@@ -61,7 +61,7 @@ export async function federatedMetricRoutes(
 }
 
 /** Fixes the range and step, so that all cells use the same grid regardless of their clocks and default steps. */
-function toRangeParameters({ time: { startNs, endNs }, getGrid }: MetricRequest): QueryParameters {
+function toRangeParameters({ time: { startNs, endNs }, getGrid }: MetricRequest): CellParameters {
   return { start: formatTime(startNs), end: formatTime(endNs), since: null, step: Number(getGrid(false).stepNs) / 1e9 };
 }
 

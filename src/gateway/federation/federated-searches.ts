@@ -48,10 +48,10 @@ import {
   CellFanOut,
   type FanOutOptions,
   type CellResponse,
-  type QueryParameters,
+  type CellParameters,
   formatNsParameter,
 } from './fan-out.ts';
-import { mergeUsage } from './federated-usage.ts';
+import { computeFederatedUsage } from './federated-usage.ts';
 import { locateFaults, readAllPages } from './trace-pages.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
@@ -150,7 +150,10 @@ export class FederatedSearches implements NodeSearches {
   }
 
   usage(usageQuery: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
-    return mergeUsage(usageQuery, consistency, { options: this.#options, within: this.withSearchView.bind(this) });
+    return computeFederatedUsage(usageQuery, consistency, {
+      options: this.#options,
+      withSearchView: this.withSearchView.bind(this),
+    });
   }
 
   /** Visits a sample of complete traces from the time range. */
@@ -193,7 +196,7 @@ export class FederatedSearches implements NodeSearches {
 
   async *#search(request: SearchRequest, cells: CellFanOut): TraceStream {
     const { clock, searchSemaphore } = this.#options;
-    const after = placeIn(request);
+    const after = decodeFederatedToken(request);
     const state: SearchState = {
       snapshot: after?.snapshot ?? new Map<string, LogIndex>(),
       hasExpired: false,
@@ -215,7 +218,7 @@ export class FederatedSearches implements NodeSearches {
       const end = { ...pageResult, ...(skippedFiles.length > 0 && { skippedFiles }) };
       if (next === null) return { ...end, next, hasExpired: state.hasExpired };
       const token = encodePageToken(request.query, { upTo: asIndex(0), time, position: next });
-      return { ...end, next: textOf(token, state.snapshot), hasExpired: false };
+      return { ...end, next: encodeFederatedToken(token, state.snapshot), hasExpired: false };
     } finally {
       cells.release();
       release();
@@ -291,11 +294,11 @@ async function* findCandidatesInCell(
 /** If a cell has no archive, or runs an older version, only its log is searched. */
 async function fetchPage(
   cell: string,
-  parameters: QueryParameters,
+  parameters: CellParameters,
   cells: CellFanOut,
   { archived }: SearchState,
 ): Promise<CellResponse | null> {
-  const fetchWith = (extraParameters: QueryParameters): Promise<CellResponse | null> =>
+  const fetchWith = (extraParameters: CellParameters): Promise<CellResponse | null> =>
     cells.fetchOne(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
   if (archived === null) return fetchWith({});
   return fetchWith({ archive: 'true' }).catch((error: unknown) => {
@@ -330,11 +333,14 @@ function isExpressible(condition: SpanCondition): boolean {
   return condition.kind === 'and' || condition.kind === 'or' ? condition.of.every(isExpressible) : true;
 }
 
-const textOf = (token: string, snapshot: Snapshot): string =>
+const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
   Buffer.from(JSON.stringify([token, ...snapshot])).toString('base64url');
 
 /** Returns where the page starts, or null for the first page. Throws `bad-request`. */
-function placeIn({ query, after }: SearchRequest): (Continuation & { readonly snapshot: Snapshot }) | null {
+function decodeFederatedToken({
+  query,
+  after,
+}: SearchRequest): (Continuation & { readonly snapshot: Snapshot }) | null {
   if (after === null) return null;
   const [token, ...entries] = parseTokenArray(after);
   const snapshot = new Map(entries as [string, LogIndex][]);

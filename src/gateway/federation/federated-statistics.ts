@@ -35,7 +35,7 @@ import type { Visibility } from '../../query/visibility.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import { CellFanOut, type FanOutOptions, getClientCacheKey, type QueryParameters } from './fan-out.ts';
+import { CellFanOut, type FanOutOptions, getClientCacheKey, type CellParameters } from './fan-out.ts';
 import type { FederatedSearches } from './federated-searches.ts';
 
 /** Up to this many spans, complete traces are read, so that the service map includes calls that cross cells. */
@@ -204,7 +204,7 @@ async function fetchRates(
 const formatNs = (ns: bigint): string => ns.toString().padStart(17, '0');
 const formatMsAsNs = (ms: number): string => formatNs(BigInt(Math.floor(ms)) * nsPerMs);
 
-const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): QueryParameters => ({
+const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): CellParameters => ({
   from: formatMsAsNs(fromMs),
   to: formatMsAsNs(toMs),
 });
@@ -217,8 +217,8 @@ function fetchForSteps<Body>(
   cells: CellFanOut,
   path: string,
   { time, fromMs, stepMs }: TimeSteps,
-  parameters: QueryParameters = {},
-  optionalParameters: QueryParameters = {},
+  parameters: CellParameters = {},
+  optionalParameters: CellParameters = {},
 ): Promise<Body[]> {
   const from = formatNs(time.fromNs);
   const stepParameters = { ...parameters, from, to: formatNs(time.toNs), step: stepMs };

@@ -20,10 +20,13 @@ import { CellFanOut, type FanOutOptions, formatNsParameter } from './fan-out.ts'
 
 const traceConcurrency = 16;
 
-export async function mergeUsage(
+export async function computeFederatedUsage(
   usageQuery: UsageRequest,
   consistency: Consistency | null,
-  { options, within }: { readonly options: FanOutOptions; readonly within: TraceReads['searches']['withSearchView'] },
+  {
+    options,
+    withSearchView,
+  }: { readonly options: FanOutOptions; readonly withSearchView: TraceReads['searches']['withSearchView'] },
 ): Promise<AgentUsage & Freshness> {
   const { calls, steps, by } = usageQuery;
   const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };
@@ -47,7 +50,9 @@ export async function mergeUsage(
   for (const { usage, overTime, more = false } of responses) sums.merge({ usage, overTime, hasMore: more });
   const deferred = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
   if (deferred.length > 0)
-    await within(limits.searchStreamMs, consistency, (search) => countTotals(deferred, { usageQuery, sums }, search));
+    await withSearchView(limits.searchStreamMs, consistency, (search) =>
+      countTotals(deferred, { usageQuery, sums }, search),
+    );
   const searchedToNs = mergeProgress(
     responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
   );

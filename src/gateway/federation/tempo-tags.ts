@@ -2,7 +2,7 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { markPartial } from '../../api/query/partial-list.ts';
 import { addTagValuesRoute } from '../../api/tempo/tag-routes.ts';
-import { CellFanOut, type FanOutOptions, type QueryParameters } from './fan-out.ts';
+import { CellFanOut, type FanOutOptions, type CellParameters } from './fan-out.ts';
 
 type Query = Record<string, string | string[]>;
 interface TagRoute {
@@ -17,7 +17,7 @@ interface TagValuesResponse {
 
 export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOptions): Promise<void> {
   const read = { config: { role: 'read' } } as const;
-  const fetchFromCells = async <Body>(path: string, query: QueryParameters, reply: FastifyReply): Promise<Body[]> => {
+  const fetchFromCells = async <Body>(path: string, query: CellParameters, reply: FastifyReply): Promise<Body[]> => {
     const responses = await CellFanOut.run(options, null, (cells) => cells.fetchAll(`/tempo${path}`, () => query));
     markPartial(reply, ...responses.flatMap(({ headers }) => String(headers['quorate-partial'] ?? '').split(', ')));
     return responses.map(({ body }) => JSON.parse(body.toString()) as Body);

@@ -109,11 +109,11 @@ export class BucketStore implements ObjectStore {
     await this.#send(key, { method: 'DELETE', allowed: [404] });
   }
 
-  removeVersions(matches: (key: string) => Promise<boolean>, newest: string | null): Promise<void> {
+  removeVersions(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void> {
     return this.#removeVersions({
       prefix: '',
       matches,
-      mayHaveVersions: async () => newest !== null && (await this.#hasVersion(newest)),
+      mayHaveVersions: async () => recentKey !== null && (await this.#hasVersion(recentKey)),
     });
   }
 
