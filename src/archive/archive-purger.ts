@@ -94,9 +94,9 @@ export class ArchivePurger {
   async runStep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
     if (group.tombstoneTracker.rebuilding) return null;
     const accepted = await this.#rewriteAcceptedFile(group, archive);
-    if (accepted !== null || group.erased.isEmpty) return accepted;
+    if (accepted !== null || group.tombstones.isEmpty) return accepted;
     // A new deletion does not wait for the backoff that a faulty file has caused.
-    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedUpTo !== group.erased.newest;
+    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedUpTo !== group.tombstones.newest;
     if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;
     try {
       const step = await this.#purgeOrSweep(group, archive, dueTo);
@@ -140,7 +140,7 @@ export class ArchivePurger {
 
   /** Orphans and old versions can contain deleted traces too, and removing them need not wait for a faulty file. */
   async #sweepDespiteFaults(group: LogGroup, archive: ArchiveState): Promise<void> {
-    const state = `${group.erased.newest} ${archive.newest.index}`;
+    const state = `${group.tombstones.newest} ${archive.newest.index}`;
     if (this.#lastSweepWithFaults === state) return;
     try {
       await this.#sweep(archive, false);
@@ -153,7 +153,7 @@ export class ArchivePurger {
   async #purgeOrSweep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
     const { journal, platform } = this.#options.node.context;
     const { entries } = journal;
-    const deletionIndex = group.erased.newest;
+    const deletionIndex = group.tombstones.newest;
     const watermark = getPurgeWatermark(entries);
     const unpurged = listUnpurgedFiles(entries, deletionIndex);
     const isDone = watermark >= deletionIndex && unpurged.length === 0;

@@ -517,7 +517,7 @@ export class Archiver {
 
   #write(range: Omit<ArchiveRange, 'dueMs'>, isLowOnSpace: boolean): Promise<readonly ArchivedFile[]> {
     const { first, last, settings } = range;
-    const { erased: tombstones } = this.#node.requireGroup();
+    const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
     const snapshot = tombstones.asOf(tombstones.newest);
     const blocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> => this.#readBlocks(from, last, snapshot);
@@ -582,7 +582,7 @@ export class Archiver {
     for (let nextIndex = first; nextIndex <= last;) {
       const batch = await this.#readEntries(nextIndex, last);
       // After a new deletion, this node may have started to purge its blocks while another writer has not.
-      if (this.#node.requireGroup().erased.newest !== tombstones.newest)
+      if (this.#node.requireGroup().tombstones.newest !== tombstones.newest)
         throw new Error('traces were deleted while a file of the archive was written, so it is written again');
       nextIndex = asIndex(nextIndex + batch.length);
       const blocks: Entry[] = [];

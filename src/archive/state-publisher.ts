@@ -54,12 +54,12 @@ export class StatePublisher {
     }
   }
 
-  async #publishChanges({ erased, metadata, replica }: LogGroup): Promise<void> {
+  async #publishChanges({ tombstones, metadata, replica }: LogGroup): Promise<void> {
     const { tombstoneJournal, journal, log } = this.#node.context;
     const { entries, holds, holdsEntries } = journal;
     const clusterId = log.clusterId ?? '';
     // A new location stays untouched until there is something to store.
-    if (holdsEntries.length === 0 && erased.isEmpty && !hasEverListedFiles(entries)) return;
+    if (holdsEntries.length === 0 && tombstones.isEmpty && !hasEverListedFiles(entries)) return;
     const publish = async (kind: PublishedState['kind'], index: number, build: () => PublishedState): Promise<void> => {
       if (this.#publishedIndexes.get(kind) === index) return;
       await this.#control.publish({ epoch: getClusterEpoch(clusterId), state: build() });

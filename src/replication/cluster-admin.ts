@@ -119,7 +119,7 @@ export class ClusterAdmin {
   get mode(): ModeStatus {
     const { group, context } = this.#node;
     const { modeEpoch: epoch } = context.hardState.state ?? { modeEpoch: 0 };
-    return { mode: isAp({ modeEpoch: epoch }) ? 'ap' : 'cp', epoch, unsettled: group?.unsettled ?? [] };
+    return { mode: isAp({ modeEpoch: epoch }) ? 'ap' : 'cp', epoch, unsettled: group?.undrainedMembers ?? [] };
   }
 
   /** Acknowledged spans that exist only on this node's disk. */
@@ -128,9 +128,9 @@ export class ClusterAdmin {
   }
 
   get status(): StoreStatus {
-    const { group, context, waiting, hello, lastReport } = this.#node;
+    const { group, context, notReadyReason, hello, lastReport } = this.#node;
     const { platform, log, addresses, peers, retention } = context;
-    const ready = waiting === null;
+    const ready = notReadyReason === null;
     const status = this.replicaStatus;
     const recovering = status !== null && status.lostTail !== null;
     const { mode, unreplicated } = this;
@@ -145,7 +145,7 @@ export class ClusterAdmin {
       clusterId: log.clusterId,
       formatLevel: hello.formatLevel,
       ready,
-      waiting,
+      waiting: notReadyReason,
       replica: status,
       members: buildMemberStatuses({
         self,
@@ -156,7 +156,7 @@ export class ClusterAdmin {
         replica: group?.replica ?? null,
       }),
       applicants: (group?.membership.applicants ?? []).map(({ node: id, peer }) => ({ id, peer })),
-      lastHandOver: group?.leadership.lastHandOver ?? null,
+      lastHandOver: group?.leadership.lastTransfer ?? null,
       retention: getRetentionStatus(retention, log),
       clockAlarm: group?.expiry.clockAlarm ?? null,
       leaderSinceMs: leader?.report?.vitals?.leadsSinceMs ?? null,
@@ -243,7 +243,7 @@ export class ClusterAdmin {
 
   /** Whether this node has applied a deletion of the trace. */
   isDeleted(traceId: Uint8Array): boolean {
-    return this.#node.requireGroup().erased.has(traceId);
+    return this.#node.requireGroup().tombstones.has(traceId);
   }
 
   /** Returns all deletions that this node has applied, with their traces. */

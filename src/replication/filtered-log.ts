@@ -34,7 +34,7 @@ export class FilteredLog {
   /** See `LogReader.readRange`. */
   async readRange(first: LogIndex, last: LogIndex, maxBytes: number, deadlineMs?: number): Promise<Entry[]> {
     const entries = await this.#options.entries.readRange(first, last, maxBytes, deadlineMs);
-    if (this.erased === null) return entries;
+    if (this.tombstones === null) return entries;
     const filtered: Entry[] = [];
     for (const entry of entries) filtered.push(await this.filter(entry));
     return filtered;
@@ -42,7 +42,7 @@ export class FilteredLog {
 
   /** Removes deleted traces from an entry of the Raft log or a local log. */
   async filter(entry: Entry): Promise<Entry> {
-    const { erased: tombstones } = this;
+    const { tombstones } = this;
     const { codec, executor } = this.#options.platform;
     if (tombstones === null || entry.kind !== 'block' || !mayContainTraces(entry.payload, tombstones, codec))
       return entry;
@@ -56,18 +56,18 @@ export class FilteredLog {
    * so its blocks need no filtering.
    */
   forTrace(traceId: Uint8Array): Pick<LogReader, 'read'> | null {
-    return this.erased?.has(traceId) === true ? null : this.#options.entries;
+    return this.tombstones?.has(traceId) === true ? null : this.#options.entries;
   }
 
   /** Null if no trace has ever been deleted. */
-  get erased(): TombstoneSet | null {
+  get tombstones(): TombstoneSet | null {
     const traces = this.#options.getTombstones();
     return traces === null || traces.isEmpty ? null : traces;
   }
 
   /** The index of the newest deletion that this view applies. */
   get tombstoneIndex(): LogIndex {
-    return this.erased?.newest ?? emptyLog.index;
+    return this.tombstones?.newest ?? emptyLog.index;
   }
 
   /**

@@ -47,8 +47,8 @@ export class LogGroupStarter {
   }
 
   /** The reason why there is no group yet. */
-  get waiting(): string {
-    if (this.#bootstrapper !== null) return this.#bootstrapper.waiting;
+  get notReadyReason(): string {
+    if (this.#bootstrapper !== null) return this.#bootstrapper.notReadyReason;
     return this.#context.entries.corruptCount > 0
       ? 'this node gets a damaged log entry from another node'
       : 'this node is starting';

@@ -161,7 +161,7 @@ export class LogGroup {
       ...common,
       leadership,
       requests,
-      isReady: () => this.waiting === null,
+      isReady: () => this.notReadyReason === null,
       broadcastReport,
     });
     this.health = new LeaderHealth({ ...common, leadership, expiry });
@@ -176,7 +176,7 @@ export class LogGroup {
     this.purger = new TracePurger({
       ...node,
       index,
-      tombstones: this.erased,
+      tombstones: this.tombstones,
       localLog: localWrites,
       unpurged: this.unpurged,
     });
@@ -223,7 +223,7 @@ export class LogGroup {
     // This consumer runs first, so that no other consumer sees deleted traces.
     const tombstoneTracker = new TombstoneTracker({ ...node, metadata });
     await tombstoneTracker.load();
-    const common = { platform, tombstones: tombstoneTracker.traces };
+    const common = { platform, tombstones: tombstoneTracker.tombstones };
     const unpurged = new UnpurgedBlocks({
       ...common,
       readPurgedIndex: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
@@ -269,15 +269,15 @@ export class LogGroup {
   }
 
   /** The deleted traces according to the applied log. No read may return them. */
-  get erased(): TombstoneSet {
-    return this.tombstoneTracker.traces;
+  get tombstones(): TombstoneSet {
+    return this.tombstoneTracker.tombstones;
   }
 
   /**
    * In CP mode, the members that have not yet reported that everything they acknowledged in AP mode is replicated.
    * Until they do, a linearizable read may miss those spans (rule H7).
    */
-  get unsettled(): readonly NodeId[] {
+  get undrainedMembers(): readonly NodeId[] {
     const { self, peers } = this.#node;
     const { modeEpoch } = this.metadata.current;
     if (modeEpoch === 0 || isAp({ modeEpoch })) return [];
@@ -298,7 +298,7 @@ export class LogGroup {
   }
 
   /** The reason why this node cannot serve clients with the guarantees of its mode, or null if it can. */
-  get waiting(): string | null {
+  get notReadyReason(): string | null {
     const { self, peers } = this.#node;
     const { status, isCaughtUp } = this.replica;
     const { configuration } = status.configuration;
@@ -405,7 +405,7 @@ export class LogGroup {
     this.localWrites.poll();
     this.health.poll();
     this.expiry.poll();
-    this.history.update(this.#observations, this.leadership.lastHandOver);
+    this.history.update(this.#observations, this.leadership.lastTransfer);
     this.#fetchArchiveJournal();
     void this.tombstoneTracker.load();
   }
@@ -427,12 +427,12 @@ export class LogGroup {
     const memberObservations = [...addresses.best.keys()].flatMap((node): Observation[] => {
       const peer = peers.get(node);
       const isSelf = node === toNodeId(self);
-      const votesNow = configuration.voters.some((voter) => toNodeId(voter) === node);
+      const isCurrentVoter = configuration.voters.some((voter) => toNodeId(voter) === node);
       const level = isSelf ? space.level : peer?.report?.space;
       return [
-        { subject: 'member', node, state: votesNow ? 'voter' : 'learner' },
-        ...(isSelf ? [] : [{ about: 'connection', node, is: peer?.connected === true ? 'up' : 'down' } as const]),
-        ...(level === undefined ? [] : [{ about: 'space', node, is: level } as const]),
+        { subject: 'member', node, state: isCurrentVoter ? 'voter' : 'learner' },
+        ...(isSelf ? [] : [{ subject: 'connection', node, state: peer?.connected === true ? 'up' : 'down' } as const]),
+        ...(level === undefined ? [] : [{ subject: 'space', node, state: level } as const]),
       ];
     });
     const node = toNodeId(self);

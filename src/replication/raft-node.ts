@@ -174,8 +174,8 @@ export class RaftNode {
    * until then.
    */
   get #tombstones(): TombstoneSet | null {
-    const { erased = null, tombstoneTracker } = this.group ?? {};
-    if (tombstoneTracker?.rebuilding !== true) return erased;
+    const { tombstones = null, tombstoneTracker } = this.group ?? {};
+    if (tombstoneTracker?.rebuilding !== true) return tombstones;
     throw new QuorateError(
       'not-ready',
       `this node is rebuilding its ${tombstoneTracker.name}: ask another node, or retry later`,
@@ -210,7 +210,7 @@ export class RaftNode {
 
   /** The error for requests while this node belongs to no cluster. */
   get noClusterError(): QuorateError {
-    return new QuorateError('not-ready', this.#starter.waiting);
+    return new QuorateError('not-ready', this.#starter.notReadyReason);
   }
 
   /** The error for requests once this node is stopping, or null until then. */
@@ -219,8 +219,8 @@ export class RaftNode {
   }
 
   /** The reason why this node cannot serve linearizable reads and writes, or null if it can. */
-  get waiting(): string | null {
-    return this.group === null ? this.#starter.waiting : this.group.waiting;
+  get notReadyReason(): string | null {
+    return this.group === null ? this.#starter.notReadyReason : this.group.notReadyReason;
   }
 
   #updatePeers(): void {
@@ -316,7 +316,7 @@ export class RaftNode {
     return {
       kind: 'report',
       applied: replica?.applied ?? asIndex(0),
-      ready: this.waiting === null,
+      ready: this.notReadyReason === null,
       recovering: (replica?.lostTail ?? null) !== null,
       hardStateCounter: hardState.counter,
       ...(this.group?.health.report ?? { writeMicros: null, space: space.level, transferAsLeader: null }),

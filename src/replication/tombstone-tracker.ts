@@ -28,7 +28,7 @@ export class TombstoneTracker implements LogConsumer {
     this.#options = options;
   }
 
-  get traces(): TombstoneSet {
+  get tombstones(): TombstoneSet {
     return this.#table;
   }
 

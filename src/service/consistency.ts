@@ -128,7 +128,7 @@ async function linearize(
         'the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
       );
     // Capture this before the read index, because spans that a member replicates later may be missing from the result.
-    const { unsettled: undrainedMembers } = group;
+    const { undrainedMembers } = group;
     await replica.linearize();
     await localWrites.waitUntilDrained(deadlineMs);
     if (localWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, undrainedMembers };

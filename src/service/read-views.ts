@@ -137,7 +137,7 @@ export class ReadViews {
         logs: [...local, covered],
         limiter,
         rebuiltWindows: resources.caches().rebuiltWindows,
-        isDeleted: (traceId) => filteredLog.erased?.has(Buffer.from(traceId, 'hex')) === true,
+        isDeleted: (traceId) => filteredLog.tombstones?.has(Buffer.from(traceId, 'hex')) === true,
       });
       return { view, covered, limiter, release };
     } catch (error) {

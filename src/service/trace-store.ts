@@ -112,7 +112,7 @@ export class TraceStore {
       bootId: boot,
       limits,
       redactor,
-      getTombstones: () => (node.group?.erased.isEmpty === false ? node.group.erased : null),
+      getTombstones: () => (node.group?.tombstones.isEmpty === false ? node.group.tombstones : null),
       lacksTombstones: () => node.group?.tombstoneTracker.rebuilding ?? false,
       propose: (id, payload) => {
         const { group } = node;
@@ -159,7 +159,7 @@ export class TraceStore {
 
   /** Whether this node can serve clients with the guarantees of the current mode, based on its local state. */
   get ready(): boolean {
-    return this.#node.waiting === null;
+    return this.#node.notReadyReason === null;
   }
 
   /**
@@ -174,7 +174,7 @@ export class TraceStore {
    */
   get admissionError(): QuorateError | null {
     const { group, context } = this.#node;
-    if (context.space.refusal !== null) return context.space.refusal;
+    if (context.space.noSpaceError !== null) return context.space.noSpaceError;
     if (group === null) return null;
     if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
     if (!this.#ingest.isBehind) return null;
@@ -193,7 +193,7 @@ export class TraceStore {
   async write(request: Uint8Array, { origin }: { readonly origin?: ExportOrigin } = {}): Promise<WriteResult> {
     this.#node.requireGroup();
     const { space } = this.#node.context;
-    if (space.refusal !== null) throw space.refusal;
+    if (space.noSpaceError !== null) throw space.noSpaceError;
     return this.#ingest.write(request, origin);
   }
 

@@ -50,7 +50,7 @@ function createCleaner(
     context: { journal: { entries }, tombstoneJournal, platform: { clock }, limits, logger: silentLogger },
   };
   const group = {
-    erased: { isEmpty: false, newest: erasedTo },
+    tombstones: { isEmpty: false, newest: erasedTo },
     tombstoneTracker: { rebuilding: false },
     replica: { status: { applied: asIndex(20) } },
     metadata: { current: { erased: {} } },

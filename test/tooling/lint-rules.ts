@@ -109,22 +109,23 @@ const pureCore = {
   },
 };
 
-/** Matches `parts` and `anything.parts`. */
-const isNodeParts = (node?: Node | null): boolean => (node?.property ?? node)?.name === 'parts';
+/** Matches `context` and `anything.context`. */
+const isNodeContext = (node?: Node | null): boolean => (node?.property ?? node)?.name === 'context';
 
-/** The stored log is reached through `NodeParts.entries` without an import, so `import-direction` cannot enforce this. */
+/** The stored log is reached through `NodeContext.entries` without an import, so `import-direction` cannot enforce this. */
 const noRawLog = {
   create(context: Context) {
-    const message = 'The stored log can contain deleted traces: read it through ShownLog instead of parts.entries.';
+    const message =
+      'The stored log can contain deleted traces: read it through FilteredLog instead of context.entries.';
     return {
       MemberExpression: (node: Node): void => {
-        if (node.property?.name === 'entries' && isNodeParts(node.object)) context.report({ node, message });
+        if (node.property?.name === 'entries' && isNodeContext(node.object)) context.report({ node, message });
       },
       ObjectPattern: (node: Node): void => {
-        const isParts =
-          isNodeParts(node.parent?.init) || node.typeAnnotation?.typeAnnotation?.typeName?.name === 'NodeParts';
+        const isContext =
+          isNodeContext(node.parent?.init) || node.typeAnnotation?.typeAnnotation?.typeName?.name === 'NodeContext';
         const hasEntries = node.properties?.some(({ key }) => key?.name === 'entries') === true;
-        if (isParts && hasEntries) context.report({ node, message });
+        if (isContext && hasEntries) context.report({ node, message });
       },
     };
   },

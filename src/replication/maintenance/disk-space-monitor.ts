@@ -66,7 +66,7 @@ export class DiskSpaceMonitor {
   }
 
   /** The error with which this node rejects data, or null if it has enough space. */
-  get refusal(): QuorateError | null {
+  get noSpaceError(): QuorateError | null {
     if (this.#level === 'ample') return null;
     return new QuorateError(
       'no-space',

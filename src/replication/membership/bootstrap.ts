@@ -52,7 +52,7 @@ export class Bootstrapper {
   }
 
   /** The reason why this node does not belong to a cluster yet, for status and readiness. */
-  get waiting(): string {
+  get notReadyReason(): string {
     return this.#notReadyReason ?? `waiting for all nodes of the new cluster: start ${this.#members.join(', ')}`;
   }
 

@@ -62,8 +62,8 @@ export class Leadership {
   }
 
   /** The most recent known transfer, whether made by this node or reported by a peer. */
-  get lastHandOver(): LeadershipTransfer | null {
-    const reported = this.#options.peers.lastHandOver(() => true);
+  get lastTransfer(): LeadershipTransfer | null {
+    const reported = this.#options.peers.findLastTransfer(() => true);
     const local = this.#lastLocalTransfer;
     return local !== null && (reported === null || local.term > reported.term) ? local : reported;
   }
@@ -75,7 +75,7 @@ export class Leadership {
 
   /** The monotonic time of the last known transfer caused by a disk problem, or null if there is none. */
   get lastHealthTransferMs(): number | null {
-    const reported = this.#options.peers.lastHandOver(isHealthTransfer);
+    const reported = this.#options.peers.findLastTransfer(isHealthTransfer);
     const times = [this.#lastHealthTransfer, reported].flatMap((transfer) =>
       transfer === null ? [] : [transfer.atMs],
     );
@@ -177,7 +177,7 @@ export class Leadership {
   #forwardTransfer(from: NewLeader, to: NodeId | null): Promise<NewLeader> {
     const { boot, replica, requests } = this.#options;
     this.#counter += 1;
-    const { next, fail } = replica.leaderChanges.after(from);
+    const { next, fail } = replica.leaderChanges.waitForChange(from);
     // The leader responds only on failure. On success, this node observes the new leader directly.
     const rejection = requests.send<QuorateError | null>({
       executeLocally: () => null,

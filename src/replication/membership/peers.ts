@@ -186,7 +186,7 @@ export class Peers {
   }
 
   /** Returns the most recent reported transfer that matches `predicate`. */
-  lastHandOver(predicate: (transfer: LeadershipTransfer) => boolean): LeadershipTransfer | null {
+  findLastTransfer(predicate: (transfer: LeadershipTransfer) => boolean): LeadershipTransfer | null {
     const newest = [...this.#transfers.values()].filter(predicate).toSorted((a, b) => b.term - a.term);
     return newest[0] ?? null;
   }

@@ -47,7 +47,7 @@ export class LeaderChanges {
   }
 
   /** Waits for a leader other than `from` in a later term. */
-  after(from: NewLeader, target: ReplicaId | null = null): LeaderChange {
+  waitForChange(from: NewLeader, target: ReplicaId | null = null): LeaderChange {
     const { promise, resolve, reject } = Promise.withResolvers<NewLeader>();
     const { transferDeadlineMs: timeoutMs } = limits;
     const settle = (outcome: NewLeader | QuorateError): void => {
@@ -91,7 +91,7 @@ export class LeaderChanges {
     const result = this.#closed ? 'not-leader' : core.transfer(target);
     if (result !== 'begun') return Promise.reject(createTransferError(result, target));
     this.#options.wake();
-    return this.after({ leader: self, term: core.term }, target).next;
+    return this.waitForChange({ leader: self, term: core.term }, target).next;
   }
 
   /** Fails any transfer that the core has aborted while this replica is still the leader. */

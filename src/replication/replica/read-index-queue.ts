@@ -43,7 +43,7 @@ export class ReadIndexQueue {
   }
 
   /** Resolves with an applied index that covers every write acknowledged before the call. Rejects at the deadline. */
-  pass(): Promise<LogIndex> {
+  wait(): Promise<LogIndex> {
     return new Promise((resolve, reject) => {
       if (this.#closed) {
         reject(this.unavailableError);

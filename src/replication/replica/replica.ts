@@ -287,7 +287,7 @@ export class Replica {
    */
   linearize(): Promise<LogIndex> {
     if (this.isLeaderless) return Promise.reject(this.#reads.unavailableError);
-    return this.#reads.pass();
+    return this.#reads.wait();
   }
 
   /** Creates the client error for a write that could not be confirmed. */

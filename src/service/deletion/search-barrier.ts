@@ -62,7 +62,7 @@ function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean 
   /** When the previous report arrived, since the start. A report that arrives later was created after that. */
   let previousReportMs: number | null = null;
   return () => {
-    if (localWrites.appliedMode === 'cp') return !group.unsettled.includes(id);
+    if (localWrites.appliedMode === 'cp') return !group.undrainedMembers.includes(id);
     if (id === toNodeId(self)) return localWrites.isOpen && isOnlyRecent(localWrites.unreplicated, elapsedMs());
     const report = peers.get(id)?.report ?? null;
     if (report === null || report === lastReport) return false;

@@ -24,7 +24,7 @@ beforeEach(() => {
 });
 
 function wait(): (error: QuorateError) => void {
-  const { next, fail } = changes.after({ leader: one, term: asTerm(3) });
+  const { next, fail } = changes.waitForChange({ leader: one, term: asTerm(3) });
   next.then(
     ({ leader, term }) => told.push(`${leader} leads ${term}`),
     (error: unknown) => told.push(error instanceof QuorateError ? `${error.code}: ${error.message}` : 'what?'),

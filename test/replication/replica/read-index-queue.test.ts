@@ -28,7 +28,7 @@ beforeEach(() => {
 });
 
 function read(name: string): void {
-  gate.pass().then(
+  gate.wait().then(
     (index) => seen.push(`${name} at ${index}`),
     (error: unknown) => seen.push(`${name} ${error instanceof QuorateError ? error.code : 'what?'}`),
   );
