@@ -1,4 +1,7 @@
-/** A set of attribute names that is matched against encoded bytes without decoding them. A trailing `*` matches any suffix. */
+/**
+ * A set of attribute names that is matched against encoded bytes without decoding them. A trailing `*` matches any
+ * suffix.
+ */
 export class AttributeNames {
   /** Indexed by the first byte, which rules out most other names. */
   readonly #byFirstByte: (readonly { readonly name: Buffer; readonly isPrefix: boolean }[] | undefined)[] = Array.from({

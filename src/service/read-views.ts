@@ -1,4 +1,6 @@
-/** Opens the read views of a node: waits for consistency and for a permit, pins the logs, and releases both afterward. */
+/**
+ * Opens the read views of a node: waits for consistency and for a permit, pins the logs, and releases both afterward.
+ */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { type Limiter, Semaphore } from '../platform/semaphore.ts';
@@ -105,8 +107,8 @@ export class ReadViews {
   }
 
   /**
-   * For reads that outlive a callback; the caller must release the view. Rejects with `unavailable` if no permit is free
-   * before the deadline, and with `not-ready` while an index is rebuilt or if the node has not applied `upTo`.
+   * For reads that outlive a callback; the caller must release the view. Rejects with `unavailable` if no permit is
+   * free before the deadline, and with `not-ready` while an index is rebuilt or if the node has not applied `upTo`.
    */
   async open(context: ReadContext, { kind, workMs = Infinity, upTo }: ViewRequest): Promise<OpenView> {
     const { context: parts } = this.node;
@@ -167,8 +169,9 @@ interface PinOptions {
 }
 
 /**
- * In mode ap, a node also has spans that are only in its local log. Blocks move from there to the Raft log and never back,
- * so the local log is read first (rule H8). Both are pinned synchronously, so that a moving block counts exactly once.
+ * In mode ap, a node also has spans that are only in its local log. Blocks move from there to the Raft log and never
+ * back, so the local log is read first (rule H8). Both are pinned synchronously, so that a moving block counts exactly
+ * once.
  */
 function pinLogs(
   parts: NodeContext,

@@ -170,7 +170,7 @@ export class TraceStore {
    * 1. by `write`, once the request has been read: this node has a log and disk space
    * 2. by `Replica.propose`, for each block: there is a leader
    * 3. by `LeaderHealth.canAcceptBlocks`, on the leader: a majority has space, and the entry would get a correct time
-   * 4. by `DiskSpaceMonitor.refuses`, on each follower: there is space for the entry
+   * 4. by `DiskSpaceMonitor`, on each follower: there is space for the entry
    */
   get admissionError(): QuorateError | null {
     const { group, context } = this.#node;

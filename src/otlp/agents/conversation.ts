@@ -182,8 +182,7 @@ export class Conversation {
       (a, b) => commonPrefixLength(b.hashes, hashes) - commonPrefixLength(a.hashes, hashes),
     )[0];
     const commonCount = thread === undefined ? 0 : commonPrefixLength(thread.hashes, hashes);
-    // Ignore a differing first message: system instructions can change with each call, for example if they include the
-    // time.
+    // Ignore the first message: system instructions can change with each call, for example to include the time.
     const isSameThread =
       commonCount > 0 || (thread !== undefined && commonPrefixLength(thread.hashes.slice(1), hashes.slice(1)) > 0);
     const updated = { hashes: [...hashes, ...output.map(hashMessage)], inputCount: hashes.length };

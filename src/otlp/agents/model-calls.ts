@@ -1,10 +1,11 @@
 /**
- * Counts each model call of a trace once, whichever layers report it. The trace view, the conversation view and the usage report all
- * use this computation. There are three ways in which tokens are reported again:
+ * Counts each model call of a trace once, whichever layers report it. The trace view, the conversation view and the
+ * usage report all use this computation. There are three ways in which tokens are reported again:
  *
- *   - A framework and the client library below it both have a span for the call. The two are merged.
- *   - Two instrumentations report the call side by side. The spans overlap in time, and have the same response ID or token counts.
- *   - An agent or a chain reports the total of the calls below it. Only the part that those calls do not explain counts.
+ * - A framework and the client library below it both have a span for the call. The two are merged.
+ * - Two instrumentations report the call side by side. The spans overlap in time, and have the same response ID or
+ *   token counts.
+ * - An agent or a chain reports the total of the calls below it. Only the part that those calls do not explain counts.
  */
 import type { BilledTokens, CallMetadata, Tokens } from './call.ts';
 
@@ -143,7 +144,10 @@ function mergeDuplicates<Span extends ReportingSpan>(
 export const overlaps = (a: Pick<ReportingSpan, 'startNs' | 'endNs'>, b: typeof a): boolean =>
   a.startNs < b.endNs && b.startNs < a.endNs;
 
-/** A cache or a mock can repeat a response ID, so the times must agree too. Parallel calls by one library have the same span name. */
+/**
+ * A cache or a mock can repeat a response ID, so the times must agree too. Parallel calls by one library have the same
+ * span name.
+ */
 function isSameCall(a: ModelCall<ReportingSpan>, b: ModelCall<ReportingSpan>): boolean {
   const [[spanA], [spanB]] = [a.spans, b.spans];
   if (a.spans.some(({ name }) => name === spanB.name) || !overlaps(spanA, spanB)) return false;

@@ -1,6 +1,6 @@
 /**
- * Decides which attributes and names of a GenAI span are metadata. Both the name and the shape of the value must qualify, so a
- * document under an allowlisted name is removed too.
+ * Decides which attributes and names of a GenAI span are metadata. Both the name and the shape of the value must
+ * qualify, so a document under an allowlisted name is removed too.
  */
 import { genAiKeys } from '../agents/genai-keys.ts';
 import { AttributeNames } from '../attribute-names.ts';
@@ -67,8 +67,8 @@ export function isAllowedString(kind: AllowedStringKind, bytes: Uint8Array, star
 }
 
 /**
- * Whether the KeyValue in bytes[start, end) is kept. It must consist of exactly one key and one value: a repeated or unknown field
- * is invisible to readers, but would still be stored.
+ * Whether the KeyValue in bytes[start, end) is kept. It must consist of exactly one key and one value: a repeated or
+ * unknown field is invisible to readers, but would still be stored.
  */
 export function isAllowedAttribute(bytes: Uint8Array, start: number, end: number, exempt: AttributeNames): boolean {
   const reader = new WireReader(bytes, start, end);
@@ -107,7 +107,9 @@ export function isAllowedAttribute(bytes: Uint8Array, start: number, end: number
   return kind !== 'numeric' && kind !== 'counts' && isAllowedArray(kind, bytes.subarray(reader.offset, reader.end));
 }
 
-/** Only strings qualify. An array of numbers is an embedding or a list of token IDs, from which text can be recovered. */
+/**
+ * Only strings qualify. An array of numbers is an embedding or a list of token IDs, from which text can be recovered.
+ */
 function isAllowedArray(kind: AllowedStringKind, array: Uint8Array): boolean {
   const elements = readFields(array);
   return (
@@ -124,7 +126,10 @@ function isAllowedArray(kind: AllowedStringKind, array: Uint8Array): boolean {
 export const isAllowedEventName = (name: Uint8Array): boolean =>
   allowedEvents.has(name) || (isGenAiName(name) && /^[\w.:-]{1,128}$/.test(decodeLatin1(name)));
 
-/** Some SDKs name a span after its prompt, so a name is kept only if it is too short to be a sentence, or names an agent. */
+/**
+ * Some SDKs name a span after its prompt, so a name is kept only if it is too short to be a sentence, or names an
+ * agent.
+ */
 export function isAllowedSpanName(name: Uint8Array): boolean {
   if (name.length > maxNameBytes) return false;
   if (agentOperations.has(name)) return isAllowedString('label', name);

@@ -1,8 +1,8 @@
 /**
  * Recognizes GenAI spans, by instrumentation scope and by the namespaces in genai-names.ts.
  *
- * The verdict depends only on the span and its scope, never on field order or on the other spans of an export. If a singular field
- * occurs twice, every occurrence counts, because all of them would be stored.
+ * The verdict depends only on the span and its scope, never on field order or on the other spans of an export. If a
+ * singular field occurs twice, every occurrence counts, because all of them would be stored.
  */
 import { AttributeNames } from '../attribute-names.ts';
 import { decodeLatin1, readFields, readValues } from '../encoded-fields.ts';

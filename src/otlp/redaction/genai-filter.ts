@@ -1,8 +1,9 @@
 /**
  * `--redact-prompts`: reduces GenAI spans to their metadata.
  *
- * The filter fails closed. It is driven by the OTLP schema, and a string field that has no rule here is removed, as is any field that
- * the schema does not define. Resources, other scopes and other spans lose only attributes that have GenAI names.
+ * The filter fails closed. It is driven by the OTLP schema, and a string field that has no rule here is removed, as is
+ * any field that the schema does not define. Resources, other scopes and other spans lose only attributes that have
+ * GenAI names.
  */
 import type { AttributeNames } from '../attribute-names.ts';
 import { decodeLatin1 } from '../encoded-fields.ts';
@@ -66,7 +67,9 @@ export class GenAiFilter {
     return this.#filter(scopeRules, scopeBytes, isGenAi);
   }
 
-  /** A resource describes the process and is shared with its other spans, so the allowlist does not apply to all of it. */
+  /**
+   * A resource describes the process and is shared with its other spans, so the allowlist does not apply to all of it.
+   */
   filterResource(resourceBytes: Uint8Array): Uint8Array | null {
     return this.#filter(resourceRules, resourceBytes, false);
   }
@@ -128,7 +131,10 @@ function compileRules(schema: MessageSchema): FieldRules {
   return rules;
 }
 
-/** Span counts are extrapolated from the threshold of the OpenTelemetry sampler, so that entry of the trace state is kept. */
+/**
+ * Span counts are extrapolated from the threshold of the OpenTelemetry sampler, so that entry of the trace state is
+ * kept.
+ */
 function keepSamplingThreshold(traceState: Uint8Array): Replacement {
   const entry = decodeLatin1(traceState)
     .split(',')

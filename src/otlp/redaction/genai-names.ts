@@ -1,6 +1,7 @@
 /**
- * The names behind `--redact-prompts`: those that identify a GenAI span, and those that survive on it. Text is removed unless its
- * name is listed here, so a new content attribute of an SDK needs no change. A trailing `*` matches any suffix.
+ * The names behind `--redact-prompts`: those that identify a GenAI span, and those that survive on it. Text is removed
+ * unless its name is listed here, so a new content attribute of an SDK needs no change. A trailing `*` matches any
+ * suffix.
  *
  * docs/agents.md describes these lists to operators.
  */
@@ -49,7 +50,10 @@ export const notGenAiNames: readonly string[] = toNamespacePatterns(
   ['application', 'cloud', 'device', 'internal', 'location', 'operation', 'session', 'user'].map((tag) => `ai.${tag}`),
 );
 
-/** Content attributes whose names other software may also use. They are removed from every span, but do not make it a GenAI span. */
+/**
+ * Content attributes whose names other software may also use. They are removed from every span, but do not make it a
+ * GenAI span.
+ */
 export const ambiguousContentNames: readonly string[] = ['final_result', 'full_command', 'new_context'];
 
 /** Datadog also writes `span.type`, so only these values identify a GenAI span. */
@@ -72,7 +76,10 @@ const scopeWords = [
     'fastmcp',
   ],
 ];
-/** Words with other meanings, which count only as the name of an instrumentation. Vector stores record the retrieved documents. */
+/**
+ * Words with other meanings, which count only as the name of an instrumentation. Vector stores record the retrieved
+ * documents.
+ */
 const instrumentedWords = [
   ...['mcp', 'bedrock', 'sagemaker', 'cohere', 'groq', 'together', 'replicate', 'writer', 'alephalpha', 'voyageai'],
   ...['haystack', 'agno', 'transformers', 'chromadb', 'pinecone', 'qdrant', 'weaviate', 'milvus', 'lancedb', 'marqo'],

@@ -211,8 +211,8 @@ export class Deletions {
   }
 
   /**
-   * Returns the current holds, or null while this node is still loading them. `proposeTombstone` waits for pending changes
-   * to them.
+   * Returns the current holds, or null while this node is still loading them. `proposeTombstone` waits for pending
+   * changes to them.
    */
   #getHolds(group: LogGroup): readonly Hold[] | null {
     const { journal, log } = this.#node.context;
