@@ -26,7 +26,7 @@ export interface ScrubOptions {
   readonly log: Pick<BlockLog, 'base'>;
   readonly entries: Pick<LogReader, 'readStored'>;
   /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
-  readonly index: { finds(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
+  readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
   readonly logger: Logger;
   /** Returns the last entry that is committed and indexed. */
   readonly applied: () => LogIndex;
@@ -147,7 +147,7 @@ export class Scrub {
         'a block says something else of itself than its spans do, so searches can miss some of them. This is a bug in Quorate: please report it',
       );
     }
-    return index.finds(entry.index, reader.fingerprints());
+    return index.verifyBlock(entry.index, reader.fingerprints());
   }
 
   stop(): void {

@@ -129,7 +129,7 @@ export function decodeExports(list: Uint8Array): ListedExport[] {
   return Array.from({ length: Math.floor(list.length / listedExportBytes) }, (_, i) => {
     const [high, low] = [view.getUint32(i * listedExportBytes), view.getUint32(i * listedExportBytes + 4)];
     return {
-      name: (high * fingerprintLowRange + Math.floor(low / spansAndFlagsRange)) as Fingerprint,
+      fingerprint: (high * fingerprintLowRange + Math.floor(low / spansAndFlagsRange)) as Fingerprint,
       spans: low & maxSpans,
       isContinuation: (low & continuationBit) !== 0,
       isSecondTry: (low & secondTryBit) !== 0,

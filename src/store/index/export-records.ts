@@ -21,7 +21,7 @@ export function decodeResentSpans(bytes: Uint8Array): ResentSpans[] {
   const view = toDataView(bytes);
   return Array.from({ length: Math.floor(bytes.length / resentItemBytes) }, (_, i) => ({
     block: asIndex(getUint64(view, i * resentItemBytes)),
-    before: asIndex(getUint64(view, i * resentItemBytes + 8)),
+    original: asIndex(getUint64(view, i * resentItemBytes + 8)),
     spans: view.getUint32(i * resentItemBytes + 16),
   }));
 }

@@ -103,7 +103,7 @@ export function toSearchableOnDisk(
     const { first, last, times, stats, hasRollups: hasAllRollups, resentSpans } = window;
     const rollups = async (limiter: Limiter): Promise<WindowRollups | null> =>
       hasAllRollups ? readIfPresent(window, () => summaries.rollups(window, limiter)) : null;
-    if (times === null) return { ...toUnsummarized(window), rows: rollups, hour };
+    if (times === null) return { ...toUnsummarized(window), rollups, hour };
     const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
       readIfPresent(window, () => summaries.summary(window, limiter));
     const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
@@ -113,7 +113,7 @@ export function toSearchableOnDisk(
         // that match everything.
         return window.replaced === null ? filters : new Uint8Array(window.replaced.shardBytes).fill(0xff);
       });
-    return { first, last, stats, times, summary, filterShard, rows: rollups, hour, resentSpans, hasAllRollups };
+    return { first, last, stats, times, summary, filterShard, rollups, hour, resentSpans, hasAllRollups };
   });
 }
 

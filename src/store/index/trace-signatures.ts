@@ -54,7 +54,7 @@ export class SignatureWriter {
   readonly #last: number;
   readonly #buckets: readonly SignatureBucket[] = Array.from({ length: bucketCount }, () => ({
     counts: new Uint32Array(windowsPerGroup),
-    marks: new ByteWriter(),
+    signatures: new ByteWriter(),
   }));
 
   constructor([first]: readonly StoredWindow[]) {

@@ -6,7 +6,7 @@ import { countResent } from '../../../src/query/aggregate/resent-spans.ts';
 test('of thousands of repeated exports, only the newest blocks are looked at, however the windows are cut', async () => {
   const repeated = Array.from({ length: 2_000 }, (_, at) => ({
     block: asIndex(at + 1),
-    before: asIndex(1),
+    original: asIndex(1),
     spans: 10,
   }));
   for (const perWindow of [7, 2_000]) {

@@ -165,7 +165,7 @@ describe('calls, errors and durations', () => {
   });
 
   test('spans whose operation is not known count for their service alone', async () => {
-    const others = { ...{ service: 'cart', operation: '', isCut: true, kind: 2, status: 0, isRoot: false } };
+    const others = { ...{ service: 'cart', operation: '', isTruncated: true, kind: 2, status: 0, isRoot: false } };
     const labels = [{ ...others, version: '', to: '', isOverflow: true }];
     const rows = [
       {

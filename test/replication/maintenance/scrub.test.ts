@@ -122,7 +122,7 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
         return entries[index - 1] ?? null;
       },
     },
-    index: { finds: async () => true },
+    index: { verifyBlock: async () => true },
     logger: silentLogger,
     applied: () => asIndex(12),
     isBusy: () => false,

@@ -317,7 +317,7 @@ describe('a repair', () => {
       flip(machine, 3);
       const met: unknown = await log.read(asIndex(3)).catch((error: unknown) => error);
       expect(met).toBeInstanceOf(CorruptEntryError);
-      expect(met).toMatchObject({ index: 3, what: 'its checksum does not match' });
+      expect(met).toMatchObject({ index: 3, reason: 'its checksum does not match' });
       await log.repair(third);
       expect((await log.read(asIndex(3))).hash).toBe(third.hash);
       machine.crash('power');
@@ -468,7 +468,7 @@ describe('a repair', () => {
       keyValue.apply([{ key: keyOf(entryKey(3)), value: encodeEntry(stranger) }], true);
       await expect(log.readRange(asIndex(3), asIndex(6), 1e6)).rejects.toMatchObject({
         index: 3,
-        what: 'entry 4 does not follow it',
+        reason: 'entry 4 does not follow it',
       });
     }),
   );

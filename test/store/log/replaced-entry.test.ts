@@ -55,7 +55,7 @@ test('where opening does not verify it, it is found where the terms of the log a
   expect(log.last.index).toBe(entries.length);
   await expect(machine.wait(log.readTermRuns())).rejects.toMatchObject({
     index: 3,
-    what: 'entry 4 does not follow it',
+    reason: 'entry 4 does not follow it',
   });
   await expect(machine.wait(log.read(asIndex(3)))).rejects.toThrow(CorruptionError);
   const [, , third] = entries;
