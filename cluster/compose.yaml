@@ -4,10 +4,10 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  # For a node with an archive. Others take half of it.
+  # Sized for a node with an archive. Without one, half is enough.
   mem_limit: 1g
   restart: unless-stopped
-  # A leader hands over first, and requests in progress are answered.
+  # Allows time to transfer leadership, and to finish requests in progress.
   stop_grace_period: 20s
 
 # Settings for all nodes, for example QUORATE_RETENTION: 7d. docs/configuration.md lists them.
@@ -19,7 +19,7 @@ services:
     <<: *node
     environment: { <<: *settings, QUORATE_ID: n1 }
     volumes: ['n1:/data']
-    # Everybody who reaches these ports can read and write all spans: docs/security.md.
+    # Anyone who can reach these ports can read and write all spans: docs/security.md.
     ports: ['127.0.0.1:4317:4317', '127.0.0.1:4318:4318']
   n2:
     <<: *node
@@ -36,14 +36,14 @@ services:
   gateway:
     <<: *node
     command: [gateway]
-    # It keeps nothing. Otherwise each new container would leave an empty volume.
+    # A gateway is stateless. Without this, each new container would leave an empty volume behind.
     tmpfs: [/data]
     environment: { QUORATE_MEMBERS: 'http://n1:4318,http://n2:4318,http://n3:4318' }
     ports: ['127.0.0.1:4347:4317', '127.0.0.1:4348:4318']
 
   prometheus:
     image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.13.2}
-    # So it reaches the nodes at the addresses in prometheus/prometheus.yaml.
+    # Lets Prometheus reach the nodes at the addresses in prometheus/prometheus.yaml.
     network_mode: host
     command:
       - --config.file=/etc/prometheus/prometheus.yaml

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# archive.sh PACKAGE.tgz amd64|arm64 OUT: makes OUT/quorate-VERSION-linux-ARCH, the npm package with its own Node.js and DuckDB. It needs
-# nothing but glibc and libstdc++. It runs on any processor.
+# archive.sh PACKAGE.tgz amd64|arm64 OUT: builds OUT/quorate-VERSION-linux-ARCH, the npm package with its own Node.js and DuckDB. It needs
+# only glibc and libstdc++. This script runs on any architecture.
 set -euo pipefail
 package=$1 arch=$2 out=$3
 case $arch in
@@ -13,7 +13,7 @@ mkdir -p "$folder"
 tar -xzf "$package" --strip-components=1 -C "$folder"
 find "$folder/lib/native" -type f ! -name "$native*.node" -delete
 
-# locate NAME VERSION prints the folder of an npm package. npm has installed only those for this processor.
+# locate NAME VERSION prints the folder of an npm package. npm installs only the packages for the host architecture.
 locate() {
   local path=node_modules/$1
   if [ ! -d "$path" ]; then path=$out/.${1##*/}-$2; fi
@@ -37,7 +37,7 @@ mkdir "$folder/lib/duckdb"
 cp "$duckdb"/{duckdb.node,libduckdb.so,LICENSE} "$folder/lib/duckdb"
 node packaging/manifest.ts "$folder" "$version" "$duckdb_version"
 
-# The symbols of these two take about 40 MB.
+# Stripping these two binaries saves about 40 MB.
 for tool in "$strip" llvm-strip; do
   if command -v "$tool" >/dev/null; then
     "$tool" "$folder/lib/node" "$folder/lib/duckdb/libduckdb.so"

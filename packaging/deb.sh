@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# deb.sh ARCHIVE_FOLDER amd64|arm64 OUT: the Debian package, from the folder of an archive. It runs on any processor.
-# For tests, LEVEL=1 compresses quickly, and VERSION is another version than that of package.json.
+# deb.sh ARCHIVE_FOLDER amd64|arm64 OUT: builds the Debian package from an unpacked archive. It runs on any architecture.
+# For tests, LEVEL=1 compresses quickly, and VERSION overrides the version in package.json.
 set -euo pipefail
 program=$1 arch=$2 out=$3
 here=$(dirname "$(readlink -f "$0")")
@@ -16,13 +16,13 @@ mkdir -p "$root"/{DEBIAN,usr/bin,usr/lib/quorate,usr/lib/systemd/system,usr/shar
 cp -r "$program"/{bin,lib,package.json} "$root/usr/lib/quorate"
 rm -f "$root"/usr/lib/quorate/lib/native/*-musl.node
 ln -s ../lib/quorate/bin/quorate "$root/usr/bin/quorate"
-# The program names pages beside lib/. Pages link to one another and to the files of cluster/.
+# The program refers to docs/ next to lib/, and those pages link to each other and to files in cluster/.
 cp -r "$program"/{README.md,CHANGELOG.md,docs,cluster} "$root/usr/share/doc/quorate"
 ln -s ../../share/doc/quorate/docs "$root/usr/lib/quorate/docs"
 cat "$program"/{LICENSE,lib/node-LICENSE.txt,lib/duckdb/LICENSE,lib/THIRD-PARTY.txt} >"$root/usr/share/doc/quorate/copyright"
 
 cp "$here/debian/quorate.env" "$root/usr/lib/quorate"
-# The service is that of cluster/systemd, with one node and a lasting user.
+# Derive the unit from the template in cluster/systemd, for a single node with a permanent user.
 sed -e '/^#.*@/d; /^# docs/d' \
   -e 's|^Description=.*|Description=Quorate, a trace store for OpenTelemetry|' \
   -e 's|^EnvironmentFile=.*|EnvironmentFile=/etc/quorate/quorate.env|' \

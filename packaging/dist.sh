@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes all packages in dist/, from one build. `dist.sh image` makes only what the container image is built from, for this processor.
+# Builds all packages in dist/ from one build. `dist.sh image` builds only the container image's input, for the host architecture.
 # LEVEL=1 compresses quickly, for tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -7,7 +7,7 @@ out=dist
 mkdir -p "$out"
 if [ $# -eq 0 ]; then rm -rf "$out"/quorate*; fi
 
-# `npm pack` takes package.json as it is in the checkout. So the package is packed twice.
+# `npm pack` includes package.json unchanged, so the package is unpacked, edited and packed again.
 rm -rf "$out/npm"
 mkdir "$out/npm"
 tar -xzf "$out/npm/$(npm pack --silent --pack-destination "$out/npm" | tail -n 1)" -C "$out/npm"
@@ -26,7 +26,7 @@ if [ "${1:-}" = image ]; then
   exit
 fi
 
-# The same commit gives the same bytes: sorted names, one time, no owner.
+# Keep the output reproducible: sorted names, a fixed timestamp, and no owner.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || echo 0)
 export SOURCE_DATE_EPOCH
 for arch in amd64 arm64; do

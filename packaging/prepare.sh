@@ -1,9 +1,9 @@
 #!/bin/sh
 # npm runs this after `npm ci`, and before it packs: for `npm pack`, and for a project that installs Quorate from a git URL.
 set -e
-# make has built what it needs, or will (Makefile).
+# Under make, the Makefile controls the build.
 if [ -n "${BUILT_BY_MAKE:-}" ]; then exit 0; fi
-# For a git URL, npm first installs the tools into a clone, and runs this then, too. It packs the clone afterwards.
+# For a git URL, npm also runs this while it installs the tools into a clone. Build only later, when it packs the clone.
 if [ -n "${_PACOTE_NO_PREPARE_:-}" ] && [ -z "${npm_package_resolved:-}" ]; then exit 0; fi
 if [ ! -d node_modules/vite ]; then
   echo 'Quorate is not built, because its tools are not installed. Run `make install`, or use a package (docs/install.md).' >&2

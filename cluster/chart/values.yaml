@@ -1,12 +1,12 @@
-# How many members: 3 or 5. docs/kubernetes.md says how to go from one to the other.
+# The number of members: 3 or 5. docs/kubernetes.md explains how to scale between them.
 replicas: 3
 
-# Where your image is. Name a version: with `latest`, a pod that restarts may get another one than the others have.
+# Your image. Pin a version: with `latest`, a restarted pod may run a different version than the others.
 image: quorate:latest
 
 # The flags of `quorate start`, without `--`. docs/configuration.md lists them all.
 settings:
-  # The oldest spans expire before the volume below is full.
+  # Expires the oldest spans before the volume below fills up.
   retention: 7d
   retention-bytes: 40GB
 
@@ -47,18 +47,18 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
 
-# The volume of each member. Kubernetes refuses to change it later.
+# The volume of each member. Kubernetes does not allow changing it later.
 storage:
   size: 50Gi
-  # Without a class, the volume is of the cluster's default one.
+  # Defaults to the cluster's default storage class.
   class: ''
 
 resources:
   requests: { cpu: 500m, memory: 384Mi }
-  # A member with an archive can take 800 MB while it writes and searches there. Others take half of it.
+  # A member can use 800 MB while it writes and searches an archive, and half of that without one.
   limits: { memory: 1Gi }
 
-# How many gateways: one address for all members. Two are a good start.
+# The number of gateways, which provide one address for all members. Two is a good start.
 gateways: 0
 
 # The flags of `quorate gateway`. Gateways also inherit `auth`, `oidc`, `cors-origins` and the request limits from `settings`.

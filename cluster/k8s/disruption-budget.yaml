@@ -1,4 +1,4 @@
-# When machines are drained, one member may be away at a time. Rolling updates do not ask this object: see `preStop`.
+# When machines are drained, only one member may be down at a time. Rolling updates ignore this budget: see `preStop`.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,4 @@
-# A cluster of three nodes. docs/kubernetes.md says how to use it: kubectl apply -k cluster/k8s
+# A cluster of three nodes. docs/kubernetes.md explains how to use it: kubectl apply -k cluster/k8s
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -6,7 +6,7 @@ resources:
   - services.yaml
   - network-policy.yaml
   - disruption-budget.yaml
-# Where your image is. Name a version: with `latest`, a pod that restarts may get another one than the others have.
+# Your image. Pin a version: with `latest`, a restarted pod may run a different version than the others.
 images:
   - name: quorate
     newName: quorate

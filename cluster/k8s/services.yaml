@@ -1,4 +1,4 @@
-# For applications: the members that are ready.
+# Routes applications to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -10,7 +10,7 @@ spec:
     - { name: grpc, port: 4317, targetPort: grpc }
     - { name: http, port: 4318, targetPort: http }
 ---
-# For the members: a name for each of them. They must find each other before any of them is ready.
+# Gives each member a DNS name. Members must find each other before any of them is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -23,7 +23,7 @@ spec:
   ports:
     - { name: peers, port: 4319, targetPort: peers }
 ---
-# For people when the majority is lost. No member is ready then, but those that are left still answer stale lookups.
+# For operators when the quorum is lost. No member is ready then, but the survivors still serve stale lookups.
 apiVersion: v1
 kind: Service
 metadata:

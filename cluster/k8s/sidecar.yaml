@@ -1,6 +1,6 @@
-# An application that never waits for Quorate. It sends its spans to localhost, where a Collector of its own takes them. The
-# Collector keeps them in memory while no member answers, and shows a certificate to the members (component tls).
-# This is an example to copy from: the application here only makes spans. `kubectl apply -f cluster/k8s/sidecar.yaml`
+# An application that never waits for Quorate. It sends its spans to localhost, where a sidecar Collector receives them. The
+# Collector buffers them in memory while no member responds, and presents a certificate to the members (component tls).
+# This is a template, whose application only generates spans. `kubectl apply -f cluster/k8s/sidecar.yaml`
 apiVersion: apps/v1
 kind: Deployment
 metadata:

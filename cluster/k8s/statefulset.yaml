@@ -8,15 +8,15 @@ spec:
   serviceName: quorate-peers
   selector:
     matchLabels: { app.kubernetes.io/name: quorate }
-  # After a full stop no node is ready before a majority runs. In the default order, Kubernetes would start the second pod
-  # only when the first one is ready, and so never. `preStop` below keeps pods from stopping at the same time.
+  # After a full shutdown, no node is ready until a majority runs. By default, Kubernetes would start the second pod
+  # only once the first is ready, which would deadlock. `preStop` below keeps pods from stopping at the same time.
   podManagementPolicy: Parallel
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   template:
     metadata:
       labels: { app.kubernetes.io/name: quorate }
     spec:
-      # The 5 minutes of `preStop`, and 30 s for the node to hand over and stop.
+      # The 5 minutes of `preStop`, and 30 s for the node to transfer leadership and stop.
       terminationGracePeriodSeconds: 330
       automountServiceAccountToken: false
       # Otherwise Kubernetes sets variables such as QUORATE_PORT, which look like settings of Quorate.
@@ -46,7 +46,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: QUORATE_CLUSTER
               value: quorate-0=quorate-0.quorate-peers:4319,quorate-1=quorate-1.quorate-peers:4319,quorate-2=quorate-2.quorate-peers:4319
-            # The oldest spans expire before the volume below is full.
+            # Expires the oldest spans before the volume below fills up.
             - { name: QUORATE_RETENTION, value: 7d }
             - { name: QUORATE_RETENTION_BYTES, value: 40GB }
           ports:
@@ -55,7 +55,7 @@ spec:
             - { name: peers, containerPort: 4319 }
           lifecycle:
             preStop: { exec: { command: [quorate, cluster, ok-to-stop, --wait, 5m] } }
-          # A node that waits for disk space answers nothing, and a restart would not help it. So it has a day.
+          # Allow a day: a node that is waiting for disk space does not respond, and a restart would not help.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 5
@@ -71,7 +71,7 @@ spec:
             timeoutSeconds: 5
           resources:
             requests: { cpu: 500m, memory: 384Mi }
-            # For a member with an archive. Others take half of it.
+            # Sized for a member with an archive. Without one, half is enough.
             limits: { memory: 1Gi }
           securityContext:
             readOnlyRootFilesystem: true

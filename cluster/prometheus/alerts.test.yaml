@@ -1,5 +1,5 @@
 # One test for each alert: promtool test rules cluster/prometheus/alerts.test.yaml
-# In each test, one thing goes wrong. At the first time nothing fires yet. At the second time this alert fires, and no other.
+# Each test injects one fault. Nothing fires at the first evaluation time, and only the tested alert fires at the second.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:

@@ -1,10 +1,10 @@
-# Alerts for Prometheus. docs/operations.md says what to do on each of them.
-# `critical`: clients lose spans, or soon will. `warning`: look at it within a day.
+# Prometheus alerts. docs/operations.md has the runbook for each.
+# `critical` means that clients are losing spans, or soon will. Investigate a `warning` within a day.
 # The job that scrapes the nodes must be called `quorate` (see prometheus.yaml).
 groups:
   - name: quorate
     rules:
-      # A node that does not answer has no quorate_ready, so it counts as 0.
+      # An unreachable node has no quorate_ready series, so it counts as 0.
       - alert: QuorateDown
         expr: max by (job) (quorate_ready or up{job="quorate"} * 0) == 0
         for: 1m

@@ -1,4 +1,4 @@
-# Watches the cluster that `cluster/bootstrap` starts on this machine:
+# Scrapes the cluster that `cluster/bootstrap` starts on this machine:
 #   prometheus --config.file=cluster/prometheus/prometheus.yaml --storage.tsdb.path=/tmp/prometheus
 # For your own cluster, list the HTTP addresses of all nodes. Keep the job name: the alerts and the dashboard use it.
 global:

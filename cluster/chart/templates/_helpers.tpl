@@ -1,10 +1,10 @@
-{{/* The release `quorate` gives the names of cluster/k8s. Kubernetes starts no pods for a StatefulSet with a name of more than 52 characters. */}}
+{{/* A release named `quorate` gets the same names as cluster/k8s. Kubernetes starts no pods for a StatefulSet whose name exceeds 52 characters. */}}
 {{- define "quorate.name" -}}
 {{- $name := contains .Chart.Name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) -}}
 {{- $name | replace "." "-" | trunc 52 | trimSuffix "-" -}}
 {{- end }}
 
-{{/* Tells the members of this release from those of other ones. Kubernetes refuses to change it later. */}}
+{{/* Selects the members of this release. Kubernetes does not allow a selector to change. */}}
 {{- define "quorate.labels" -}}
 { app.kubernetes.io/name: {{ include "quorate.name" . }} }
 {{- end }}
@@ -13,7 +13,7 @@
 { app.kubernetes.io/name: {{ include "quorate.name" . }}-gateway }
 {{- end }}
 
-{{/* Variables from flags. Without toJson, 40000000000 would become 4e+10. */}}
+{{/* Converts flags to environment variables. Without toJson, 40000000000 would become 4e+10. */}}
 {{- define "quorate.variables" -}}
 {{- range $flag, $value := . }}
 - name: QUORATE_{{ $flag | upper | replace "-" "_" }}
@@ -79,7 +79,7 @@ envFrom: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{/* All volumes except that of TLS, whose names differ between members and gateways. */}}
+{{/* All volumes except the TLS volume, whose names differ between members and gateways. */}}
 {{- define "quorate.volumes" -}}
 {{- with .Values.secret }}
 - { name: secret, secret: { secretName: {{ quote . }} } }

@@ -1,5 +1,5 @@
 {{- $labels := include "quorate.labels" . -}}
-# When machines are drained, one member may be away at a time.
+# When machines are drained, only one member may be down at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

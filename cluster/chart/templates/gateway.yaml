@@ -1,4 +1,4 @@
-{{- /* cluster/k8s/gateway/gateway.yaml says why each line is there. */}}
+{{- /* cluster/k8s/gateway/gateway.yaml explains these settings. */}}
 {{- if .Values.gateways }}
 {{- $name := include "quorate.name" . }}
 {{- $labels := include "quorate.gateway.labels" . }}
@@ -6,7 +6,7 @@
 {{- range until (int .Values.replicas) }}
 {{- $members = append $members (printf "%s://%s-%d.%s-peers:4318" ($.Values.tls | ternary "https" "http") $name . $name) }}
 {{- end }}
-{{- /* Not `token-file`: that of the members has the role admin. */}}
+{{- /* `token-file` is not inherited, because the members' token has the admin role. */}}
 {{- $inherited := pick .Values.settings "auth" "oidc" "cors-origins" "request-bytes-max" "inflation-ratio-max" "spans-per-request-max" }}
 {{- $settings := merge dict (.Values.gatewaySettings | default dict) $inherited }}
 {{- if not $settings.cells }}

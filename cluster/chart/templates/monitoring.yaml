@@ -22,6 +22,6 @@ kind: PrometheusRule
 metadata:
   name: {{ $name }}
   labels: {{ $labels }}
-# The job of each release has its name, so one cluster does not hide the alerts of another.
+# The job is named after the release, so that one cluster does not mask the alerts of another.
 spec: {{- .Files.Get "alerts.yaml" | replace "job=\"quorate\"" (printf "job=%q" $name) | fromYaml | toYaml | nindent 2 }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- $labels := include "quorate.labels" . -}}
-# Only members reach the port for members. Without TLS, they do not prove who they are.
+# Only members may reach the peer port, because peers are not authenticated without TLS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,6 +1,6 @@
 {{- $name := include "quorate.name" . }}
 {{- $labels := include "quorate.labels" . -}}
-# For applications: the members that are ready.
+# Routes applications to the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +12,7 @@ spec:
     - { name: grpc, port: 4317, targetPort: grpc }
     - { name: http, port: 4318, targetPort: http }
 ---
-# For the members: a name for each of them.
+# Gives each member a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -25,7 +25,7 @@ spec:
   ports:
     - { name: peers, port: 4319, targetPort: peers }
 ---
-# For people when the majority is lost: stale lookups.
+# Serves stale lookups when the quorum is lost.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-{{- /* cluster/k8s/statefulset.yaml says why each line is there. */}}
+{{- /* cluster/k8s/statefulset.yaml explains these settings. */}}
 {{- $name := include "quorate.name" . }}
 {{- $labels := include "quorate.labels" . }}
 {{- $members := list }}

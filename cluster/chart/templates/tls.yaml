@@ -1,6 +1,6 @@
 {{- if .Values.tls }}
 {{- $name := include "quorate.name" . -}}
-# An authority of its own. Everybody who may start pods in this namespace can get the certificate of a member from it.
+# A dedicated CA. Anyone who can start pods in this namespace can obtain a member's certificate from it.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

@@ -1,4 +1,4 @@
-# A gateway keeps nothing, so `replicas` can be any number, and any pod may go at any time.
+# A gateway is stateless, so `replicas` can be any number, and any pod may stop at any time.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -35,10 +35,10 @@ spec:
           ports:
             - { name: grpc, containerPort: 4317 }
             - { name: http, containerPort: 4318 }
-          # Until all machines know that this pod is going, they still send clients here.
+          # Clients are still routed here until the pod's removal has propagated to all machines.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
-          # On a busy machine it takes a while until a gateway listens.
+          # On a busy machine, a gateway can be slow to start listening.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2

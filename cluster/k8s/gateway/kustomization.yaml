@@ -1,4 +1,4 @@
-# Gateways: one address for all members, which also takes their place when they fail (docs/gateway.md).
+# Gateways provide one address for all members, and fail over between them (docs/gateway.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -8,7 +8,7 @@ spec:
   groups:
     - name: quorate
       rules:
-        # A node that does not answer has no quorate_ready, so it counts as 0.
+        # An unreachable node has no quorate_ready series, so it counts as 0.
         - alert: QuorateDown
           expr: max by (job) (quorate_ready or up{job="quorate"} * 0) == 0
           for: 1m

@@ -1,4 +1,4 @@
-# Metrics and alerts, for the Prometheus operator. docs/operations.md says what to do on each alert.
+# Metrics and alerts, for the Prometheus operator. docs/operations.md has the runbook for each alert.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

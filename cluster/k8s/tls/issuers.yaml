@@ -1,4 +1,4 @@
-# An authority of its own. Everybody who may start pods in this namespace can get the certificate of a member from it.
+# A dedicated CA. Anyone who can start pods in this namespace can obtain a member's certificate from it.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

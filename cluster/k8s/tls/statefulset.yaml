@@ -30,7 +30,7 @@ spec:
             readOnly: true
             volumeAttributes:
               csi.cert-manager.io/issuer-name: quorate
-              # The first name is the id of the member, by which the others know it.
+              # The first name is the member's ID, which its peers verify.
               csi.cert-manager.io/dns-names: ${POD_NAME},${POD_NAME}.quorate-peers,quorate,quorate.${POD_NAMESPACE},quorate.${POD_NAMESPACE}.svc,quorate-stale,localhost
               csi.cert-manager.io/key-usages: digital signature,server auth,client auth
               csi.cert-manager.io/fs-group: '65532'

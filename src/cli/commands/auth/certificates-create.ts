@@ -96,7 +96,7 @@ export async function createCertificates({
   }
   return {
     isNewAuthority: existing === null,
-    certificates: requests.map(({ id, names }) => ({ directory: join(directory, id), until: validity.to, names })),
+    certificates: requests.map(({ id, names }) => ({ directory: join(directory, id), expiresAt: validity.to, names })),
   };
 }
 
