@@ -124,7 +124,7 @@ export class Archiver {
   /** Makes writing due files alternate with purging, so that neither starves the other. */
   #didPurgeLast = false;
   #failure: Error | null = null;
-  /** Per node: the spans written since this node became leader, and the time spent writing them. */
+  /** Per node: the spans written under this node's leadership, and the time spent writing them. */
   readonly #writeStats = new Map<NodeId, { readonly spans: number; readonly elapsedMs: number }>();
   #failingSinceMs: number | null = null;
   #lastWriteDurationMs = 0;

@@ -45,7 +45,7 @@ export async function readMarker(store: ObjectStore): Promise<Marker | null> {
   try {
     parsed = JSON.parse(Buffer.from(bytes).toString()) as typeof parsed;
   } catch {
-    // Reported as a damaged marker below.
+    // The check below reports the marker as invalid.
   }
   const { cluster, writer, format } = parsed;
   if (typeof format === 'number' && format > formatVersion)
