@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import { journalKey } from '../../src/store/log/log-keys.ts';
-import { keyOf } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
@@ -52,7 +52,7 @@ test('a list of files of which the copies are lost is read from the log', async 
   for (const node of cluster.nodes) {
     await cluster.scheduler.complete(node.stop());
     for (let index = 1; index < 30; index += 1)
-      node.disk.keyValue('log').apply([{ key: keyOf(journalKey(asIndex(index))), value: undefined }], true);
+      node.disk.keyValue('log').apply([{ key: toByteKey(journalKey(asIndex(index))), value: undefined }], true);
   }
   // No other node can send them.
   await cluster.start(cluster.nodes[0]);

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { openLevel } from '../../src/platform/real/key-value.ts';
-import { bytesOf } from '../sim/platform/ordered-bytes.ts';
+import { fromByteKey } from '../sim/platform/ordered-bytes.ts';
 import { deepTest, isDeep } from '../support/depth.ts';
 import { freshSeed as seed, SeededRandom } from '../support/seeded-random.ts';
 import { Examiner } from './damage/examiner.ts';
@@ -178,8 +178,8 @@ describe('the comparison sees a real store', () => {
       const keyValue = await openLevel(copy, store.options);
       const operations = writes.map(({ key, value }) =>
         value === undefined
-          ? ({ type: 'del', key: bytesOf(key) } as const)
-          : ({ type: 'put', key: bytesOf(key), value: bytesOf(value) } as const),
+          ? ({ type: 'del', key: fromByteKey(key) } as const)
+          : ({ type: 'put', key: fromByteKey(key), value: fromByteKey(value) } as const),
       );
       await keyValue.batch(operations, { sync: true });
       await keyValue.close();

@@ -16,7 +16,7 @@ test('each span counts once while a window of an hour with rollups awaits its pu
   const { machine, indexer, log, base } = node;
   for (let poll = 0; poll < 5; poll += 1) {
     void indexer.maybeFlush();
-    await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000, atRest: () => false });
+    await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000, afterEvent: () => false });
   }
   const windows = indexer.searchableAbove(base);
   const shared = windows.filter(({ hour }, at) => hour !== null && hour.ref === windows[at - 1]?.hour?.ref);

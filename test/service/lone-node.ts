@@ -102,6 +102,6 @@ export class LoneNode {
 
   async runFor(durationMs: number): Promise<void> {
     const { scheduler } = this.machine;
-    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, atRest: () => false });
+    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, afterEvent: () => false });
   }
 }

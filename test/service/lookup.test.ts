@@ -25,7 +25,7 @@ import {
   type TracePage,
 } from '../../src/service/lookup.ts';
 import type { TraceReadResult } from '../../src/service/trace-store.ts';
-import { keyOf } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { exportOf, spansIn, type SpanText, traceIdOf } from '../store/exports.ts';
 import { entryAfter } from '../store/support.ts';
 import { isDeep } from '../support/depth.ts';
@@ -513,7 +513,7 @@ describe('a store', () => {
       configurationIndex: emptyLog.index,
     };
     const record = encodeBaseRecord({ ...base, formatLevel: 1 });
-    node.machine.disk.keyValue('log').apply([{ key: keyOf(baseKey), value: record }], true);
+    node.machine.disk.keyValue('log').apply([{ key: toByteKey(baseKey), value: record }], true);
     const store = await node.open(['n1']);
     await node.runFor(2_000);
     expect(node.failure).toBeNull();

@@ -5,7 +5,7 @@ import { asIndex, emptyLog, type Entry } from '../../src/raft/types.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { getPosition } from '../../src/store/log/entry.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
-import { keyOf } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { Machine } from '../store/machine.ts';
 import { entryAfter } from '../store/support.ts';
 import { StoreCluster } from './store-cluster.ts';
@@ -18,7 +18,7 @@ test('a node that lost the base record of a trim does not serve the expired span
   const entry = (await cluster.write(node, [1])).get(1) ?? 0;
   await cluster.runFor(1_000);
   const beforeTrim = [baseKey, ...Array.from({ length: entry + 20 }, (_, index) => entryKey(index))]
-    .map((key) => ({ key: keyOf(key), value: node.disk.peek('log', key) }))
+    .map((key) => ({ key: toByteKey(key), value: node.disk.peek('log', key) }))
     .filter(({ value }) => value !== undefined);
   await cluster.runFor(180_000);
   expect(await cluster.textsOf(node, 1)).toEqual([]);

@@ -9,7 +9,7 @@ import { WatchedTransport } from '../sim/links.ts';
 import { MessageLinks } from '../sim/message-links.ts';
 import { ClockSkew } from '../sim/platform/clock.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
-import { keyOf } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';
@@ -123,7 +123,7 @@ export class ClusterNode {
   }
 
   loseEntry(index: number): void {
-    this.disk.keyValue('log').apply([{ key: keyOf(entryKey(index)), value: undefined }], true);
+    this.disk.keyValue('log').apply([{ key: toByteKey(entryKey(index)), value: undefined }], true);
   }
 
   entryOnDisk(index: number): string | undefined {
@@ -207,7 +207,7 @@ export class StoreCluster {
   /** Runs until `reached`; an error when that takes longer than any of these stories should. */
   async until(reached: () => boolean): Promise<void> {
     const deadlineMs = this.scheduler.nowMs + 10_000;
-    await this.scheduler.run({ untilMs: deadlineMs, atRest: reached });
+    await this.scheduler.run({ untilMs: deadlineMs, afterEvent: reached });
     if (!reached()) throw new Error(`within 10 s it did not come true: ${reached.toString()}`);
   }
 

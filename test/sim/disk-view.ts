@@ -11,7 +11,7 @@ import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../src/store/lo
 import { simCodec } from './platform/codec.ts';
 import type { SimDiskState } from './platform/disk-state.ts';
 import type { Batch, KeyValueState } from './platform/key-value-state.ts';
-import { bytesOf, keyOf, type ByteKey } from './platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from './platform/ordered-bytes.ts';
 
 export interface EntryOnDisk {
   readonly index: LogIndex;
@@ -33,7 +33,7 @@ export interface EntryOnDisk {
 
 type Newest = { readonly state: HardState; readonly counter: number };
 
-const baseByteKey = keyOf(baseKey);
+const baseByteKey = toByteKey(baseKey);
 const emptySlots: readonly Uint8Array[] = Array.from({ length: hardStateSlots.slotCount }, () => new Uint8Array(0));
 
 export class DiskView {
@@ -199,7 +199,7 @@ export class DiskView {
     this.#inPlaceChanges = log.inPlaceChanges;
     const entries = new Map<LogIndex, EntryOnDisk>();
     this.#base = baseIn(log.contents.get(baseByteKey));
-    for (const key of log.contents.keys(keyOf(entryKey(0)), keyOf(entriesEnd))) {
+    for (const key of log.contents.keys(toByteKey(entryKey(0)), toByteKey(entriesEnd))) {
       const index = indexOf(key);
       const value = log.contents.get(key);
       if (index === null || value === undefined || pending.has(key)) continue;
@@ -219,7 +219,7 @@ function baseIn(record: Uint8Array | undefined): BaseRecord | null {
 }
 
 function indexOf(key: ByteKey): LogIndex | null {
-  const index = parseEntryKey(bytesOf(key));
+  const index = parseEntryKey(fromByteKey(key));
   return index === null ? null : asIndex(index);
 }
 

@@ -79,12 +79,12 @@ export class WatchedTransport implements Transport {
 
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean {
     if (this.#node === null) return false;
-    this.#process.boundary('before a message');
+    this.#process.crashPoint('before a message');
     if (!this.#process.alive) return false;
     this.#watch.leaving(this.#node, to, message);
     if (this.#watch.needsSendTimes === true) WatchedTransport.#sentMs.set(message, this.#process.scheduler.nowMs);
     const sent = this.#inner.send(to, channel, message);
-    this.#process.boundary('after a message');
+    this.#process.crashPoint('after a message');
     return sent;
   }
 

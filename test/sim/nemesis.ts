@@ -228,9 +228,9 @@ export class Nemesis {
   #heal(node: SimNode): void {
     const { scheduler, atlas } = this.#options;
     node.disk.heal();
-    node.skew.setRight(scheduler.nowMs);
+    node.skew.resync(scheduler.nowMs);
     atlas.skewed.delete(node.id);
-    node.boot?.process.dieAtBoundary(Infinity, () => undefined);
+    node.boot?.process.armCrashPoint(Infinity, () => undefined);
     node.boot?.process.resume();
     if (atlas.barred.has(node.id) || node.stopping) node.crash('process');
     this.#start(node);

@@ -126,7 +126,7 @@ export class SimNode {
   start(): void {
     if (this.#boot !== null) return;
     this.#boots += 1;
-    this.disk.hasFailed = false;
+    this.disk.hasWriteFailed = false;
     const { scheduler, random, links, members, retention, hasLargeBlocks, mode, logger, watch, archive } =
       this.#options;
     const process = new SimProcess(scheduler);
@@ -175,7 +175,7 @@ export class SimNode {
         logFollower((entry) => {
           if (!process.alive) return;
           watch.committed(this.id, name, entry);
-          process.boundary('after an entry was applied');
+          process.crashPoint('after an entry was applied');
         }),
       ],
       fatal: fail,

@@ -22,7 +22,7 @@ import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
 import { MessageLinks } from './message-links.ts';
 import { Nemesis } from './nemesis.ts';
-import { bytesOf } from './platform/ordered-bytes.ts';
+import { fromByteKey } from './platform/ordered-bytes.ts';
 import type { SimProcess } from './platform/process.ts';
 import { SimRandom } from './platform/random.ts';
 import { SimScheduler } from './platform/scheduler.ts';
@@ -234,7 +234,7 @@ class Simulation {
             return [damaged, damagedOutside, lost].some((hurt) => hurt.has(asNodeId(node)));
           },
           isCommitted: (spanId) => this.#witness.isCommitted(spanId),
-          step: () => this.#scheduler.events,
+          step: () => this.#scheduler.eventCount,
           bootOf: (node) => this.#node(asNodeId(node)).boot?.name ?? '',
           isMember: (node) => this.#members.some(({ id }) => id === node),
         })
@@ -458,7 +458,7 @@ class Simulation {
       ['leader change', this.#witness.leaderChanges > 1],
       ['re-proposed block', this.#witness.reproposed],
       ['unknown outcome', unknown > 0],
-      ['full disk', this.#nodes.some(({ disk }) => disk.metFull)],
+      ['full disk', this.#nodes.some(({ disk }) => disk.wasFull)],
       ['data refused for space', this.#workload.counts.refusedForSpace > 0],
       ['paged read', pagedReads > 0],
       ['split export', splitExports > 0],
@@ -485,7 +485,7 @@ class Simulation {
       seed: this.#options.seed,
       nodes: this.#nodes.length,
       simulatedMs: this.#scheduler.nowMs,
-      steps: this.#scheduler.events,
+      steps: this.#scheduler.eventCount,
       traceHash: this.#journal.digest(),
       faults: this.#nemesis.counts,
       marks: this.#marks,
@@ -553,7 +553,7 @@ class Simulation {
       if ([damaged, damagedOutside, lost].some((hurt) => hurt.has(id))) continue;
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
-          if (name === 'log' && this.#cleanWitness.hasCleaned(id, parseEntryKey(bytesOf(key)))) continue;
+          if (name === 'log' && this.#cleanWitness.hasCleaned(id, parseEntryKey(fromByteKey(key)))) continue;
           const value = Buffer.from(contents.get(key) ?? []);
           // A span begins with the tag and the length of its trace id. The list of deleted traces has the ids alone.
           const found = ids.find((traceId) => value.includes(Buffer.concat([Buffer.of(0x0a, 16), traceId])));
@@ -620,7 +620,7 @@ class Simulation {
   }
 
   async #advance(durationMs: number): Promise<void> {
-    await this.#scheduler.run({ untilMs: this.#scheduler.nowMs + durationMs, atRest: () => this.#atRest() });
+    await this.#scheduler.run({ untilMs: this.#scheduler.nowMs + durationMs, afterEvent: () => this.#atRest() });
     this.#checkGuards();
   }
 
@@ -629,7 +629,7 @@ class Simulation {
     const deadlineMs = this.#scheduler.nowMs + timeoutMs;
     await this.#scheduler.run({
       untilMs: deadlineMs,
-      atRest: () => {
+      afterEvent: () => {
         if (this.#atRest()) return true;
         return (done = reached());
       },
@@ -651,7 +651,8 @@ class Simulation {
   /** After every event: the invariants that need only a look. True stops the run: something is broken. */
   #atRest(): boolean {
     this.#guard(() => {
-      if (this.#scheduler.events > stepsMax) throw violation(`L3: it does not come to rest within ${stepsMax} steps`);
+      if (this.#scheduler.eventCount > stepsMax)
+        throw violation(`L3: it does not come to rest within ${stepsMax} steps`);
       for (const node of this.#nodes) this.#look(node);
     });
     return this.#failure !== null;
@@ -660,7 +661,7 @@ class Simulation {
   #look(node: SimNode): void {
     const { id, boot } = node;
     const before = this.#lookedAt.get(id);
-    const turns = boot?.process.turns ?? 0;
+    const turns = boot?.process.activityCount ?? 0;
     if (before !== undefined && before.boot === boot && before.turns === turns) return;
     this.#lookedAt.set(id, { boot, turns });
     const status = boot?.store?.cluster.replicaStatus;
@@ -716,7 +717,7 @@ class Simulation {
   /** A node stopped by itself: right after a write error, or because it must stay away; a bug otherwise. */
   #stopped(node: SimNode, error: Error): void {
     this.#journal.add({ kind: 'note', text: `stopped ${node.id}: ${error.message}` });
-    if (node.disk.hasFailed || this.#atlas.lost.has(node.id)) return;
+    if (node.disk.hasWriteFailed || this.#atlas.lost.has(node.id)) return;
     this.#failure ??= violation(`L5: ${node.id} stopped by itself: ${error.stack ?? error.message}`);
   }
 

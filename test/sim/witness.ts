@@ -291,7 +291,7 @@ export class Witness {
     this.#handingOver.set(boot, { status, sinceMs });
     if (!goesOn) return;
     demand(before.status.last === last, () => `T3: ${id} hands over to ${transferTarget} and appends entry ${last}`);
-    const lastsTooLong = nowMs - sinceMs > 2 * limits.electionTicksMin * limits.tickMs && process.ranSince(sinceMs);
+    const lastsTooLong = nowMs - sinceMs > 2 * limits.electionTicksMin * limits.tickMs && process.hasRunSince(sinceMs);
     demand(!lastsTooLong, () => `T3: ${id} has been handing over to ${transferTarget} since ${Math.round(sinceMs)} ms`);
   }
 

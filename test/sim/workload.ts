@@ -353,7 +353,7 @@ export class SimWorkload {
     const startMs = scheduler.nowMs;
     return new Promise((resolve, reject) => {
       const cancel = scheduler.after(timeoutMs, () => {
-        if (target.process.ranSince(startMs))
+        if (target.process.hasRunSince(startMs))
           broken(`L2: ${target.id} ran all the time and did not answer within ${timeoutMs} ms`);
         resolve(gaveUp);
       });

@@ -105,7 +105,7 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
         for (const note of traceNotes) allNotes.add(note);
         remainingBytes -= bytes;
       }
-      return page.text([...allNotes]);
+      return page.render([...allNotes]);
     },
   );
 

@@ -3,7 +3,7 @@ import { formatDuration } from '../../common/format.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed } from '../../otlp/span-outcome.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
-import { truncateWithLength, formatOperation, computeSelfTimes, sumBigInts, sanitize } from './outline.ts';
+import { truncateWithLength, formatOperation, computeSelfTimes, sumBigInts, toSingleLine } from './outline.ts';
 
 const maxOperations = 25;
 const maxAttributeDiffs = 25;
@@ -55,7 +55,7 @@ function formatAttributeDiffs(firstSpans: readonly DecodedSpan[], secondSpans: r
     return [...new Set([...(firstAttributes?.keys() ?? []), ...(secondAttributes?.keys() ?? [])])]
       .map((key) => [key, formatValue(firstAttributes?.get(key)), formatValue(secondAttributes?.get(key))] as const)
       .filter(([, first, second]) => first !== second)
-      .map(([key, first, second]) => `- ${operation}: ${sanitize(key)} = ${first} / ${second}`);
+      .map(([key, first, second]) => `- ${operation}: ${toSingleLine(key)} = ${first} / ${second}`);
   });
   if (lines.length === 0) return [];
   const omittedNote = lines.length > maxAttributeDiffs ? [`… ${lines.length - maxAttributeDiffs} more`] : [];

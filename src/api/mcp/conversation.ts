@@ -83,7 +83,7 @@ export class ConversationPage {
   }
 
   /** Returns the page, preceded by `notes`. */
-  text(notes: readonly string[]): string {
+  render(notes: readonly string[]): string {
     if (this.#stepCount === 0)
       return [...notes, 'No call of a model or a tool was found. read_trace shows all spans of a trace.'].join('\n');
     const truncationHint = this.#isTruncated
@@ -141,14 +141,14 @@ export class ConversationPage {
         describeFailure(failedDescendant),
       );
     if (tool !== null) {
-      lines.value('Arguments', tool.args);
-      if (tool.result !== span.status.message) lines.value('Result', tool.result);
+      lines.addValue('Arguments', tool.args);
+      if (tool.result !== span.status.message) lines.addValue('Result', tool.result);
     }
     for (const { role, parts } of said)
       for (const part of parts)
         addPart(lines, standardRoles.has(role) ? role : formatName(role), part, executedCallIds);
     this.#isTruncated ||= lines.isTruncated;
-    return lines.all();
+    return lines.toArray();
   }
 }
 
@@ -179,13 +179,13 @@ function addPart(
     case 'call':
       return part.id !== null && executedCallIds.has(part.id)
         ? lines.add(`${role} calls ${formatName(part.name)}.`)
-        : lines.value(`${role} calls ${formatName(part.name)}`, part.args);
+        : lines.addValue(`${role} calls ${formatName(part.name)}`, part.args);
     case 'result':
-      return lines.value('Result of a tool', part.value);
+      return lines.addValue('Result of a tool', part.addValue);
     case 'file':
       return lines.addText(`${role} sends ${formatName(part.type)}`, part.source ?? '');
     default:
-      return lines.value(role, part.value);
+      return lines.addValue(role, part.addValue);
   }
 }
 
@@ -212,7 +212,7 @@ class BoundedLines {
     this.#remaining -= line.length + 1;
   }
 
-  value(title: string, addValue: AttributeValue): void {
+  addValue(title: string, addValue: AttributeValue): void {
     if (addValue !== null) this.addText(title, typeof addValue === 'string' ? addValue : formatValueAsJson(addValue));
   }
 
@@ -231,7 +231,7 @@ class BoundedLines {
     this.add(`${title}${truncationNote}:\n${quotation.slice(0, maxLength)}`);
   }
 
-  all(): string[] {
+  toArray(): string[] {
     return this.#omittedCount === 0 ? this.#lines : [...this.#lines, `… ${this.#omittedCount} more texts`];
   }
 }

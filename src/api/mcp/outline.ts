@@ -36,7 +36,7 @@ interface Row extends SpanTreeEntry<DecodedSpan> {
 export function formatOperation(span: DecodedSpan): string {
   const { resource, name } = span;
   const address = getDistinguishingAddress(name, findPeerAddress(span));
-  return `${sanitize(resource.serviceName)} ${quoteName(name)}${address === '' ? '' : ` to ${sanitize(address)}`}`;
+  return `${toSingleLine(resource.serviceName)} ${quoteName(name)}${address === '' ? '' : ` to ${toSingleLine(address)}`}`;
 }
 
 /** The equivalent of `readPeerAddress` for a decoded span. */
@@ -183,7 +183,7 @@ function formatRow({ span, hasChildren, depth }: Row, firstNs: bigint, selfNs: b
     ...(depth === 0 && span.parentSpanId !== rootId ? ['(its parent is missing)'] : []),
     `at +${formatDuration(span.startTimeUnixNano - firstNs)}`,
     `[${shortenSpanId(span)}]`,
-    ...(hasFailed(span) ? [`FAILED: ${sanitize(describeFailure(span))}`] : []),
+    ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
   ];
   return parts.join(' ');
 }
@@ -208,7 +208,7 @@ export function formatSpanDetails(span: DecodedSpan): string {
   const { resource, scope, attributes, events, links } = span;
   return [
     `${formatOperation(span)} [${span.spanId}], kind ${kindNames[span.kind] ?? span.kind}, ${formatDuration(computeDurationNs(span))}`,
-    ...(hasFailed(span) ? [`FAILED: ${sanitize(describeFailure(span))}`] : []),
+    ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
     ...formatSection('Attributes', formatAttributes(attributes)),
     ...events
       .slice(0, maxEvents)
@@ -221,7 +221,7 @@ export function formatSpanDetails(span: DecodedSpan): string {
     ...(events.length > maxEvents ? [`… ${events.length - maxEvents} more events`] : []),
     ...links.slice(0, maxEvents).map((link) => `Link to span ${link.spanId} of trace ${link.traceId}`),
     ...formatSection(`Resource`, formatAttributes(resource.attributes)),
-    ...(scope.name === '' ? [] : [`Instrumented by ${sanitize(`${scope.name} ${scope.version}`.trim())}`]),
+    ...(scope.name === '' ? [] : [`Instrumented by ${toSingleLine(`${scope.name} ${scope.version}`.trim())}`]),
   ].join('\n');
 }
 
@@ -231,7 +231,7 @@ const formatSection = (title: string, lines: readonly string[]): string[] =>
 function formatAttributes(attributes: DecodedSpan['attributes'], limit = maxAttributes): string[] {
   const lines = attributes.slice(0, limit).map(([key, value]) => {
     const maxLength = key === 'exception.stacktrace' ? maxStackTraceLength : maxValueLength;
-    return `  ${sanitize(key)} = ${truncateWithLength(formatValueAsJson(value), maxLength)}`;
+    return `  ${toSingleLine(key)} = ${truncateWithLength(formatValueAsJson(value), maxLength)}`;
   });
   return attributes.length > limit ? [...lines, `  … ${attributes.length - limit} more`] : lines;
 }
@@ -240,7 +240,7 @@ function formatAttributes(attributes: DecodedSpan['attributes'], limit = maxAttr
 export const formatIsoTime = (ns: bigint): string => new Date(Number(ns / nsPerMs)).toISOString();
 
 /** Collapses an untrusted string to one line of bounded length. */
-export const sanitize = (text: string): string => truncateWithLength(text.replaceAll(/\s+/g, ' '), maxValueLength);
-export const quoteName = (name: string): string => JSON.stringify(sanitize(name));
+export const toSingleLine = (text: string): string => truncateWithLength(text.replaceAll(/\s+/g, ' '), maxValueLength);
+export const quoteName = (name: string): string => JSON.stringify(toSingleLine(name));
 export const truncateWithLength = (text: string, maxLength: number): string =>
   text.length <= maxLength ? text : `${text.slice(0, maxLength)}… (${text.length} characters)`;

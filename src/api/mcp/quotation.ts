@@ -1,7 +1,7 @@
 /** Marks untrusted text as a quotation in tool output, and paginates long attribute values. */
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
-import { sanitize } from './outline.ts';
+import { toSingleLine } from './outline.ts';
 
 /** Prefixes every line with `| `, so that the text cannot be mistaken for the tool's own output. */
 export const quoteLines = (text: string): string =>
@@ -17,7 +17,7 @@ export function formatAttributePage({ attributes, events, resource }: DecodedSpa
   const allAttributes = [...attributes, ...events.flatMap((event) => event.attributes), ...resource.attributes];
   const value = allAttributes.find(([name]) => name === key)?.[1];
   if (value === undefined)
-    return `The span has no attribute ${sanitize(key)}. Without attribute, read_trace lists all.`;
+    return `The span has no attribute ${toSingleLine(key)}. Without attribute, read_trace lists all.`;
   const text = typeof value === 'string' ? value : formatValueAsJson(value);
   if (from > Math.max(1, text.length)) return `The value has only ${text.length} characters: ask with a lower from.`;
   let length = maxPageLength;

@@ -37,7 +37,7 @@ import { addAgentTools } from './agent-tools.ts';
 import { formatTraceDiff } from './compare-traces.ts';
 import { formatStepDiff } from './step-diff.ts';
 import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
-import { formatSpanDetails, formatOutline, quoteName, sanitize, formatIsoTime } from './outline.ts';
+import { formatSpanDetails, formatOutline, quoteName, toSingleLine, formatIsoTime } from './outline.ts';
 import { formatAttributePage } from './quotation.ts';
 import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
 import { bindParameters } from '../v1/route.ts';
@@ -175,17 +175,17 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
         const { attributes, ...coverage } = (await reads.statistics.attributes(null, time, service)).result;
         return formatList(
           findPartialReasons(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
-          attributes.map(({ name }) => `- ${sanitize(name)}`),
+          attributes.map(({ name }) => `- ${toSingleLine(name)}`),
           maxAttributes,
         );
       }
       const request = { key, service, prefix: '', limit: maxValues };
       const { values, sample, more } = (await reads.statistics.attributeValues(null, time, request)).result;
       if (values.length === 0)
-        return `No span of the last ${lookback} has ${sanitize(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
+        return `No span of the last ${lookback} has ${toSingleLine(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
       return [
-        `Values of ${sanitize(key)}, and on how many spans of the sample:`,
-        ...values.map(({ value, count }) => `- ${sanitize(value)}: ${count}`),
+        `Values of ${toSingleLine(key)}, and on how many spans of the sample:`,
+        ...values.map(({ value, count }) => `- ${toSingleLine(value)}: ${count}`),
         ...(more === true ? ['… and rarer values'] : []),
       ].join('\n');
     },
@@ -256,7 +256,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
         return `The ${comparison.inside} traces have nothing in common that the ${comparison.outside} others lack.\n${examplesLine}`;
       const lines = comparison.differences.map(
         ({ condition, inside, outside, also, calls }) =>
-          `- ${condition ?? 'they repeat calls'}: ${formatPercent(inside, comparison.inside)} of them, ${formatPercent(outside, comparison.outside)} of the others${also.length === 0 ? '' : `; the same traces have ${also.slice(0, 5).join(', ')}`}${calls ? `; they call ${calls.service} "${sanitize(calls.operation)}" ${calls.inside} times instead of ${calls.outside}` : ''}`,
+          `- ${condition ?? 'they repeat calls'}: ${formatPercent(inside, comparison.inside)} of them, ${formatPercent(outside, comparison.outside)} of the others${also.length === 0 ? '' : `; the same traces have ${also.slice(0, 5).join(', ')}`}${calls ? `; they call ${calls.service} "${toSingleLine(calls.operation)}" ${calls.inside} times instead of ${calls.outside}` : ''}`,
       );
       return `${formatList(`Compared ${comparison.inside} traces that match with ${comparison.outside} others:`, lines, maxDifferences)}\n${examplesLine}`;
     },
@@ -292,7 +292,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
           ...(isUsageKey ? [`list_usage counts the calls of AI agents by ${by}.`] : []),
         ];
         const explanation = without === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
-        const noMatchMessage = without === null ? 'No span matches' : `No span that matches has ${sanitize(by)}`;
+        const noMatchMessage = without === null ? 'No span matches' : `No span that matches has ${toSingleLine(by)}`;
         return [
           `${noMatchMessage} in ${describeLookback(query)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}.`,
           ...lines,
@@ -301,9 +301,9 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
       }
       const lines = groups
         .toSorted(groupOrders[first])
-        .map((group) => formatGroup(JSON.stringify(sanitize(group.value)), group));
+        .map((group) => formatGroup(JSON.stringify(toSingleLine(group.value)), group));
       return [
-        formatList(`Spans by ${sanitize(by)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}:`, lines, maxSeries),
+        formatList(`Spans by ${toSingleLine(by)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}:`, lines, maxSeries),
         ...remainderLines,
       ].join('\n');
     },
@@ -347,7 +347,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
       const { spans, notes } = await readTrace(id, reader);
       if (spanId === undefined) return [...notes, `${spans.length} spans:`, formatOutline(spans)].join('\n');
       const span = spans.find((candidate) => candidate.spanId.startsWith(spanId.toLowerCase()));
-      if (span === undefined) return [...notes, `The trace has no span ${sanitize(spanId)}.`].join('\n');
+      if (span === undefined) return [...notes, `The trace has no span ${toSingleLine(spanId)}.`].join('\n');
       if (attribute !== undefined) return formatAttributePage(span, attribute, from);
       const descendants = findDescendants(spans, span);
       return [
@@ -394,7 +394,7 @@ function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], 
   const durations = mergeDurations(fineDurations);
   const formatQuantile = (fraction: number): string =>
     formatDuration(BigInt(computeQuantileNs(durations, fraction) ?? 0));
-  const label = `${sanitize(name)}${kind === undefined ? '' : ` (${kind})`}`;
+  const label = `${toSingleLine(name)}${kind === undefined ? '' : ` (${kind})`}`;
   if (calls === 0) return `- ${label}: no calls`;
   return `- ${label}: ${calls} calls, ${formatPercent(errors, calls)} failed, p50 ${formatQuantile(0.5)}, p95 ${formatQuantile(0.95)}, p99 ${formatQuantile(0.99)}`;
 }
@@ -402,7 +402,7 @@ function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], 
 function formatEdge({ from, to, query, about: isEstimate, ...calls }: MapEdge): string {
   const series = { ...calls, name: `${from} > ${to}`, calls: [calls.calls], errors: [calls.errors] };
   const line = formatCallRate({ ...series, durations: [[...calls.durations]], fineDurations: [calls.fineDurations] });
-  return `${line}${isEstimate === true ? ' (an estimate)' : ''}${query === undefined ? '' : `: ${sanitize(query)}`}`;
+  return `${line}${isEstimate === true ? ' (an estimate)' : ''}${query === undefined ? '' : `: ${toSingleLine(query)}`}`;
 }
 
 function formatGroup(name: string, group: GroupStatistics): string {
@@ -415,8 +415,8 @@ function formatTraceSummary(
   { traceId, startNs, durationNs, root, spans, errors, services }: TraceSummary,
   turn: TurnOverview | null,
 ): string {
-  const name = root === null ? 'no root' : `${sanitize(root.service)} ${JSON.stringify(sanitize(root.name))}`;
-  const names = services.slice(0, 8).map((service) => sanitize(service.name));
+  const name = root === null ? 'no root' : `${toSingleLine(root.service)} ${JSON.stringify(toSingleLine(root.name))}`;
+  const names = services.slice(0, 8).map((service) => toSingleLine(service.name));
   return `- ${traceId} ${formatIsoTime(startNs)} ${name} ${formatDuration(durationNs)}, ${spans} spans, ${errors} failed${turn === null ? '' : formatTurn(turn)}, services: ${names.join(', ')}${services.length > names.length ? ' …' : ''}`;
 }
 

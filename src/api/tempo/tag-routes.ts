@@ -58,7 +58,7 @@ export function addTagValuesRoute<Query extends object>(
   server.get<TagValuesRequest>(`${path}/*`, readRoute, handler);
 }
 
-export async function tempoTagRoutes(
+export async function tagListingRoutes(
   server: FastifyInstance,
   { clock, store }: Pick<ApiOptions, 'clock' | 'store'>,
 ): Promise<void> {

@@ -25,7 +25,7 @@ import {
 } from './parameters.ts';
 import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
 import { createSpanCounter } from './span-counts.ts';
-import { tempoTagRoutes } from './tag-routes.ts';
+import { tagListingRoutes } from './tag-routes.ts';
 import { traceByIdRoutes } from './trace-by-id.ts';
 
 /** The Tempo version that Quorate reports. Grafana releases from 2024 would switch to gRPC for 2.2 or later. */
@@ -38,7 +38,7 @@ export async function tempoRoutes(server: FastifyInstance, options: ApiOptions):
   // `options` carries this plugin's prefix, which nested plugins must not apply again.
   const nestedOptions = { ...options, prefix: '' };
   await tempoTraceRoutes(server, nestedOptions);
-  await server.register(tempoTagRoutes, nestedOptions);
+  await server.register(tagListingRoutes, nestedOptions);
   await server.register(tempoMetricRoutes, {
     ...nestedOptions,
     isGateway: false,

@@ -20,7 +20,7 @@ function pageOf(traces: readonly Pick<TurnTrace, 'body'>[], from = 1): string {
     const spans = spansOf(trace);
     page.add(spans, runSync(said.readSteps(spans)), null);
   }
-  return page.text([]);
+  return page.render([]);
 }
 
 test('one trace tells why a voucher was paid', () => {

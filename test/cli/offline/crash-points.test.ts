@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { entryKey, journalKey } from '../../../src/store/log/log-keys.ts';
 import { cutOff } from '../../sim/faults/network.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { isDeep } from '../../support/depth.ts';
 import { CrashPointCluster, type CrashPointOptions, verifyDisk } from './crash-points.ts';
@@ -97,10 +97,11 @@ test('verify passes if a kill falls between the two copies of the hard state', a
   const { cluster, leader } = await startScene({ seed: 1 });
   await cluster.write(leader, 1);
   const { slotBytes } = hardStateSlots;
-  const { first, bytes } = leader.disk.slotFiles.get('hard-state')?.before.at(-1) ?? expect.fail('nothing was written');
-  leader.disk.overwriteSlot('hard-state', first / slotBytes + 1, bytes.subarray(slotBytes));
+  const { offset, bytes } =
+    leader.disk.slotFiles.get('hard-state')?.undoLog.at(-1) ?? expect.fail('nothing was written');
+  leader.disk.overwriteSlot('hard-state', offset / slotBytes + 1, bytes.subarray(slotBytes));
   expect(await verifyDisk(leader.disk)).toEqual([]);
-  leader.disk.overwriteSlot('hard-state', first / slotBytes + 1, new Uint8Array(slotBytes));
+  leader.disk.overwriteSlot('hard-state', offset / slotBytes + 1, new Uint8Array(slotBytes));
   expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/one of two copies is damaged/)]);
 });
 
@@ -109,7 +110,7 @@ describe('verify still reports damage that resembles a crash', () => {
     const { cluster, leader, follower } = await startScene({ seed: 1 });
     await cluster.write(leader, 2);
     await cluster.runFor(500);
-    follower.disk.keyValue('log').contents.set(keyOf(entryKey(lastIndexOf(follower))), undefined);
+    follower.disk.keyValue('log').contents.set(toByteKey(entryKey(lastIndexOf(follower))), undefined);
     expect(await verifyDisk(follower.disk)).toEqual([expect.stringMatching(/^hard state, the end of the log/)]);
   });
 
@@ -119,7 +120,7 @@ describe('verify still reports damage that resembles a crash', () => {
     const index = leader.store?.deletions.all[0]?.index ?? expect.fail('nothing was deleted');
     await cluster.write(leader, 12);
     await cluster.runUntil(() => leader.view.base > index && leader.saysClean);
-    leader.disk.keyValue('log').contents.set(keyOf(journalKey(index, 'erase')), undefined);
+    leader.disk.keyValue('log').contents.set(toByteKey(journalKey(index, 'erase')), undefined);
     expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/missing from the list of deleted traces/)]);
   });
 });

@@ -11,7 +11,7 @@ import type { TraceStore } from '../../../src/service/trace-store.ts';
 import { MessageLinks } from '../../sim/message-links.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import type { SimDiskState } from '../../sim/platform/disk-state.ts';
-import { bytesOf, keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
 import { SimNode } from '../../sim/sim-node.ts';
@@ -152,7 +152,9 @@ function openReadOnly(state: SimDiskState): Disk {
     destroyKeyValue: rejectWrite,
     openKeyValue: async (name): Promise<KeyValueStore> => {
       const findKeys = ({ gte, lt, reverse, limit }: KeyValueRange): Uint8Array[] =>
-        (state.keyValues.get(name)?.contents.keys(keyOf(gte), keyOf(lt), reverse, limit) ?? []).map(bytesOf);
+        (state.keyValues.get(name)?.contents.keys(toByteKey(gte), toByteKey(lt), reverse, limit) ?? []).map(
+          fromByteKey,
+        );
       return {
         get: async (key) => state.peek(name, key),
         getMany: async (keys) => keys.map((key) => state.peek(name, key)),
@@ -166,7 +168,7 @@ function openReadOnly(state: SimDiskState): Disk {
       read: async () =>
         Array.from(
           { length: slotCount },
-          (_, slot) => state.slotBytes(name, slot, slotBytes) ?? new Uint8Array(slotBytes),
+          (_, slot) => state.readSlot(name, slot, slotBytes) ?? new Uint8Array(slotBytes),
         ),
     }),
   };

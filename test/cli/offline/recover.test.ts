@@ -9,7 +9,7 @@ import { planRecovery } from '../../../src/cli/offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { MemoryLocation } from '../../archive/memory-location.ts';
 import { ClockSkew } from '../../sim/platform/clock.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform, type SimPlatform } from '../../sim/platform/platform.ts';
 import { entriesAfter } from '../../store/support.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -122,7 +122,7 @@ describe('a cluster of which one disk is left', () => {
     const newest = { index: asIndex(1_000), hash: zeroHash };
     const later = { epoch: 'older', newest, to: asIndex(900), holdsBack: true };
     const value = encodeBaseRecord({ ...base, facts: { modeEpoch: 0, early: {}, archive: later } });
-    node.disk.keyValue('log').apply([{ key: keyOf(baseKey), value }], true);
+    node.disk.keyValue('log').apply([{ key: toByteKey(baseKey), value }], true);
     await recover(cluster, node);
     const first = await alone(cluster, node);
     await cluster.until(() => first.opened.ready);

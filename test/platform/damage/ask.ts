@@ -1,7 +1,7 @@
 /** Asks a store for all it has, in every way there is. */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
-import { bytesOf, keyOf, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
 import type { Answers, Failure, Outcome, Pair } from './outcome.ts';
 
 const everything = { gte: new Uint8Array(0), lt: Uint8Array.of(0xff, 0xff) };
@@ -24,11 +24,11 @@ async function answersOf(store: KeyValueStore, keys: readonly ByteKey[]): Promis
     orFailure(
       store
         .range({ ...everything, reverse })
-        .then((pairs) => pairs.map(([key, value]): Pair => [keyOf(key), keyOf(value)])),
+        .then((pairs) => pairs.map(([key, value]): Pair => [toByteKey(key), toByteKey(value)])),
     );
   const get = new Map<ByteKey, ByteKey | undefined | Failure>();
   for (const key of keys) {
-    const value = store.get(bytesOf(key)).then((found) => (found === undefined ? undefined : keyOf(found)));
+    const value = store.get(fromByteKey(key)).then((found) => (found === undefined ? undefined : toByteKey(found)));
     get.set(key, await orFailure(value));
   }
   return { get, forward: await scan(false), reverse: await scan(true) };

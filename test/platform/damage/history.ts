@@ -1,6 +1,6 @@
 /** What was written into a store, batch by batch, in the bytes-as-text of the simulated disk so that it can be compared. */
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
-import { keyOf, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
 
 export interface Write {
   readonly key: ByteKey;
@@ -43,5 +43,5 @@ export function recorded(keyValue: KeyValueStore, history: (readonly Write[])[])
 }
 
 function writeOf(operation: KeyValueOperation): Write {
-  return { key: keyOf(operation.key), value: operation.type === 'put' ? keyOf(operation.value) : undefined };
+  return { key: toByteKey(operation.key), value: operation.type === 'put' ? toByteKey(operation.value) : undefined };
 }

@@ -7,7 +7,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { decodeEntry, hashPayload } from '../../../src/store/log/entry.ts';
 import { parseEntryKey } from '../../../src/store/log/log-keys.ts';
-import { bytesOf } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey } from '../../sim/platform/ordered-bytes.ts';
 import type { History } from './history.ts';
 
 export type LogOutcome =
@@ -67,8 +67,8 @@ async function readEntry(log: BlockLog, index: number): Promise<ReadEntry> {
 export function entriesOf(history: History): Map<EntryHash, Entry> {
   const values = history
     .flat()
-    .flatMap(({ key, value }) => (value === undefined || parseEntryKey(bytesOf(key)) === null ? [] : [value]));
-  return new Map(values.map((value) => decodeEntry(bytesOf(value))).map((entry) => [entry.hash, entry]));
+    .flatMap(({ key, value }) => (value === undefined || parseEntryKey(fromByteKey(key)) === null ? [] : [value]));
+  return new Map(values.map((value) => decodeEntry(fromByteKey(value))).map((entry) => [entry.hash, entry]));
 }
 
 export interface WrongEntry {

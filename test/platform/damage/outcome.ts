@@ -3,7 +3,7 @@
  * written and the answers that came back to the faults that turn one into the other; `null` where none do.
  */
 import type { DiskErrorCode } from '../../../src/platform/disk-error.ts';
-import { views, type View } from '../../sim/platform/key-value-state.ts';
+import { storeViews, type StoreView } from '../../sim/platform/key-value-state.ts';
 import type { ByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { contentsOf, type Contents, type History } from './history.ts';
 
@@ -34,9 +34,9 @@ export type Fault =
   | { readonly fault: 'forget'; readonly key: ByteKey; readonly count: number }
   | { readonly fault: 'flipBit' | 'garble' | 'misplace'; readonly key: ByteKey; readonly value: ByteKey }
   /** In this view `key` shows an older value, other bytes, or none. */
-  | { readonly fault: 'hide'; readonly view: View; readonly key: ByteKey; readonly value: ByteKey | undefined }
+  | { readonly fault: 'hide'; readonly view: StoreView; readonly key: ByteKey; readonly value: ByteKey | undefined }
   /** Of one key, or of all in a scan. */
-  | { readonly fault: 'failReads'; readonly view: View; readonly key: ByteKey | null };
+  | { readonly fault: 'failReads'; readonly view: StoreView; readonly key: ByteKey | null };
 export type FaultName = Fault['fault'];
 
 export function explain(history: History, outcome: Outcome): Fault[] | null {
@@ -66,7 +66,7 @@ function explainAnswers(history: History, answers: Answers): Fault[] {
 
   const found = lostWrites(history, held, unknown);
   const faults: Fault[] = [...found.faults, ...changedValues(history, held, found.left)];
-  for (const view of views) {
+  for (const view of storeViews) {
     const answered = seen[view];
     if (answered === null) {
       faults.push({ fault: 'failReads', view, key: null });

@@ -3,7 +3,7 @@ import { ClockSkew } from '../../sim/platform/clock.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import type { KeyValueState, ReadFault } from '../../sim/platform/key-value-state.ts';
-import { bytesOf, keyOf, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform } from '../../sim/platform/platform.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
@@ -23,7 +23,7 @@ export async function reproduce(history: History, faults: readonly Fault[]): Pro
   const state = disk.keyValue(store);
   for (const writes of history) {
     state.apply(
-      writes.map(({ key, value }) => ({ key, value: value === undefined ? undefined : bytesOf(value) })),
+      writes.map(({ key, value }) => ({ key, value: value === undefined ? undefined : fromByteKey(value) })),
       true,
     );
   }
@@ -62,26 +62,26 @@ function inflict(disk: SimDiskState, fault: Fault): void {
     case 'crash':
       return;
     case 'refuse':
-      state.refusal = fault.code === 'io' ? 'io' : 'damaged';
+      state.openError = fault.code === 'io' ? 'io' : 'damaged';
       return;
     case 'lose':
-      disk.lose(store);
+      disk.loseStore(store);
       return;
     case 'cutLog':
       disk.cutLog(store, fault.count);
       return;
     case 'vanish':
-      state.keepOnly(({ number }) => number !== fault.batch + 1);
+      state.retainBatches(({ number }) => number !== fault.batch + 1);
       return;
     case 'forget':
-      state.forget(new Map([[fault.key, fault.count]]));
+      state.dropNewestWrites(new Map([[fault.key, fault.count]]));
       return;
     case 'flipBit':
     case 'garble':
-      state.damage(fault.key, bytesOf(fault.value));
+      state.corruptValue(fault.key, fromByteKey(fault.value));
       return;
     case 'misplace':
-      state.apply([{ key: fault.key, value: bytesOf(fault.value) }], true);
+      state.apply([{ key: fault.key, value: fromByteKey(fault.value) }], true);
       return;
     case 'hide':
       state.readFaults.push({
@@ -106,10 +106,10 @@ function inflict(disk: SimDiskState, fault: Fault): void {
 function missesFor(state: KeyValueState, key: ByteKey, value: ByteKey | undefined): ReadFault['misses'] {
   if (value === undefined) return 'all';
   for (let count = 1; count <= state.history.length; count += 1) {
-    const older = state.valueBefore(key, count);
-    if (older !== undefined && keyOf(older) === value) return count;
+    const older = state.getOlderValue(key, count);
+    if (older !== undefined && toByteKey(older) === value) return count;
   }
-  return bytesOf(value);
+  return fromByteKey(value);
 }
 
 function around(key: ByteKey): { gte: ByteKey; lt: ByteKey } {

@@ -52,7 +52,7 @@ async function summed(node: CountedNode): Promise<void> {
   const { scheduler } = node.machine;
   for (let looks = 0; looks < 5; looks += 1) {
     void node.indexer.maybeFlush();
-    await scheduler.run({ untilMs: scheduler.nowMs + 1_000, atRest: () => false });
+    await scheduler.run({ untilMs: scheduler.nowMs + 1_000, afterEvent: () => false });
   }
 }
 

@@ -141,7 +141,7 @@ describe('in mode ap', () => {
     await cluster.runFor(1_000);
     n3.crash();
     n3.disk.forget(localStores.log, { gte: entryKey(0), lt: entriesEnd });
-    n3.disk.lose(localStores.log);
+    n3.disk.loseStore(localStores.log);
     await cluster.start(n3);
     expect(n3.log.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);
     await write(cluster, n3, [4, 5]);

@@ -11,7 +11,7 @@ import { getPosition } from '../../../src/store/log/entry.ts';
 import { Scrub } from '../../../src/replication/maintenance/scrub.ts';
 import { Machine } from '../../store/machine.ts';
 import { entryAfter } from '../../store/support.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { type ClusterNode, scrubRestMs, StoreCluster } from '../../service/store-cluster.ts';
 
 const traces = Array.from({ length: 12 }, (_, at) => at + 1);
@@ -129,7 +129,7 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
     bytesPerSecond: 1_000_000,
     passDelayMs: 1_000_000,
   });
-  await machine.scheduler.run({ atRest: () => scrub.status.lastPassMs !== null });
+  await machine.scheduler.run({ afterEvent: () => scrub.status.lastPassMs !== null });
   expect(read).toEqual([1, 2, 3, 9, 10, 11, 12]);
   expect(scrub.status.findings).toBe(0);
   scrub.stop();
@@ -141,11 +141,11 @@ function forgetOneBlock(node: ClusterNode): void {
   for (let window = 0; window < traces.length; window += 1) {
     for (let bucket = 0; bucket < 256; bucket += 1) {
       const key = bucketKey(window, bucket);
-      const record = index.contents.get(keyOf(key));
+      const record = index.contents.get(toByteKey(key));
       if (record === undefined) continue;
       const postings = decodePostings(openRecord(key, record, 'a bucket'), bucket, asIndex(1));
       const changed = (postings ?? []).map((posting) => ({ ...posting, indices: [] }));
-      index.apply([{ key: keyOf(key), value: sealRecord(key, encodePostings(changed, asIndex(1))) }], true);
+      index.apply([{ key: toByteKey(key), value: sealRecord(key, encodePostings(changed, asIndex(1))) }], true);
       return;
     }
   }

@@ -346,10 +346,10 @@ describe('what networks do', () => {
     const left = party(subject, 'n1');
     await left.start();
     await pause(subject.clock, 60_000);
-    const eventsBefore = subject.scheduler.events;
+    const eventsBefore = subject.scheduler.eventCount;
     await pause(subject.clock, 60_000);
     // Two peers, two channels, at least a second between attempts, a handful of events each.
-    expect(subject.scheduler.events - eventsBefore).toBeLessThan(1500);
+    expect(subject.scheduler.eventCount - eventsBefore).toBeLessThan(1500);
     const right = party(subject, 'n2');
     await right.start();
     await until(subject.clock, () => left.up.has(n2) && right.up.has(n1), 500);

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { IndexScanner } from '../../../src/store/index/index-scanner.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { traceIdOf } from '../../store/exports.ts';
 import { type ClusterNode, readyStage, smallExport, StoreCluster } from '../store-cluster.ts';
 
@@ -102,7 +102,7 @@ test('a repair does not bring them back from a node that still has them', async 
   for (const node of cluster.nodes) {
     await cluster.scheduler.complete(node.stop());
     const value = node === first ? undefined : before;
-    node.disk.keyValue('log').apply([{ key: keyOf(entryKey(index)), value }], true);
+    node.disk.keyValue('log').apply([{ key: toByteKey(entryKey(index)), value }], true);
   }
   await cluster.start(...cluster.nodes);
   await cluster.until(() => first.entryOnDisk(index) !== undefined);

@@ -109,7 +109,7 @@ test('a node that starts again hides the traces before it has applied the deleti
   await cluster.scheduler.complete(node.opened.deletions.deleteTraces(orderFor(1)));
   for (const each of cluster.nodes) lose(cluster, each);
   // The index is a cache, so the node applies its log from the beginning.
-  node.disk.keyValue('index').keepOnly(() => false);
+  node.disk.keyValue('index').retainBatches(() => false);
   await cluster.start(node);
   expect((await cluster.read(node, 1, 'stale')).trace).toBeNull();
   await cluster.runFor(1_000);

@@ -28,7 +28,7 @@ export function driftClock(f: FaultContext): void {
 function setRightLater(f: FaultContext, node: SimNode): void {
   f.later(f.random.between(3_000, 30_000), () => {
     f.note('clock set right', node);
-    node.skew.setRight(f.scheduler.nowMs);
+    node.skew.resync(f.scheduler.nowMs);
     f.atlas.skewed.delete(node.id);
   });
 }

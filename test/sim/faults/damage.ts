@@ -37,7 +37,7 @@ export function damageLog(f: FaultContext): void {
   const node = anyNode(f);
   const [what, damage] = f.random.pick<[string, () => void]>([
     ['log cut', () => node.disk.cutLog('log')],
-    ['batch of the log vanished', () => node.disk.vanish('log')],
+    ['batch of the log vanished', () => node.disk.dropBatch('log')],
     ['bit of the log flipped', () => node.disk.flipBit('log')],
     ['table of the log lost', () => node.disk.forget('log', entryRange)],
     ['value of the log garbled', () => node.disk.garble('log', entryRange)],
@@ -99,9 +99,9 @@ export function damageHardState(f: FaultContext): void {
   const node = anyNode(f);
   hurt(f, 'copy of the hard state damaged', node, () => {
     const counter = node.view.hardStateCounter;
-    const wasHurt = node.disk.isHurt('hard-state');
+    const wasHurt = node.disk.isDamaged('hard-state');
     const slot = f.random.below(hardStateSlots.slotCount);
-    const before = node.disk.slotBytes('hard-state', slot, hardStateSlots.slotBytes);
+    const before = node.disk.readSlot('hard-state', slot, hardStateSlots.slotBytes);
     loseSlot(f, node, slot);
     if (before !== null && wasHurt && node.view.hardStateCounter !== counter)
       node.disk.overwriteSlot('hard-state', slot, before);
@@ -119,15 +119,15 @@ export function damageIndex(f: FaultContext): void {
   const node = anyNode(f);
   const [what, damage] = f.random.pick<[string, () => void]>([
     ['index cut', () => node.disk.cutLog('index')],
-    ['batch of the index vanished', () => node.disk.vanish('index')],
+    ['batch of the index vanished', () => node.disk.dropBatch('index')],
     ['bit of the index flipped', () => node.disk.flipBit('index')],
     ['table of the index lost', () => node.disk.forget('index')],
     ['value of the index garbled', () => node.disk.garble('index')],
     ['value of the index misplaced', () => node.disk.misplace('index')],
     ['part of the index hidden', () => node.disk.hide('index')],
     ['part of the index unreadable', () => node.disk.failReads('index')],
-    ['index refuses to open', () => node.disk.refuse('index')],
-    ['index lost', () => node.disk.lose('index')],
+    ['index refuses to open', () => node.disk.failOpen('index')],
+    ['index lost', () => node.disk.loseStore('index')],
   ]);
   // The index promises nothing: any number of nodes may lose theirs.
   damageWhileDown(f, what, node, damage);
@@ -143,7 +143,7 @@ export function damageWhileDown(f: FaultContext, what: string, node: SimNode, da
 
 export function loseLog(f: FaultContext): void {
   const node = anyNode(f);
-  hurt(f, 'log lost', node, () => node.disk.lose('log'));
+  hurt(f, 'log lost', node, () => node.disk.loseStore('log'));
 }
 
 /** The disk is a new incarnation, no voter: it takes the place of the old one as a learner first (rules A3, B2). */
@@ -165,7 +165,7 @@ export function rollHardStateBack(f: FaultContext): void {
   const others = f.voters().filter((other) => other !== node);
   if (
     !f.voters().includes(node) ||
-    !others.every(({ store, disk }) => store?.ready === true && disk.failWrites.size === 0)
+    !others.every(({ store, disk }) => store?.ready === true && disk.writeErrors.size === 0)
   )
     return;
   const heard = f.counterHeard(node);
@@ -180,7 +180,7 @@ export function rollHardStateBack(f: FaultContext): void {
   }
   f.note('hard state rolled back', node);
   f.quiet(rollBackMs);
-  for (const { boot } of others) boot?.process.dieAtBoundary(Infinity, () => undefined);
+  for (const { boot } of others) boot?.process.armCrashPoint(Infinity, () => undefined);
   f.atlas.damaged.add(node.id);
   f.atlas.lost.add(node.id);
   node.start();

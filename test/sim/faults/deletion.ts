@@ -4,7 +4,7 @@ import { decodeEntry, encodeEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import type { DeletionClients } from '../deletion-clients.ts';
 import type { EntryOnDisk } from '../disk-view.ts';
-import { keyOf } from '../platform/ordered-bytes.ts';
+import { toByteKey } from '../platform/ordered-bytes.ts';
 import { type SimNode, verifiedTailBytes } from '../sim-node.ts';
 import { type FaultContext, leaderOf } from './context.ts';
 import { damageEntry } from './damage.ts';
@@ -72,12 +72,12 @@ export function mixUpPayload(f: FaultContext, original: (index: LogIndex) => Uin
   );
   if (rewritten.length === 0) return;
   const { index } = f.random.pick(rewritten);
-  const [log, key] = [node.disk.keyValue('log'), keyOf(entryKey(index))];
+  const [log, key] = [node.disk.keyValue('log'), toByteKey(entryKey(index))];
   const [record, payload] = [log.contents.get(key), original(index)];
   if (record === undefined || payload === undefined) return;
   f.note(`entry ${index} has its former payload`, node);
   f.atlas.holes.add(`${node.id} ${index}`);
-  log.damage(key, encodeEntry({ ...decodeEntry(record, index), payload }));
+  log.corruptValue(key, encodeEntry({ ...decodeEntry(record, index), payload }));
 }
 
 /** The whole entries on the disk of `node`, up to `last`. */

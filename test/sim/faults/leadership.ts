@@ -15,7 +15,7 @@ export function transferLead(f: FaultContext): void {
   const startMs = f.scheduler.nowMs;
   f.note(`asked to make ${to ?? 'another one'} the leader`, asked);
   const cancel = f.scheduler.after(timeoutMs, () => {
-    if (process.ranSince(startMs))
+    if (process.hasRunSince(startMs))
       f.broken(`L2: ${asked.id} ran all the time, was asked for another leader and did not answer`);
   });
   store.cluster.transferLeadership(to).then(

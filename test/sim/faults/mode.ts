@@ -27,7 +27,7 @@ function switchMode(f: FaultContext): void {
   const expected = f.random.chance(0.3) ? store.cluster.mode.epoch : null;
   f.note(`asked for mode ${mode}`, asked);
   const cancel = f.scheduler.after(timeoutMs, () => {
-    if (process.ranSince(startMs))
+    if (process.hasRunSince(startMs))
       f.broken(`L2: ${asked.id} ran all the time, was asked for mode ${mode} and did not answer`);
   });
   store.cluster.changeMode({ mode, expected }).then(
@@ -65,11 +65,11 @@ function damageOwnLog(f: FaultContext): void {
   if (!node.disk.keyValues.has(log) || f.isQuiet()) return;
   const [what, damage] = f.random.pick<[string, () => void]>([
     ['own log cut', () => node.disk.cutLog(log)],
-    ['batch of the own log vanished', () => node.disk.vanish(log)],
+    ['batch of the own log vanished', () => node.disk.dropBatch(log)],
     ['bit of the own log flipped', () => node.disk.flipBit(log)],
     ['table of the own log lost', () => node.disk.forget(log)],
     ['value of the own log garbled', () => node.disk.garble(log)],
-    ['own log lost', () => node.disk.lose(log)],
+    ['own log lost', () => node.disk.loseStore(log)],
   ]);
   damageWhileDown(f, what, node, () => {
     f.ownLogLost(node);
@@ -85,8 +85,8 @@ function damageOwnIndex(f: FaultContext): void {
   const [what, damage] = f.random.pick<[string, () => void]>([
     ['own index cut', () => node.disk.cutLog(index)],
     ['bit of the own index flipped', () => node.disk.flipBit(index)],
-    ['own index refuses to open', () => node.disk.refuse(index)],
-    ['own index lost', () => node.disk.lose(index)],
+    ['own index refuses to open', () => node.disk.failOpen(index)],
+    ['own index lost', () => node.disk.loseStore(index)],
   ]);
   damageWhileDown(f, what, node, damage);
 }

@@ -19,7 +19,7 @@ export function crash(f: FaultContext, node: SimNode, kind: CrashKind): void {
 export function crashAtEffect(f: FaultContext, node: SimNode): void {
   const kind = f.random.pick(['process', 'power'] as const);
   const restartMs = f.random.between(20, 800);
-  node.boot?.process.dieAtBoundary(1 + f.random.below(60), (where) => {
+  node.boot?.process.armCrashPoint(1 + f.random.below(60), (where) => {
     f.note(`${kind} crash ${where}`, node);
     node.crash(kind);
     f.later(restartMs, () => f.start(node));

@@ -1,59 +1,62 @@
-/** A node's clock on virtual time. Its wall clock may be off and jump; both run fast or slow with their chip. */
+/**
+ * A node's clock, driven by virtual time. The wall clock can be offset and can jump; both it and the monotonic clock
+ * drift.
+ */
 import type { Clock } from '../../../src/platform/clock.ts';
 import type { SimProcess } from './process.ts';
 
-/** The clock chip of a machine: outlives its processes, and is the simulator's to change. */
+/** A machine's hardware clock. It outlives the machine's processes, and the simulator controls its offset and drift. */
 export class ClockSkew {
-  /** Added to the wall clock. */
+  /** Offset of the wall clock. */
   offsetMs = 0;
   #rate = 1;
-  #sinceMs = 0;
-  #countedMs = 0;
+  #rateChangedAtMs = 0;
+  #localMsAtChange = 0;
 
-  /** Ms that the chip counts in a ms. */
+  /** Local milliseconds per virtual millisecond. */
   get rate(): number {
     return this.#rate;
   }
 
-  /** From `nowMs`, virtual, the chip runs fast or slow. */
+  /** Changes the clock's rate from the virtual time `nowMs` on. */
   drift(rate: number, nowMs: number): void {
-    this.#countedMs = this.countedAt(nowMs);
-    this.#sinceMs = nowMs;
+    this.#localMsAtChange = this.toLocalMs(nowMs);
+    this.#rateChangedAtMs = nowMs;
     this.#rate = rate;
   }
 
-  /** From `nowMs`, virtual, the wall clock shows the true time, and the chip runs as it should. */
-  setRight(nowMs: number): void {
+  /** Removes the drift and the offset at the virtual time `nowMs`. */
+  resync(nowMs: number): void {
     this.drift(1, nowMs);
-    this.offsetMs = nowMs - this.countedAt(nowMs);
+    this.offsetMs = nowMs - this.toLocalMs(nowMs);
   }
 
-  /** What it has counted at a virtual time. */
-  countedAt(nowMs: number): number {
-    return this.#countedMs + (nowMs - this.#sinceMs) * this.#rate;
+  /** Converts a virtual time to this clock's reading, without the wall clock offset. */
+  toLocalMs(nowMs: number): number {
+    return this.#localMsAtChange + (nowMs - this.#rateChangedAtMs) * this.#rate;
   }
 }
 
-/** 2026-01-01T00:00:00Z, where every run begins. */
+/** 2026-01-01T00:00:00Z, the start time of every run. */
 export const epochMs = 1_767_225_600_000;
 
 export class SimClock implements Clock {
   readonly #process: SimProcess;
   readonly #skew: ClockSkew;
-  readonly #bootCountedMs: number;
+  readonly #bootLocalMs: number;
 
   constructor(process: SimProcess, skew = new ClockSkew()) {
     this.#process = process;
     this.#skew = skew;
-    this.#bootCountedMs = skew.countedAt(process.bootMs);
+    this.#bootLocalMs = skew.toLocalMs(process.bootMs);
   }
 
   nowMs(): number {
-    return Math.floor(epochMs + this.#skew.countedAt(this.#process.scheduler.nowMs) + this.#skew.offsetMs);
+    return Math.floor(epochMs + this.#skew.toLocalMs(this.#process.scheduler.nowMs) + this.#skew.offsetMs);
   }
 
   monotonicMs(): number {
-    return this.#skew.countedAt(this.#process.scheduler.nowMs) - this.#bootCountedMs;
+    return this.#skew.toLocalMs(this.#process.scheduler.nowMs) - this.#bootLocalMs;
   }
 
   after(delayMs: number, fire: () => void): () => void {

@@ -1,4 +1,7 @@
-/** Frames without compression: a length, a checksum and a copy. As strict as zstd about what it opens, and cheaper. */
+/**
+ * A codec that does not compress: a frame is a length, a checksum and the raw bytes. It detects corruption as zstd
+ * does, at a lower cost.
+ */
 import type { Codec } from '../../../src/platform/codec.ts';
 import { crc32 } from '../../../src/platform/digest.ts';
 import { getUint32 } from '../../../src/store/record.ts';

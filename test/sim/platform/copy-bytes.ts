@@ -3,13 +3,13 @@
  * and a finalizer each, which is several times the cost of the copy itself.
  */
 const slabBytes = 64 * 1024;
-/** As aligned as a fresh ArrayBuffer, so that any typed array can be laid over a copy. */
+/** Matches the alignment of a new ArrayBuffer, so that any typed array can view a copy. */
 const alignment = 8;
 
 let slab = new ArrayBuffer(slabBytes);
 let usedBytes = 0;
 
-/** Returns zeroed bytes that overlap no others. */
+/** Returns a zeroed buffer that overlaps no other allocation. */
 export function allocateBytes(length: number): Uint8Array {
   if (length > slabBytes / 4) return new Uint8Array(length);
   if (usedBytes + length > slabBytes) {

@@ -1,11 +1,11 @@
-/** How long operations of one boot on its simulated disk take, and whether they fail. */
+/** Latency and write errors of the simulated disk, as experienced by one boot of a node. */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { DiskLatency, SimDiskState } from './disk-state.ts';
 import type { SimProcess } from './process.ts';
 import type { SimRandom } from './random.ts';
 
 export type CrashKind = 'process' | 'power';
-type Cost = Exclude<keyof DiskLatency, 'slowChance'>;
+type LatencyKind = Exclude<keyof DiskLatency, 'slowChance'>;
 
 export class DiskIo {
   readonly random: SimRandom;
@@ -18,29 +18,29 @@ export class DiskIo {
     this.random = random;
   }
 
-  /** The error that a write of so many bytes more to `name` meets now, if any. */
-  writeFailure(name: string, bytes = 0): DiskError | null {
-    const failing = this.#state.failWrites.get(name) ?? this.#state.failWrites.get('*');
-    const how = failing ?? (this.#state.space.take(bytes) ? undefined : 'full');
-    if (how === undefined) return null;
-    if (how === 'full') this.#state.metFull = true;
-    this.#state.hasFailed = true;
-    return how === 'full'
+  /** Allocates `bytes` for a write to `name`. Returns the error if the write must fail, or null. */
+  tryWrite(name: string, bytes = 0): DiskError | null {
+    const injected = this.#state.writeErrors.get(name) ?? this.#state.writeErrors.get('*');
+    const errorCode = injected ?? (this.#state.space.tryAllocate(bytes) ? undefined : 'full');
+    if (errorCode === undefined) return null;
+    if (errorCode === 'full') this.#state.wasFull = true;
+    this.#state.hasWriteFailed = true;
+    return errorCode === 'full'
       ? new DiskError('full', 'the simulated disk is full')
       : new DiskError('io', 'the simulated disk failed; use an empty --data');
   }
 
-  /** Runs `effect` when an operation of this cost, begun now, ends; never when the process dies before. */
-  end(cost: Cost, effect: () => void): void {
-    const [low, high] = this.#state.latency[cost];
+  /** Runs `effect` after a random latency of the given kind, unless the process dies first. */
+  schedule(kind: LatencyKind, effect: () => void): void {
+    const [low, high] = this.#state.latency[kind];
     const factor = this.random.chance(this.#state.latency.slowChance) ? this.random.between(10, 50) : 1;
-    this.#process.scheduler.after(this.random.between(low, high) * factor, () => this.#unlessStalled(effect));
+    this.#process.scheduler.after(this.random.between(low, high) * factor, () => this.#runAfterStall(effect));
   }
 
-  /** The same with a promise of what `effect` gives. */
-  after<Result>(cost: Cost, effect: () => Result): Promise<Result> {
+  /** Like `schedule`, but returns a promise for the result of `effect`. */
+  after<Result>(kind: LatencyKind, effect: () => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      this.end(cost, () => {
+      this.schedule(kind, () => {
         try {
           resolve(effect());
         } catch (error) {
@@ -54,16 +54,16 @@ export class DiskIo {
     return this.#process.alive;
   }
 
-  /** See `SimProcess.boundary`. */
-  boundary(where: string): void {
-    this.#process.boundary(where);
+  /** See `SimProcess.crashPoint`. */
+  crashPoint(location: string): void {
+    this.#process.crashPoint(location);
   }
 
-  #unlessStalled(effect: () => void): void {
+  #runAfterStall(effect: () => void): void {
     const { scheduler } = this.#process;
-    const deadlineMs = this.#state.stalledUntilMs;
-    if (deadlineMs === Infinity) this.#state.waiting.push(() => this.#unlessStalled(effect));
-    else if (deadlineMs > scheduler.nowMs) scheduler.at(deadlineMs, () => this.#unlessStalled(effect));
+    const stallEndMs = this.#state.stalledUntilMs;
+    if (stallEndMs === Infinity) this.#state.stalledCompletions.push(() => this.#runAfterStall(effect));
+    else if (stallEndMs > scheduler.nowMs) scheduler.at(stallEndMs, () => this.#runAfterStall(effect));
     else this.#process.whenRunning(effect);
   }
 }

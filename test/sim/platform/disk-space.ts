@@ -1,75 +1,77 @@
 /**
- * The space on one simulated machine's disk: what the node itself has written, its ballast, and a foreign file that somebody
- * else makes larger and smaller. Small files (slots) were made in full and take no more.
+ * Space accounting for one simulated disk: the node's data, its ballast, and an external file that the simulator grows
+ * and shrinks. Slot files are preallocated, so writing them takes no additional space.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { DiskSpace, DiskUsage } from '../../../src/platform/disk-space.ts';
 import type { SimProcess } from './process.ts';
 
-export class SpaceState {
-  /** Of a size at which all marks are absolute and far apart. */
+export class DiskSpaceState {
+  /** At this size, all free-space thresholds are absolute values and far apart. */
   readonly totalBytes = 1024 * 1024 * 1024;
-  foreignBytes = 0;
+  externalBytes = 0;
   ballastBytes = 0;
-  #ownBytes = 0;
+  #dataBytes = 0;
 
   get freeBytes(): number {
-    return Math.max(0, this.totalBytes - this.foreignBytes - this.ballastBytes - this.#ownBytes);
+    return Math.max(0, this.totalBytes - this.externalBytes - this.ballastBytes - this.#dataBytes);
   }
 
-  /** A foreign file is in the way. */
+  /** True while the external file takes up space. */
   get isFilled(): boolean {
-    return this.foreignBytes > 0;
+    return this.externalBytes > 0;
   }
 
-  /** The foreign file grows until so much is free. */
+  /** Grows the external file until only `freeBytes` are free. */
   fillTo(freeBytes: number): void {
-    this.foreignBytes += this.freeBytes - freeBytes;
+    this.externalBytes += this.freeBytes - freeBytes;
   }
 
-  /** False when there is no room for so many bytes of the node's own. */
-  take(bytes: number): boolean {
+  /** Allocates space for the node's data. Returns false if there is not enough. */
+  tryAllocate(bytes: number): boolean {
     if (bytes > this.freeBytes) return false;
-    this.#ownBytes += bytes;
+    this.#dataBytes += bytes;
     return true;
   }
 
   wipe(): void {
-    this.#ownBytes = 0;
+    this.#dataBytes = 0;
     this.ballastBytes = 0;
   }
 }
 
-/** What one boot sees of it. Takes no time, so that it changes nothing of what else a run draws. */
+/**
+ * The DiskSpace of one boot. Its operations take no virtual time, so they do not affect the run's other random draws.
+ */
 export class SimDiskSpace implements DiskSpace {
-  readonly #state: SpaceState;
+  readonly #state: DiskSpaceState;
   readonly #process: SimProcess;
 
-  constructor(state: SpaceState, process: SimProcess) {
+  constructor(state: DiskSpaceState, process: SimProcess) {
     this.#state = state;
     this.#process = process;
   }
 
   async getUsage(): Promise<DiskUsage> {
-    await this.#alive();
+    await this.#hangIfDead();
     const { freeBytes, totalBytes, ballastBytes } = this.#state;
     return { freeBytes, totalBytes, ballastBytes };
   }
 
   async addBallast(bytes: number): Promise<void> {
-    await this.#alive();
+    await this.#hangIfDead();
     const isFull = bytes > this.#state.freeBytes;
     this.#state.ballastBytes = isFull ? 0 : this.#state.ballastBytes + bytes;
     if (isFull) throw new DiskError('full', 'the simulated disk is full');
   }
 
   async releaseBallast(): Promise<void> {
-    await this.#alive();
+    await this.#hangIfDead();
     this.#state.ballastBytes = 0;
   }
 
-  /** What a dead process asked for never comes. */
-  #alive(): Promise<void> {
+  /** Operations of a dead process never complete. */
+  #hangIfDead(): Promise<void> {
     return this.#process.alive ? Promise.resolve() : new Promise(() => undefined);
   }
 }

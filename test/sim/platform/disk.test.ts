@@ -1,4 +1,4 @@
-/** The faults of simulated disks: all that rule I2 names can happen, and nothing else does. */
+/** The simulated disk can produce every fault that rule I2 names, and no others. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
@@ -7,7 +7,7 @@ import { bytes, expectRejection, text } from '../../platform/harness.ts';
 import type { CrashKind } from './disk-io.ts';
 import { SimDisk } from './disk.ts';
 import { SimDiskState } from './disk-state.ts';
-import { keyOf, OrderedBytes } from './ordered-bytes.ts';
+import { toByteKey, OrderedBytes } from './ordered-bytes.ts';
 import { SimProcess } from './process.ts';
 import { SimRandom } from './random.ts';
 import { SimScheduler } from './scheduler.ts';
@@ -33,8 +33,8 @@ class Machine {
     this.disk = new SimDisk(this.state, this.process, this.random.fork(`boot at ${this.scheduler.nowMs}`));
   }
 
-  /** What the store holds: `a=1 b=2`. */
-  look(name = 'store'): string {
+  /** Formats the contents of a store, such as `a=1 b=2`. */
+  dump(name = 'store'): string {
     return this.state
       .entries(name)
       .map(([key, value]) => `${text(key)}=${text(value)}`)
@@ -42,70 +42,72 @@ class Machine {
   }
 }
 
-/** Every outcome that seeds can give to a story. */
-async function outcomes(seeds: number, story: (machine: Machine) => Promise<string>): Promise<string[]> {
+/** Runs a scenario with many seeds, and returns its distinct outcomes in sorted order. */
+async function collectOutcomes(seeds: number, scenario: (machine: Machine) => Promise<string>): Promise<string[]> {
   const seen = new Set<string>();
   for (let seed = 0; seed < seeds; seed++) {
     const machine = new Machine(seed);
-    seen.add(await machine.scheduler.complete(story(machine)));
+    seen.add(await machine.scheduler.complete(scenario(machine)));
   }
   return [...seen].sort();
 }
 
 describe('crash', () => {
-  const threeUnsynced = async (machine: Machine, kind: CrashKind): Promise<string> => {
+  const crashAfterUnsyncedBatches = async (machine: Machine, kind: CrashKind): Promise<string> => {
     const store = await machine.disk.openKeyValue('store');
     for (const key of ['a', 'b', 'c']) await store.batch([put(key, '1')], { sync: false });
     machine.disk.crash(kind);
-    return machine.look();
+    return machine.dump();
   };
 
-  it('of a process keeps every batch that was done', async () => {
-    expect(await outcomes(30, (machine) => threeUnsynced(machine, 'process'))).toEqual(['a=1 b=1 c=1']);
+  it('a process crash keeps every completed batch', async () => {
+    expect(await collectOutcomes(30, (machine) => crashAfterUnsyncedBatches(machine, 'process'))).toEqual([
+      'a=1 b=1 c=1',
+    ]);
   });
 
-  it('of power loses any subset of the unsynced batches', async () => {
+  it('a power loss drops any subset of the unsynced batches', async () => {
     const all = ['', 'a=1', 'a=1 b=1', 'a=1 b=1 c=1', 'a=1 c=1', 'b=1', 'b=1 c=1', 'c=1'];
-    expect(await outcomes(300, (machine) => threeUnsynced(machine, 'power'))).toEqual(all);
+    expect(await collectOutcomes(300, (machine) => crashAfterUnsyncedBatches(machine, 'power'))).toEqual(all);
   });
 
-  it('of power keeps every synced batch, and each batch whole', async () => {
-    const story = async (machine: Machine): Promise<string> => {
+  it('a power loss keeps every synced batch, and never splits a batch', async () => {
+    const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1'), put('b', '1')], { sync: true });
       await store.batch([put('a', '2'), put('b', '2'), { type: 'del', key: bytes('c') }], { sync: false });
       machine.disk.crash('power');
-      return machine.look();
+      return machine.dump();
     };
-    expect(await outcomes(100, story)).toEqual(['a=1 b=1', 'a=2 b=2']);
+    expect(await collectOutcomes(100, scenario)).toEqual(['a=1 b=1', 'a=2 b=2']);
   });
 
-  it('of power, a synced batch mostly takes the unsynced ones before it along, but not always', async () => {
-    const story = async (machine: Machine): Promise<string> => {
+  it('a synced batch usually, but not always, makes earlier unsynced batches survive a power loss', async () => {
+    const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1')], { sync: false });
       await store.batch([put('b', '1')], { sync: true });
       machine.disk.crash('power');
-      return machine.look();
+      return machine.dump();
     };
-    expect(await outcomes(300, story)).toEqual(['a=1 b=1', 'b=1']);
+    expect(await collectOutcomes(300, scenario)).toEqual(['a=1 b=1', 'b=1']);
   });
 
-  const inFlight = async (machine: Machine, kind: CrashKind): Promise<string> => {
+  const crashWithBatchesInFlight = async (machine: Machine, kind: CrashKind): Promise<string> => {
     const store = await machine.disk.openKeyValue('store');
-    let answered = 0;
-    for (const key of ['a', 'b', 'c']) void store.batch([put(key, '1')], { sync: true }).finally(() => answered++);
-    void store.get(bytes('a')).finally(() => answered++);
+    let settled = 0;
+    for (const key of ['a', 'b', 'c']) void store.batch([put(key, '1')], { sync: true }).finally(() => settled++);
+    void store.get(bytes('a')).finally(() => settled++);
     machine.disk.crash(kind);
-    const atCrash = machine.look();
+    const atCrash = machine.dump();
     await new Promise<void>((resolve) => machine.scheduler.after(1000, resolve));
-    expect(answered).toBe(0);
-    expect(machine.look()).toBe(atCrash);
+    expect(settled).toBe(0);
+    expect(machine.dump()).toBe(atCrash);
     return atCrash;
   };
 
-  it('of a process keeps a prefix of the batches in flight; their promises stay open', async () => {
-    expect(await outcomes(100, (machine) => inFlight(machine, 'process'))).toEqual([
+  it('a process crash keeps a prefix of the batches in flight, and their promises never settle', async () => {
+    expect(await collectOutcomes(100, (machine) => crashWithBatchesInFlight(machine, 'process'))).toEqual([
       '',
       'a=1',
       'a=1 b=1',
@@ -113,12 +115,12 @@ describe('crash', () => {
     ]);
   });
 
-  it('of power keeps any of the batches in flight', async () => {
-    expect(await outcomes(300, (machine) => inFlight(machine, 'power'))).toHaveLength(8);
+  it('a power loss keeps any subset of the batches in flight', async () => {
+    expect(await collectOutcomes(300, (machine) => crashWithBatchesInFlight(machine, 'power'))).toHaveLength(8);
   });
 
-  it('what the next boot has seen, no later power loss takes back', async () => {
-    const story = async (machine: Machine): Promise<string> => {
+  it('data read after a restart survives a later power loss', async () => {
+    const scenario = async (machine: Machine): Promise<string> => {
       const first = await machine.disk.openKeyValue('store');
       await first.batch([put('a', '1')], { sync: false });
       machine.disk.crash('process');
@@ -126,13 +128,13 @@ describe('crash', () => {
       const store = await machine.disk.openKeyValue('store');
       const seen = await store.get(bytes('a'));
       machine.disk.crash('power');
-      return `${seen?.length} ${machine.look()}`;
+      return `${seen?.length} ${machine.dump()}`;
     };
-    expect(await outcomes(50, story)).toEqual(['1 a=1']);
+    expect(await collectOutcomes(50, scenario)).toEqual(['1 a=1']);
   });
 
   const slots = { slotBytes: 1024, slotCount: 2 };
-  const torn = async (machine: Machine, kind: CrashKind): Promise<string> => {
+  const crashDuringSlotWrite = async (machine: Machine, kind: CrashKind): Promise<string> => {
     const file = await machine.disk.openSlotFile('slots', slots);
     await file.write(0, new Uint8Array(2048).fill(1));
     void file.write(1, new Uint8Array(1024).fill(2));
@@ -141,14 +143,19 @@ describe('crash', () => {
     const read = await (await machine.disk.openSlotFile('slots', slots)).read();
     expect(read[0]?.every((byte) => byte === 1)).toBe(true);
     return [0, 512]
-      .map((at) => new Set(read[1]?.subarray(at, at + 512)))
+      .map((offset) => new Set(read[1]?.subarray(offset, offset + 512)))
       .map((values) => (values.size === 1 ? [...values][0] : 'x'))
       .join('');
   };
 
-  it('leaves each sector of a slot being written old or new, and garbage only without power', async () => {
-    expect(await outcomes(60, (machine) => torn(machine, 'process'))).toEqual(['11', '12', '21', '22']);
-    expect(await outcomes(400, (machine) => torn(machine, 'power'))).toEqual([
+  it('tears a slot write into old and new sectors, with garbage only after a power loss', async () => {
+    expect(await collectOutcomes(60, (machine) => crashDuringSlotWrite(machine, 'process'))).toEqual([
+      '11',
+      '12',
+      '21',
+      '22',
+    ]);
+    expect(await collectOutcomes(400, (machine) => crashDuringSlotWrite(machine, 'power'))).toEqual([
       '11',
       '12',
       '1x',
@@ -163,62 +170,62 @@ describe('crash', () => {
 });
 
 describe('damage', () => {
-  /** a=1; then a=2 b=2; then b=3; all synced. */
-  const written = async (machine: Machine): Promise<void> => {
+  /** Writes three synced batches: a=1; a=2 and b=2; b=3. */
+  const writeBatches = async (machine: Machine): Promise<void> => {
     const store = await machine.disk.openKeyValue('store');
     await store.batch([put('a', '1')], { sync: true });
     await store.batch([put('a', '2'), put('b', '2')], { sync: true });
     await store.batch([put('b', '3')], { sync: true });
     await store.close();
   };
-  const story = (tell: (machine: Machine) => string) => (machine: Machine) =>
-    written(machine).then(() => tell(machine));
+  const afterWrites = (inspect: (machine: Machine) => string) => (machine: Machine) =>
+    writeBatches(machine).then(() => inspect(machine));
 
-  it('makes one synced batch vanish, wherever it is, and names the keys it hurt', async () => {
-    const vanish = story((machine) => {
-      const damage = machine.state.vanish('store');
-      return `${machine.look()}, hurt ${damage?.keys.map(text).join()}`;
+  it('drops any one synced batch, and reports the affected keys', async () => {
+    const dropOneBatch = afterWrites((machine) => {
+      const damage = machine.state.dropBatch('store');
+      return `${machine.dump()}, hurt ${damage?.keys.map(text).join()}`;
     });
-    expect(await outcomes(40, vanish)).toEqual(['a=1 b=3, hurt a', 'a=2 b=2, hurt b', 'a=2 b=3, hurt ']);
+    expect(await collectOutcomes(40, dropOneBatch)).toEqual(['a=1 b=3, hurt a', 'a=2 b=2, hurt b', 'a=2 b=3, hurt ']);
   });
 
-  it('cuts the newest batches off', async () => {
-    const cut = story((machine) => (machine.state.cutLog('store'), machine.look()));
-    expect(await outcomes(40, cut)).toEqual(['', 'a=1', 'a=2 b=2']);
+  it('truncates the newest batches', async () => {
+    const truncateLog = afterWrites((machine) => (machine.state.cutLog('store'), machine.dump()));
+    expect(await collectOutcomes(40, truncateLog)).toEqual(['', 'a=1', 'a=2 b=2']);
   });
 
-  it('flips one bit of one value, for good', async () => {
-    await outcomes(20, async (machine) => {
-      await written(machine);
-      const before = Buffer.from(machine.look(), 'latin1');
+  it('permanently flips one bit of one value', async () => {
+    await collectOutcomes(20, async (machine) => {
+      await writeBatches(machine);
+      const before = Buffer.from(machine.dump(), 'latin1');
       machine.state.flipBit('store');
-      const after = Buffer.from(machine.look(), 'latin1');
+      const after = Buffer.from(machine.dump(), 'latin1');
       const bits = before.reduce(
-        (sum, byte, at) => sum + (byte ^ (after[at] ?? 0)).toString(2).replaceAll('0', '').length,
+        (sum, byte, offset) => sum + (byte ^ (after[offset] ?? 0)).toString(2).replaceAll('0', '').length,
         0,
       );
       expect(bits).toBe(1);
       machine.disk.crash('power');
-      expect(machine.look()).toBe(after.toString('latin1'));
+      expect(machine.dump()).toBe(after.toString('latin1'));
       return '';
     });
   });
 
-  it('flips a bit only where it may, and says when there is nothing to flip', async () => {
-    await outcomes(20, async (machine) => {
-      await written(machine);
+  it('flips a bit only within the given range, and returns null for an empty range', async () => {
+    await collectOutcomes(20, async (machine) => {
+      await writeBatches(machine);
       expect(machine.state.flipBit('store', { gte: bytes('b'), lt: bytes('c') })).toEqual({
         store: 'store',
         keys: [bytes('b')],
       });
       expect(machine.state.flipBit('store', { gte: bytes('c'), lt: bytes('d') })).toBeNull();
-      expect(machine.look()).toMatch(/^a=2 /);
+      expect(machine.dump()).toMatch(/^a=2 /);
       return '';
     });
   });
 
-  it('wipes, reverts and flips slots', async () => {
-    await outcomes(5, async (machine) => {
+  it('reverts, corrupts and wipes slots', async () => {
+    await collectOutcomes(5, async (machine) => {
       const file = await machine.disk.openSlotFile('slots', { slotBytes: 512, slotCount: 2 });
       await file.write(0, new Uint8Array(512).fill(1));
       await file.write(0, new Uint8Array(512).fill(2));
@@ -234,30 +241,30 @@ describe('damage', () => {
   });
 });
 
-describe('damage to tables', () => {
+describe('table damage', () => {
   const del = (key: string): KeyValueOperation => ({ type: 'del', key: bytes(key) });
-  const everything = { gte: bytes(''), lt: bytes([255]) };
-  /** a=1 b=1 c=1; then a=2 b=2, c gone; all synced. */
-  const opened = async (machine: Machine): Promise<KeyValueStore> => {
+  const fullRange = { gte: bytes(''), lt: bytes([255]) };
+  /** Writes two synced batches: a=1, b=1 and c=1; then a=2, b=2 and a deletion of c. */
+  const openPopulatedStore = async (machine: Machine): Promise<KeyValueStore> => {
     const store = await machine.disk.openKeyValue('store');
     await store.batch([put('a', '1'), put('b', '1'), put('c', '1')], { sync: true });
     await store.batch([put('a', '2'), put('b', '2'), del('c')], { sync: true });
     return store;
   };
-  const pairs = (found: readonly [Uint8Array, Uint8Array][]): string =>
-    found.map(([key, value]) => `${text(key)}=${text(value)}`).join(' ');
+  const formatEntries = (entries: readonly [Uint8Array, Uint8Array][]): string =>
+    entries.map(([key, value]) => `${text(key)}=${text(value)}`).join(' ');
   const scan = (store: KeyValueStore, reverse = false): Promise<string> =>
-    store.range({ ...everything, reverse }).then(pairs, codeOf);
-  const got = (store: KeyValueStore, key: string): Promise<string> =>
-    store.get(bytes(key)).then((value) => (value === undefined ? '-' : text(value)), codeOf);
-  const codeOf = (error: unknown): string => (error instanceof DiskError ? error.code : String(error));
+    store.range({ ...fullRange, reverse }).then(formatEntries, getErrorCode);
+  const readKey = (store: KeyValueStore, key: string): Promise<string> =>
+    store.get(bytes(key)).then((value) => (value === undefined ? '-' : text(value)), getErrorCode);
+  const getErrorCode = (error: unknown): string => (error instanceof DiskError ? error.code : String(error));
 
-  it('brings old values and deleted keys back, and splits batches', async () => {
-    const seen = await outcomes(300, async (machine) => {
-      await opened(machine);
+  it('restores old values and deleted keys, and splits batches', async () => {
+    const seen = await collectOutcomes(300, async (machine) => {
+      await openPopulatedStore(machine);
       const damage = machine.state.forget('store');
       expect(damage?.keys.every((key) => ['a', 'b', 'c'].includes(text(key)))).toBe(true);
-      return machine.look();
+      return machine.dump();
     });
     expect(seen).toEqual([
       '',
@@ -273,50 +280,50 @@ describe('damage to tables', () => {
     ]);
   });
 
-  it('forgets more than the history knows of, and only where it may', async () => {
-    await outcomes(40, async (machine) => {
+  it('loses writes older than the history, but only within the given range', async () => {
+    await collectOutcomes(40, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       for (let n = 0; n < 100; n += 1) await store.batch([put(`a${n % 50}`, '1'), put('b', `${n}`)], { sync: true });
       machine.state.forget('store', { gte: bytes('a'), lt: bytes('b') });
-      expect(machine.look()).toMatch(/b=99$/);
+      expect(machine.dump()).toMatch(/b=99$/);
       return '';
     });
   });
 
-  it('garbles several bytes of one value, or its length, for good', async () => {
-    const lengths = await outcomes(40, async (machine) => {
+  it('permanently corrupts several bytes of one value, or its length', async () => {
+    const lengths = await collectOutcomes(40, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', 'abcdefgh')], { sync: true });
       expect(machine.state.garble('store')?.keys).toEqual([bytes('a')]);
-      const after = machine.look();
+      const after = machine.dump();
       expect(after).not.toBe('a=abcdefgh');
-      machine.state.vanish('store', 5);
+      machine.state.dropBatch('store', 5);
       machine.disk.crash('power');
-      expect(machine.look()).toBe(after);
+      expect(machine.dump()).toBe(after);
       return String(Math.sign(after.length - 'a=abcdefgh'.length));
     });
     expect(lengths).toEqual(['-1', '0', '1']);
   });
 
-  it('puts a value under another key, which a scan may meet out of order', async () => {
-    const ordered = await outcomes(60, async (machine) => {
+  it('moves a value to another key, which a scan may return out of order', async () => {
+    const ordered = await collectOutcomes(60, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1'), put('b', '2'), put('c', '3')], { sync: true });
       const [, to = bytes('')] = machine.state.misplace('store')?.keys ?? [];
-      const found = (await scan(store)).split(' ');
-      expect(found).toContain(`${text(to)}=${text((await store.get(to)) ?? bytes(''))}`);
-      expect((await scan(store, true)).split(' ')).toEqual(found.toReversed());
-      return String(found.join() === found.toSorted().join());
+      const entries = (await scan(store)).split(' ');
+      expect(entries).toContain(`${text(to)}=${text((await store.get(to)) ?? bytes(''))}`);
+      expect((await scan(store, true)).split(' ')).toEqual(entries.toReversed());
+      return String(entries.join() === entries.toSorted().join());
     });
     expect(ordered).toEqual(['false', 'true']);
   });
 
-  it('hides a key, or its newest value, from one way of looking alone, or shows it other bytes', async () => {
-    const other = text(bytes('2').map((byte) => byte ^ 0xff));
-    const seen = await outcomes(200, async (machine) => {
-      const store = await opened(machine);
+  it('makes a key missing, stale or corrupt in one view only', async () => {
+    const inverted = text(bytes('2').map((byte) => byte ^ 0xff));
+    const seen = await collectOutcomes(200, async (machine) => {
+      const store = await openPopulatedStore(machine);
       machine.state.hide('store', { gte: bytes('a'), lt: bytes('b') });
-      return `${await got(store, 'a')} | ${await scan(store)} | ${await scan(store, true)}`;
+      return `${await readKey(store, 'a')} | ${await scan(store)} | ${await scan(store, true)}`;
     });
     const expected = [
       '- | a=2 b=2 | b=2 a=2',
@@ -325,19 +332,19 @@ describe('damage to tables', () => {
       '2 | a=2 b=2 | b=2',
       '2 | a=2 b=2 | b=2 a=1',
       '2 | b=2 | b=2 a=2',
-      `2 | a=${other} b=2 | b=2 a=2`,
-      `2 | a=2 b=2 | b=2 a=${other}`,
-      `${other} | a=2 b=2 | b=2 a=2`,
+      `2 | a=${inverted} b=2 | b=2 a=2`,
+      `2 | a=2 b=2 | b=2 a=${inverted}`,
+      `${inverted} | a=2 b=2 | b=2 a=2`,
     ];
     expect(seen).toEqual(expected.sort());
   });
 
-  it('fails reads; a scan fails only once it has reached its end, and until then leaves out what it cannot read', async () => {
-    const seen = await outcomes(100, async (machine) => {
-      const store = await opened(machine);
+  it('fails reads, while a scan skips unreadable keys and fails only at its end', async () => {
+    const seen = await collectOutcomes(100, async (machine) => {
+      const store = await openPopulatedStore(machine);
       machine.state.failReads('store', { gte: bytes('a'), lt: bytes('b') });
-      const first = pairs(await store.range({ ...everything, limit: 1 }));
-      return `${await got(store, 'a')} ${await got(store, 'b')} | ${first} | ${await scan(store)} | ${await scan(store, true)}`;
+      const first = formatEntries(await store.range({ ...fullRange, limit: 1 }));
+      return `${await readKey(store, 'a')} ${await readKey(store, 'b')} | ${first} | ${await scan(store)} | ${await scan(store, true)}`;
     });
     expect(seen).toEqual([
       '2 2 | a=2 | a=2 b=2 | damaged',
@@ -347,11 +354,11 @@ describe('damage to tables', () => {
     ]);
   });
 
-  it('keeps the store from opening until it is destroyed', async () => {
-    const codes = await outcomes(20, async (machine) => {
-      await (await opened(machine)).close();
-      machine.state.refuse('store');
-      const code = await machine.disk.openKeyValue('store').then(() => 'opened', codeOf);
+  it('fails to open the store until it is destroyed', async () => {
+    const codes = await collectOutcomes(20, async (machine) => {
+      await (await openPopulatedStore(machine)).close();
+      machine.state.failOpen('store');
+      const code = await machine.disk.openKeyValue('store').then(() => 'opened', getErrorCode);
       await machine.disk.destroyKeyValue('store');
       await machine.disk.openKeyValue('store');
       return code;
@@ -359,27 +366,27 @@ describe('damage to tables', () => {
     expect(codes).toEqual(['damaged', 'io']);
   });
 
-  it('loses a whole store, and only that', async () => {
-    await outcomes(3, async (machine) => {
-      await (await opened(machine)).close();
+  it('loses one whole store, and leaves the others intact', async () => {
+    await collectOutcomes(3, async (machine) => {
+      await (await openPopulatedStore(machine)).close();
       await (await machine.disk.openKeyValue('other')).batch([put('a', '1')], { sync: true });
-      expect(machine.state.lose('store').keys).toEqual([bytes('a'), bytes('b')]);
-      expect([machine.look(), machine.look('other')]).toEqual(['', 'a=1']);
+      expect(machine.state.loseStore('store').keys).toEqual([bytes('a'), bytes('b')]);
+      expect([machine.dump(), machine.dump('other')]).toEqual(['', 'a=1']);
       expect(await scan(await machine.disk.openKeyValue('store'))).toBe('');
       return '';
     });
   });
 
-  it('says when there is nothing to damage', async () => {
+  it('returns null when there is nothing to damage', async () => {
     const { state } = new Machine(1);
-    for (const how of ['forget', 'garble', 'misplace', 'hide', 'failReads'] as const)
-      expect(state[how]('store')).toBeNull();
+    for (const fault of ['forget', 'garble', 'misplace', 'hide', 'failReads'] as const)
+      expect(state[fault]('store')).toBeNull();
   });
 });
 
 describe('a failing disk', () => {
-  it('rejects the write and every one after it; what failed may be there all the same', async () => {
-    const story = async (machine: Machine): Promise<string> => {
+  it('rejects the failed write and all later ones, although the failed write may have been stored', async () => {
+    const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1')], { sync: true });
       machine.state.fail('store', 'io');
@@ -388,13 +395,13 @@ describe('a failing disk', () => {
       await expectRejection(store.batch([put('c', '1')], { sync: true }), { code: 'io' });
       expect(await store.get(bytes('a'))).toEqual(bytes('1'));
       machine.disk.crash('process');
-      return machine.look();
+      return machine.dump();
     };
-    expect(await outcomes(40, story)).toEqual(['a=1', 'a=1 b=1']);
+    expect(await collectOutcomes(40, scenario)).toEqual(['a=1', 'a=1 b=1']);
   });
 
-  it('fails a compaction, or the batch after it', async () => {
-    const story = async (machine: Machine): Promise<string> => {
+  it('fails a compaction, or else the next batch', async () => {
+    const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1')], { sync: true });
       await store.compact({ gte: bytes('a'), lt: bytes('b') });
@@ -405,13 +412,13 @@ describe('a failing disk', () => {
       );
       machine.state.heal();
       await expectRejection(store.batch([put('b', '1')], { sync: true }), { code: 'io' });
-      return `${compacted}, ${machine.look()}`;
+      return `${compacted}, ${machine.dump()}`;
     };
-    expect(await outcomes(20, story)).toEqual(['rejected, a=1', 'resolved, a=1']);
+    expect(await collectOutcomes(20, scenario)).toEqual(['rejected, a=1', 'resolved, a=1']);
   });
 
-  it('says when it is full', async () => {
-    const story = async (machine: Machine): Promise<string> => {
+  it('rejects writes with `full` when the disk is full', async () => {
+    const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       const file = await machine.disk.openSlotFile('slots', { slotBytes: 512, slotCount: 1 });
       machine.state.fail('*', 'full');
@@ -419,13 +426,13 @@ describe('a failing disk', () => {
       await expectRejection(file.write(0, new Uint8Array(512)), { code: 'full' });
       await expectRejection(file.write(0, new Uint8Array(512)), { code: 'full' });
       await store.close();
-      return machine.look();
+      return machine.dump();
     };
-    expect(await outcomes(20, story)).toEqual(['']);
+    expect(await collectOutcomes(20, scenario)).toEqual(['']);
   });
 
-  it('that stalls ends nothing before its time, then everything in order', async () => {
-    const story = async (machine: Machine): Promise<string> => {
+  it('completes no operation during a stall, and then all of them in order', async () => {
+    const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       const done: string[] = [];
       const first = store
@@ -436,14 +443,14 @@ describe('a failing disk', () => {
         .batch([put('a', '2')], { sync: false })
         .then(() => done.push(`b at ${machine.scheduler.nowMs}`));
       await Promise.all([first, second]);
-      return `${done.join(', ')}: ${machine.look()}`;
+      return `${done.join(', ')}: ${machine.dump()}`;
     };
-    expect(await outcomes(20, story)).toEqual(['a at 500, b at 500: a=2']);
+    expect(await collectOutcomes(20, scenario)).toEqual(['a at 500, b at 500: a=2']);
   });
 });
 
-describe('ordered bytes', () => {
-  it('agrees with a sorted list of a plain map', () => {
+describe('OrderedBytes', () => {
+  it('behaves like a plain map with sorted keys', () => {
     const key = fc.uint8Array({ maxLength: 2, max: 3 });
     const operation = fc.record({ key, value: fc.option(fc.uint8Array({ maxLength: 2 }), { nil: undefined }) });
     fc.assert(
@@ -456,21 +463,23 @@ describe('ordered bytes', () => {
         (operations, gte, lt, reverse, limit) => {
           const ordered = new OrderedBytes();
           const plain = new Map<string, Uint8Array>();
-          for (const each of operations) {
-            const before = plain.get(keyOf(each.key));
-            expect(ordered.set(keyOf(each.key), each.value)).toBe(before);
-            if (each.value === undefined) plain.delete(keyOf(each.key));
-            else plain.set(keyOf(each.key), each.value);
+          for (const write of operations) {
+            const before = plain.get(toByteKey(write.key));
+            expect(ordered.set(toByteKey(write.key), write.value)).toBe(before);
+            if (write.value === undefined) plain.delete(toByteKey(write.key));
+            else plain.set(toByteKey(write.key), write.value);
           }
           const sorted = [...plain.keys()]
-            .map((each) => Buffer.from(each, 'latin1'))
+            .map((storedKey) => Buffer.from(storedKey, 'latin1'))
             .sort((a, b) => Buffer.compare(a, b));
-          const inRange = sorted.filter((each) => Buffer.compare(each, gte) >= 0 && Buffer.compare(each, lt) < 0);
-          if (reverse) inRange.reverse();
-          expect(ordered.keys(keyOf(gte), keyOf(lt), reverse, limit)).toEqual(
-            inRange.slice(0, limit).map((each) => keyOf(each)),
+          const inRange = sorted.filter(
+            (storedKey) => Buffer.compare(storedKey, gte) >= 0 && Buffer.compare(storedKey, lt) < 0,
           );
-          expect(ordered.all()).toEqual(sorted.map((each) => keyOf(each)));
+          if (reverse) inRange.reverse();
+          expect(ordered.keys(toByteKey(gte), toByteKey(lt), reverse, limit)).toEqual(
+            inRange.slice(0, limit).map((storedKey) => toByteKey(storedKey)),
+          );
+          expect(ordered.all()).toEqual(sorted.map((storedKey) => toByteKey(storedKey)));
           expect(ordered.size).toBe(plain.size);
         },
       ),

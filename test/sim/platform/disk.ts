@@ -1,6 +1,6 @@
 /**
- * One boot's view of a simulated disk. `crash` decides the fate of what is in flight (rule I2);
- * after it nothing of this handle ever ends or takes effect.
+ * The Disk of one boot. `crash` decides which operations in flight take effect (rule I2). After it, no operation on
+ * this handle completes or takes effect.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
@@ -15,13 +15,13 @@ import type { SimRandom } from './random.ts';
 import { SimDiskSpace } from './disk-space.ts';
 import { SimSlotFile } from './slot-file.ts';
 
-/** A MANIFEST, and a table from what stood in the log: small, as all is in simulations. */
+/** Space needed to create a store: a MANIFEST and one table, scaled down for the simulation. */
 const openBytes = 4_096;
 
-const lockedSentence =
+const lockedMessage =
   'the data directory (simulated) is in use by another process: stop that process, or choose another --data';
 
-function refusalSentence(name: string): string {
+function formatOpenError(name: string): string {
   return `the data directory (simulated) is damaged (${name} does not open); start this node with an empty --data`;
 }
 
@@ -42,13 +42,13 @@ export class SimDisk implements Disk {
 
   openKeyValue(name: string): Promise<KeyValueStore> {
     return this.#io.after('syncMs', () => {
-      if (this.#stores.has(name)) throw new DiskError('locked', lockedSentence);
-      // A new store begins with files of its own.
-      const failure = this.#state.keyValues.has(name) ? null : this.#io.writeFailure(name, openBytes);
+      if (this.#stores.has(name)) throw new DiskError('locked', lockedMessage);
+      // Creating a store writes files, so it can fail.
+      const failure = this.#state.keyValues.has(name) ? null : this.#io.tryWrite(name, openBytes);
       if (failure !== null) throw failure;
       const state = this.#state.keyValue(name);
-      if (state.refusal !== null) throw new DiskError(state.refusal, refusalSentence(name));
-      // LevelDB replays its log into a synced table before it answers: what this boot can see, it can keep.
+      if (state.openError !== null) throw new DiskError(state.openError, formatOpenError(name));
+      // On open, LevelDB replays its log into a synced table, so everything that this boot can read is durable.
       state.markDurable();
       const store = new SimKeyValue({ name, state, io: this.#io, onClosed: () => this.#stores.delete(name) });
       this.#stores.set(name, store);
@@ -72,7 +72,7 @@ export class SimDisk implements Disk {
     });
   }
 
-  /** The process dies now, or the machine loses power. */
+  /** Kills the process, or cuts the machine's power. */
   crash(kind: CrashKind): void {
     this.#process.kill();
     for (const store of this.#stores.values()) store.crash(kind);

@@ -1,10 +1,10 @@
-/** Jobs in slices of a few steps, each slice an event; how many steps fit into a slice is drawn from the seed. */
+/** Runs jobs in slices, one scheduler event per slice. The number of steps in each slice is drawn from the seed. */
 import type { Executor } from '../../../src/platform/executor.ts';
 import type { SimProcess } from './process.ts';
 import type { SimRandom } from './random.ts';
 
-const stepsPerSliceMax = 64;
-const turnMsMax = 0.5;
+const maxStepsPerSlice = 64;
+const maxTurnDelayMs = 0.5;
 
 export class SimExecutor implements Executor {
   readonly #process: SimProcess;
@@ -16,15 +16,15 @@ export class SimExecutor implements Executor {
   }
 
   nextTurn(): Promise<void> {
-    return new Promise((resolve) => void this.#process.after(this.#random.between(0, turnMsMax), resolve));
+    return new Promise((resolve) => void this.#process.after(this.#random.between(0, maxTurnDelayMs), resolve));
   }
 
   run<Result>(job: Iterator<void, Result, void>, options?: { readonly sliceMs?: number }): Promise<Result> {
     const sliceMs = options?.sliceMs ?? 2;
     return new Promise((resolve, reject) => {
-      const slice = (): void => {
+      const runSlice = (): void => {
         try {
-          for (let steps = 1 + this.#random.below(stepsPerSliceMax); steps > 0; steps--) {
+          for (let steps = 1 + this.#random.below(maxStepsPerSlice); steps > 0; steps--) {
             const step = job.next();
             if (step.done === true) {
               resolve(step.value);
@@ -35,9 +35,9 @@ export class SimExecutor implements Executor {
           reject(error);
           return;
         }
-        this.#process.after(sliceMs + this.#random.between(0, turnMsMax), slice);
+        this.#process.after(sliceMs + this.#random.between(0, maxTurnDelayMs), runSlice);
       };
-      this.#process.after(this.#random.between(0, turnMsMax), slice);
+      this.#process.after(this.#random.between(0, maxTurnDelayMs), runSlice);
     });
   }
 }

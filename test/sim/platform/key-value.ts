@@ -1,13 +1,13 @@
 /**
- * One boot's handle of a simulated key-value store. Batches end in the order they were issued; a read sees the store as it
- * was at some moment between the call and the answer.
+ * One boot's handle to a simulated key-value store. Batches complete in the order in which they were issued. A read
+ * observes the store at some point between its call and its completion.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../../../src/platform/key-value.ts';
 import { copyBytes } from './copy-bytes.ts';
 import type { CrashKind, DiskIo } from './disk-io.ts';
-import { writesOf, type BatchWrite, type KeyValueState, type ReadFault } from './key-value-state.ts';
-import { bytesOf, keyOf, type ByteKey } from './ordered-bytes.ts';
+import { copyWrites, type BatchWrite, type KeyValueState, type ReadFault } from './key-value-state.ts';
+import { fromByteKey, toByteKey, type ByteKey } from './ordered-bytes.ts';
 
 interface PendingBatch {
   readonly writes: readonly BatchWrite[];
@@ -16,8 +16,11 @@ interface PendingBatch {
   reject(error: Error): void;
 }
 
-/** A synced batch carries the unsynced ones before it to the platter, but for a log file that LevelDB just left behind. */
-const carriesEarlier = 7 / 8;
+/**
+ * Probability that a synced batch also makes earlier unsynced batches durable. It does not if LevelDB has just switched
+ * to a new log file.
+ */
+const syncEarlierChance = 7 / 8;
 
 export class SimKeyValue implements KeyValueStore {
   readonly #name: string;
@@ -25,11 +28,11 @@ export class SimKeyValue implements KeyValueStore {
   readonly #io: DiskIo;
   readonly #onClosed: () => void;
   #pending: PendingBatch[] = [];
-  /** Batches that failed and may be on the platter all the same, once somebody looks again. */
-  #doubtful: PendingBatch[] = [];
+  /** Failed batches that may still turn out to be on disk when the store is reopened. */
+  #indeterminate: PendingBatch[] = [];
   #failure: DiskError | null = null;
   #open = true;
-  #idle: (() => void) | null = null;
+  #onIdle: (() => void) | null = null;
 
   constructor(options: { name: string; state: KeyValueState; io: DiskIo; onClosed: () => void }) {
     this.#name = options.name;
@@ -39,42 +42,45 @@ export class SimKeyValue implements KeyValueStore {
   }
 
   get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    const at = keyOf(key);
-    return this.#read(() => this.#got(at));
+    const byteKey = toByteKey(key);
+    return this.#read(() => this.#readValue(byteKey));
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    const all = keys.map(keyOf);
-    return this.#read(() => all.map((key) => this.#got(key)));
+    const byteKeys = keys.map(toByteKey);
+    return this.#read(() => byteKeys.map((key) => this.#readValue(key)));
   }
 
   range(options: KeyValueRange): Promise<[key: Uint8Array, value: Uint8Array][]> {
-    const found = this.#finder(options);
-    return this.#read(() => found().map(([key, value]) => [bytesOf(key), copyBytes(value)]));
+    const scan = this.#createScan(options);
+    return this.#read(() => scan().map(([key, value]) => [fromByteKey(key), copyBytes(value)]));
   }
 
   keys(options: KeyValueRange): Promise<Uint8Array[]> {
-    const found = this.#finder(options);
-    return this.#read(() => found().map(([key]) => bytesOf(key)));
+    const scan = this.#createScan(options);
+    return this.#read(() => scan().map(([key]) => fromByteKey(key)));
   }
 
   batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void> {
-    this.#io.boundary(`before a batch of ${this.#name}`);
+    this.#io.crashPoint(`before a batch of ${this.#name}`);
     if (!this.#io.alive) return new Promise(() => undefined);
-    if (!this.#open) return Promise.reject(closedError());
-    const writes = writesOf(operations);
+    if (!this.#open) return Promise.reject(createClosedError());
+    const writes = copyWrites(operations);
     return new Promise((resolve, reject) => {
       this.#pending.push({ writes, sync: options.sync, resolve, reject });
-      this.#io.end(options.sync ? 'syncMs' : 'writeMs', () => this.#completeFirst());
+      this.#io.schedule(options.sync ? 'syncMs' : 'writeMs', () => this.#completeOldest());
     });
   }
 
-  /** What it rewrites is what was there. A failure is that of the handle; LevelDB tells it here or at the next batch. */
+  /**
+   * Does not change the contents. A failure poisons the handle, and LevelDB reports it either here or on the next
+   * batch.
+   */
   async compact(_range: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void> {
-    this.#io.boundary(`before a compaction of ${this.#name}`);
-    if (!this.#open) throw closedError();
+    this.#io.crashPoint(`before a compaction of ${this.#name}`);
+    if (!this.#open) throw createClosedError();
     await this.#io.after('syncMs', () => {
-      const failure = this.#failure ?? this.#io.writeFailure(this.#name);
+      const failure = this.#failure ?? this.#io.tryWrite(this.#name);
       if (failure === null) return;
       this.#failure = failure;
       if (this.#io.random.chance(0.5)) throw failure;
@@ -84,99 +90,101 @@ export class SimKeyValue implements KeyValueStore {
   async close(): Promise<void> {
     if (!this.#open) return;
     this.#open = false;
-    if (this.#pending.length > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
+    if (this.#pending.length > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     await this.#io.after('writeMs', () => {
-      this.#decideDoubts();
+      this.#resolveIndeterminate();
       this.#onClosed();
     });
   }
 
-  /** Decides what becomes of the batches in flight. Their promises stay open. */
+  /** Decides which of the batches in flight are applied. Their promises never settle. */
   crash(kind: CrashKind): void {
     this.#open = false;
-    this.#decideDoubts();
-    // A process takes with it what it had not handed to the system: a suffix. A power loss then takes any of the rest.
-    const kept = kind === 'power' ? this.#pending.length : this.#io.random.below(this.#pending.length + 1);
-    for (const batch of this.#pending.slice(0, kept)) this.#state.apply(batch.writes, false);
+    this.#resolveIndeterminate();
+    // A process crash loses a suffix: the batches not yet handed to the OS. After a power loss, `losePower` drops any
+    // subset.
+    const keptCount = kind === 'power' ? this.#pending.length : this.#io.random.below(this.#pending.length + 1);
+    for (const batch of this.#pending.slice(0, keptCount)) this.#state.apply(batch.writes, false);
     this.#pending = [];
   }
 
-  /** The end of an operation ends the oldest batch, so that no delay can reorder them. */
-  #completeFirst(): void {
+  /** Each completion event finishes the oldest batch, so that random latencies cannot reorder batches. */
+  #completeOldest(): void {
     const batch = this.#pending.shift();
     if (batch === undefined) return;
-    const failure = this.#failure ?? this.#io.writeFailure(this.#name, bytesIn(batch.writes));
+    const failure = this.#failure ?? this.#io.tryWrite(this.#name, sumWriteBytes(batch.writes));
     if (failure !== null) {
-      if (this.#failure === null && failure.code === 'io') this.#doubtful.push(batch);
+      if (this.#failure === null && failure.code === 'io') this.#indeterminate.push(batch);
       this.#failure = failure;
       batch.reject(failure);
     } else {
-      if (batch.sync && this.#io.random.chance(carriesEarlier)) this.#state.markDurable();
+      if (batch.sync && this.#io.random.chance(syncEarlierChance)) this.#state.markDurable();
       this.#state.apply(batch.writes, batch.sync);
-      this.#io.boundary(`after a batch of ${this.#name}`);
+      this.#io.crashPoint(`after a batch of ${this.#name}`);
       if (!this.#io.alive) return;
       batch.resolve();
     }
-    if (this.#pending.length === 0) this.#idle?.();
+    if (this.#pending.length === 0) this.#onIdle?.();
   }
 
-  #decideDoubts(): void {
-    for (const batch of this.#doubtful) if (this.#io.random.chance(0.5)) this.#state.apply(batch.writes, false);
-    this.#doubtful = [];
+  #resolveIndeterminate(): void {
+    for (const batch of this.#indeterminate) if (this.#io.random.chance(0.5)) this.#state.apply(batch.writes, false);
+    this.#indeterminate = [];
   }
 
-  #read<Result>(look: () => Result): Promise<Result> {
-    if (!this.#open) return Promise.reject(closedError());
-    if (this.#io.random.chance(0.5)) return this.#io.after('readMs', look);
-    const seen = outcomeOf(look);
-    return this.#io.after('readMs', seen);
+  #read<Result>(read: () => Result): Promise<Result> {
+    if (!this.#open) return Promise.reject(createClosedError());
+    if (this.#io.random.chance(0.5)) return this.#io.after('readMs', read);
+    const replay = captureOutcome(read);
+    return this.#io.after('readMs', replay);
   }
 
   /**
-   * The pairs of a range. One that ends at its limit never learns that a part was unreadable: LevelDB leaves such a table
-   * out and tells at the end of the scan.
+   * Returns a function that scans the range. A scan that stops at its limit never reports an unreadable part, because
+   * LevelDB skips such a table and reports the error only at the end of the scan.
    */
-  #finder(options: KeyValueRange): () => [ByteKey, Uint8Array][] {
-    const [gte, lt, limit] = [keyOf(options.gte), keyOf(options.lt), options.limit ?? Infinity];
+  #createScan(options: KeyValueRange): () => [ByteKey, Uint8Array][] {
+    const [gte, lt, limit] = [toByteKey(options.gte), toByteKey(options.lt), options.limit ?? Infinity];
     const view = options.reverse === true ? 'reverse' : 'forward';
     return () => {
       const { contents, misplaced, readFaults, history } = this.#state;
       const faults = readFaults.filter((fault) => fault.view === view && fault.gte < lt && gte < fault.lt);
-      const sound = faults.length === 0 && misplaced.size === 0;
-      let keys = contents.keys(gte, lt, options.reverse, sound ? limit : Infinity);
-      if (!sound) {
-        // A view that misses a deletion still sees what was deleted.
+      const isIntact = faults.length === 0 && misplaced.size === 0;
+      let keys = contents.keys(gte, lt, options.reverse, isIntact ? limit : Infinity);
+      if (!isIntact) {
+        // A view that misses a deletion still returns the deleted key.
         const written = history.flatMap(({ writes }) => writes.map(({ key }) => key));
         keys = [...new Set([...keys, ...written.filter((key) => gte <= key && key < lt)])];
-        keys.sort((a, b) => (placeOf(a, misplaced) < placeOf(b, misplaced) ? -1 : 1));
+        keys.sort((a, b) => (getSortKey(a, misplaced) < getSortKey(b, misplaced) ? -1 : 1));
         if (options.reverse === true) keys.reverse();
       }
-      const found: [ByteKey, Uint8Array][] = [];
+      const entries: [ByteKey, Uint8Array][] = [];
       for (const key of keys) {
-        if (found.length >= limit) return found;
-        const value = seenThrough(this.#state, faults, key);
-        if (value instanceof Uint8Array) found.push([key, value]);
+        if (entries.length >= limit) return entries;
+        const value = readWithFaults(this.#state, faults, key);
+        if (value instanceof Uint8Array) entries.push([key, value]);
       }
-      if (found.length < limit && faults.some(({ misses }) => misses === 'unreadable')) throw unreadable(this.#name);
-      return found;
+      if (entries.length < limit && faults.some(({ misses }) => misses === 'unreadable'))
+        throw createUnreadableError(this.#name);
+      return entries;
     };
   }
 
-  #got(key: ByteKey): Uint8Array | undefined {
+  #readValue(key: ByteKey): Uint8Array | undefined {
     const faults = this.#state.readFaults.filter(({ view }) => view === 'get');
-    const value = seenThrough(this.#state, faults, key);
-    if (value === 'unreadable') throw unreadable(this.#name);
+    const value = readWithFaults(this.#state, faults, key);
+    if (value === 'unreadable') throw createUnreadableError(this.#name);
     return value === undefined ? undefined : copyBytes(value);
   }
 }
 
-/** What LevelDB's log grows by, about: deletions, too, take space before they give any back. */
-function bytesIn(writes: readonly BatchWrite[]): number {
+/** Approximates the growth of LevelDB's log. Deletions also consume space before they free any. */
+function sumWriteBytes(writes: readonly BatchWrite[]): number {
   return writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
 }
 
-/** What damaged eyes see of a key. */
-function seenThrough(
+/** Reads a key with the given read faults applied. */
+function readWithFaults(
   state: KeyValueState,
   faults: readonly ReadFault[],
   key: ByteKey,
@@ -184,21 +192,21 @@ function seenThrough(
   if (faults.length === 0) return state.contents.get(key);
   const misses = faults.filter(({ gte, lt }) => gte <= key && key < lt).map((fault) => fault.misses);
   if (misses.includes('unreadable')) return 'unreadable';
-  const shown = misses.find((each) => each instanceof Uint8Array);
-  if (shown !== undefined) return shown;
+  const corruptBytes = misses.find((miss) => miss instanceof Uint8Array);
+  if (corruptBytes !== undefined) return corruptBytes;
   if (misses.includes('all')) return undefined;
-  return state.valueBefore(key, Math.max(0, ...misses.filter((count) => typeof count === 'number')));
+  return state.getOlderValue(key, Math.max(0, ...misses.filter((count) => typeof count === 'number')));
 }
 
-function placeOf(key: ByteKey, misplaced: ReadonlyMap<ByteKey, ByteKey>): ByteKey {
+function getSortKey(key: ByteKey, misplaced: ReadonlyMap<ByteKey, ByteKey>): ByteKey {
   return misplaced.get(key) ?? key;
 }
 
-/** Looks now; what was seen, an error too, is told when the result is called. */
-function outcomeOf<Result>(look: () => Result): () => Result {
+/** Calls `read` now, and returns a function that replays its result or error. */
+function captureOutcome<Result>(read: () => Result): () => Result {
   try {
-    const seen = look();
-    return () => seen;
+    const result = read();
+    return () => result;
   } catch (error) {
     return () => {
       throw error;
@@ -206,10 +214,10 @@ function outcomeOf<Result>(look: () => Result): () => Result {
   }
 }
 
-function unreadable(name: string): DiskError {
+function createUnreadableError(name: string): DiskError {
   return new DiskError('damaged', `the simulated store ${name} is damaged; start this node with an empty --data`);
 }
 
-function closedError(): DiskError {
+function createClosedError(): DiskError {
   return new DiskError('io', 'the simulated store is closed');
 }

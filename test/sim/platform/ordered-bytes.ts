@@ -1,6 +1,6 @@
 /**
- * A map from bytes to bytes, ordered by key. Keys are held as strings of one character a byte: their order is the bytes'.
- * Keys mostly arrive ascending, so a sorted array with an append path is all it takes.
+ * An ordered map from bytes to bytes. Keys are stored as strings with one character per byte, which sort like the
+ * bytes. Most keys are inserted in ascending order, so a sorted array with a fast path for appends is sufficient.
  */
 
 import { allocateBytes } from './copy-bytes.ts';
@@ -8,21 +8,21 @@ import { allocateBytes } from './copy-bytes.ts';
 export type ByteKey = string;
 
 /** Avoids `key.buffer`, which makes V8 move a small typed array off the heap. */
-export function keyOf(key: Uint8Array): ByteKey {
+export function toByteKey(key: Uint8Array): ByteKey {
   const codes: number[] = [];
-  for (let at = 0; at < key.length; at++) codes.push(key[at] ?? 0);
+  for (let index = 0; index < key.length; index++) codes.push(key[index] ?? 0);
   return String.fromCharCode(...codes);
 }
 
-export function bytesOf(key: ByteKey): Uint8Array {
+export function fromByteKey(key: ByteKey): Uint8Array {
   const bytes = allocateBytes(key.length);
-  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
+  for (let index = 0; index < key.length; index++) bytes[index] = key.charCodeAt(index);
   return bytes;
 }
 
 export class OrderedBytes {
   readonly #values = new Map<ByteKey, Uint8Array>();
-  /** Every key of `#values`, ascending; some that were deleted linger until there are many. */
+  /** Every key of `#values`, sorted. Deleted keys are removed lazily. */
   #keys: ByteKey[] = [];
 
   get size(): number {
@@ -33,42 +33,42 @@ export class OrderedBytes {
     return this.#values.get(key);
   }
 
-  /** Puts `value`, or deletes the key when it is undefined. Gives the value before. */
+  /** Stores `value`, or deletes the key if `value` is undefined. Returns the previous value. */
   set(key: ByteKey, value: Uint8Array | undefined): Uint8Array | undefined {
-    const before = this.#values.get(key);
+    const previous = this.#values.get(key);
     if (value === undefined) {
       this.#values.delete(key);
       if (this.#keys.length > 64 && this.#keys.length > 2 * this.#values.size) {
-        this.#keys = this.#keys.filter((each) => this.#values.has(each));
+        this.#keys = this.#keys.filter((candidate) => this.#values.has(candidate));
       }
-      return before;
+      return previous;
     }
     this.#values.set(key, value);
-    if (before === undefined) {
-      const at = this.#lowerBound(key);
-      if (this.#keys[at] !== key) this.#keys.splice(at, 0, key);
+    if (previous === undefined) {
+      const index = this.#lowerBound(key);
+      if (this.#keys[index] !== key) this.#keys.splice(index, 0, key);
     }
-    return before;
+    return previous;
   }
 
-  /** Keys in [gte, lt), ascending unless `reverse`, at most `limit`. */
+  /** Returns up to `limit` keys in [gte, lt), ascending unless `reverse`. */
   keys(gte: ByteKey, lt: ByteKey, reverse = false, limit = Infinity): ByteKey[] {
     const from = this.#lowerBound(gte);
     const to = this.#lowerBound(lt);
-    const found: ByteKey[] = [];
-    for (let n = 0; n < to - from && found.length < limit; n++) {
+    const result: ByteKey[] = [];
+    for (let n = 0; n < to - from && result.length < limit; n++) {
       const key = this.#keys[reverse ? to - 1 - n : from + n];
-      if (key !== undefined && this.#values.has(key)) found.push(key);
+      if (key !== undefined && this.#values.has(key)) result.push(key);
     }
-    return found;
+    return result;
   }
 
-  /** All keys, ascending. */
+  /** Returns all keys in ascending order. */
   all(): ByteKey[] {
     return this.#keys.filter((key) => this.#values.has(key));
   }
 
-  /** The place of the first key that is not below `key`. */
+  /** Returns the index of the first key that is not less than `key`. */
   #lowerBound(key: ByteKey): number {
     const last = this.#keys.at(-1);
     if (last === undefined || last < key) return this.#keys.length;

@@ -1,7 +1,7 @@
 /**
- * The simulated network of byte streams. Like TCP it delivers in order or not at all: a cut link holds bytes back until it
- * heals, a crash of the process closes its pipes, a power loss leaves the other side waiting. Bytes arrive in other pieces
- * than they were written in.
+ * A simulated network of byte streams. Like TCP, it delivers in order or not at all: a cut link holds bytes back until
+ * it heals, a process crash closes the process's pipes, and a power loss leaves the peer waiting. Write boundaries are
+ * not preserved.
  */
 import type { Address, Pipe, PipeListener, PipeNetwork } from '../../../src/platform/pipe.ts';
 import type { CrashKind } from './disk-io.ts';
@@ -9,22 +9,25 @@ import type { SimProcess } from './process.ts';
 import type { SimRandom } from './random.ts';
 import type { SimScheduler } from './scheduler.ts';
 
-/** One direction between two hosts; the simulator's to change, then `SimPipeNetwork.heal` lets held bytes flow. */
+/** One direction between two hosts. The simulator modifies it directly; `SimPipeNetwork.heal` releases held bytes. */
 export interface Link {
   delayMs: readonly [number, number];
   cut: boolean;
-  /** A write larger than this gets stuck, and all after it on its pipe: bulk is dead while heartbeats flow (rule I4). */
+  /**
+   * A larger write is stuck, and blocks all later writes on its pipe: bulk traffic stops while heartbeats flow (rule
+   * I4).
+   */
   stuckAboveBytes: number;
-  /** Of a million writes, so many arrive with a bit flipped. */
+  /** Writes per million that arrive with a flipped bit. */
   garblePpm: number;
 }
 
-/** Bytes that the operating systems of both sides hold before a sender notices a queue. */
+/** Bytes that the socket buffers of both sides absorb before the sender sees backpressure. */
 const windowBytes = 64 * 1024;
 const connectRetryMs = 100;
 const firstFreePort = 20_000;
 
-interface Listening {
+interface ListenerEntry {
   readonly process: SimProcess;
   readonly onPipe: (pipe: Pipe) => void;
 }
@@ -33,10 +36,9 @@ export class SimPipeNetwork {
   readonly scheduler: SimScheduler;
   readonly random: SimRandom;
   readonly #links = new Map<string, Link>();
-  readonly #listening = new Map<string, Listening>();
+  readonly #listeners = new Map<string, ListenerEntry>();
   readonly #ends = new Set<PipeEnd>();
-  /** Hosts without power. */
-  readonly #dark = new Set<string>();
+  readonly #poweredOffHosts = new Set<string>();
   #nextPort = firstFreePort;
 
   constructor(scheduler: SimScheduler, random: SimRandom) {
@@ -44,9 +46,9 @@ export class SimPipeNetwork {
     this.random = random;
   }
 
-  /** The network as one process on `host` sees it. */
+  /** Returns the network interface for one process on `host`. */
   view(host: string, process: SimProcess): PipeNetwork {
-    this.#dark.delete(host);
+    this.#poweredOffHosts.delete(host);
     return {
       listen: (address, onPipe) => this.#listen(address, { process, onPipe }),
       connect: (address, { timeoutMs }) => this.#connect(host, process, address, timeoutMs),
@@ -62,7 +64,7 @@ export class SimPipeNetwork {
     return link;
   }
 
-  /** Every link is whole again, and what was held flows on. */
+  /** Restores all links, and resumes the delivery of held bytes. */
   heal(): void {
     for (const link of this.#links.values()) {
       link.cut = false;
@@ -71,101 +73,101 @@ export class SimPipeNetwork {
     for (const end of this.#ends) end.resumeSending();
   }
 
-  /** The process is gone. Its system closes its pipes; without power nobody does. */
+  /** After a process crash, the OS closes the process's pipes. After a power loss, they stay open at the peer. */
   crash(host: string, process: SimProcess, kind: CrashKind): void {
-    if (kind === 'power') this.#dark.add(host);
+    if (kind === 'power') this.#poweredOffHosts.add(host);
     for (const end of [...this.#ends]) {
       if (end.process !== process) continue;
       if (kind === 'process') end.abandon();
       else this.#ends.delete(end);
     }
-    for (const [name, listening] of this.#listening) if (listening.process === process) this.#listening.delete(name);
+    for (const [name, listener] of this.#listeners) if (listener.process === process) this.#listeners.delete(name);
   }
 
-  isDark(host: string): boolean {
-    return this.#dark.has(host);
+  isPoweredOff(host: string): boolean {
+    return this.#poweredOffHosts.has(host);
   }
 
-  forget(end: PipeEnd): void {
+  removeEnd(end: PipeEnd): void {
     this.#ends.delete(end);
   }
 
-  async #listen(asked: Address, listening: Listening): Promise<PipeListener> {
-    const address = { host: asked.host, port: asked.port === 0 ? this.#nextPort++ : asked.port };
-    const name = nameOf(address);
-    if (this.#listening.get(name)?.process.alive === true) {
+  async #listen(requested: Address, listener: ListenerEntry): Promise<PipeListener> {
+    const address = { host: requested.host, port: requested.port === 0 ? this.#nextPort++ : requested.port };
+    const name = formatAddress(address);
+    if (this.#listeners.get(name)?.process.alive === true) {
       throw Object.assign(new Error(`${name} is taken`), { code: 'EADDRINUSE' });
     }
-    this.#listening.set(name, listening);
+    this.#listeners.set(name, listener);
     return {
       address,
       close: async () => {
-        if (this.#listening.get(name) === listening) this.#listening.delete(name);
+        if (this.#listeners.get(name) === listener) this.#listeners.delete(name);
       },
     };
   }
 
   #connect(from: string, process: SimProcess, address: Address, timeoutMs: number): Promise<Pipe> {
-    const there = this.link(from, address.host);
-    const back = this.link(address.host, from);
+    const outbound = this.link(from, address.host);
+    const inbound = this.link(address.host, from);
     return new Promise((resolve, reject) => {
-      let over = false;
+      let hasTimedOut = false;
       const cancelTimeout = process.after(timeoutMs, () => {
-        over = true;
-        reject(Object.assign(new Error(`no answer from ${nameOf(address)}`), { code: 'ETIMEDOUT' }));
+        hasTimedOut = true;
+        reject(Object.assign(new Error(`no answer from ${formatAddress(address)}`), { code: 'ETIMEDOUT' }));
       });
       const attempt = (): void => {
-        if (over || !process.alive) return;
-        if (there.cut || back.cut || this.isDark(address.host)) {
+        if (hasTimedOut || !process.alive) return;
+        if (outbound.cut || inbound.cut || this.isPoweredOff(address.host)) {
           this.scheduler.after(connectRetryMs, attempt);
           return;
         }
-        const listening = this.#listening.get(nameOf(address));
-        const answerMs = this.random.between(...back.delayMs);
-        if (listening === undefined || !listening.process.alive) {
-          process.after(answerMs, () => {
+        const listener = this.#listeners.get(formatAddress(address));
+        const responseDelayMs = this.random.between(...inbound.delayMs);
+        if (listener === undefined || !listener.process.alive) {
+          process.after(responseDelayMs, () => {
             cancelTimeout();
-            reject(Object.assign(new Error(`nobody listens on ${nameOf(address)}`), { code: 'ECONNREFUSED' }));
+            reject(Object.assign(new Error(`nobody listens on ${formatAddress(address)}`), { code: 'ECONNREFUSED' }));
           });
           return;
         }
-        const near = new PipeEnd(this, from, address.host, process);
-        const far = new PipeEnd(this, address.host, from, listening.process);
-        near.join(far);
-        far.join(near);
-        // Nothing may overtake the answer.
-        far.notBeforeMs = this.scheduler.nowMs + answerMs;
-        this.#ends.add(near).add(far);
-        process.after(answerMs, () => {
-          if (over) return near.close();
+        const clientEnd = new PipeEnd(this, from, address.host, process);
+        const serverEnd = new PipeEnd(this, address.host, from, listener.process);
+        clientEnd.setPeer(serverEnd);
+        serverEnd.setPeer(clientEnd);
+        // Data must not arrive before the connection is established.
+        serverEnd.notBeforeMs = this.scheduler.nowMs + responseDelayMs;
+        this.#ends.add(clientEnd).add(serverEnd);
+        process.after(responseDelayMs, () => {
+          if (hasTimedOut) return clientEnd.close();
           cancelTimeout();
-          resolve(near);
+          resolve(clientEnd);
         });
-        listening.process.whenRunning(() => listening.onPipe(far));
+        listener.process.whenRunning(() => listener.onPipe(serverEnd));
       };
-      this.scheduler.after(this.random.between(...there.delayMs), attempt);
+      this.scheduler.after(this.random.between(...outbound.delayMs), attempt);
     });
   }
 }
 
-/** One side of a pipe, and the stream of bytes that leaves from it. */
+/** One end of a pipe, with its outgoing byte stream. */
 class PipeEnd implements Pipe {
   onData: (bytes: Uint8Array) => void = () => {};
   onClose: () => void = () => {};
   readonly process: SimProcess;
-  /** No byte arrives before this. */
+  /** The earliest time of the next delivery. */
   notBeforeMs = 0;
   readonly #network: SimPipeNetwork;
   readonly #from: string;
   readonly #to: string;
   readonly #link: Link;
-  #other: PipeEnd | null = null;
-  /** Written and not delivered, oldest first; null is the close. */
+  #peer: PipeEnd | null = null;
+  /** Undelivered writes, oldest first. Null marks the close. */
   #queue: (Uint8Array | null)[] = [];
   #queueBytes = 0;
-  /** Arrivals that are scheduled; each takes the head of the queue. */
+  /** Number of scheduled deliveries. Each delivers whatever is then at the head of the queue. */
   #scheduled = 0;
-  /** Closing: this side has closed it and has not been told yet; nothing goes in or out. */
+  /** `closing`: closed locally, but `onClose` has not been called yet. No data is sent or received. */
   #state: 'open' | 'closing' | 'closed' = 'open';
 
   constructor(network: SimPipeNetwork, from: string, to: string, process: SimProcess) {
@@ -176,8 +178,8 @@ class PipeEnd implements Pipe {
     this.process = process;
   }
 
-  join(other: PipeEnd): void {
-    this.#other = other;
+  setPeer(peer: PipeEnd): void {
+    this.#peer = peer;
   }
 
   get queuedBytes(): number {
@@ -195,21 +197,21 @@ class PipeEnd implements Pipe {
     if (this.#state !== 'open') return;
     this.#state = 'closing';
     this.#sendClose();
-    this.#end(0);
+    this.#scheduleOnClose(0);
   }
 
-  /** The process died: its system closes the pipe for it. */
+  /** Closes the pipe as the OS does after its process has died. */
   abandon(): void {
     if (this.#state !== 'closed') this.#sendClose();
     this.#state = 'closed';
   }
 
-  /** The link may be whole again. */
+  /** Retries the delivery of held bytes after the link may have healed. */
   resumeSending(): void {
     while (this.#scheduled < this.#queue.length) this.#schedule(this.#network.random.between(...this.#link.delayMs));
   }
 
-  /** Tells the other side, behind or instead of what is still queued. */
+  /** Sends the close to the peer, either after the queued data or in place of it. */
   #sendClose(): void {
     if (this.#network.random.chance(0.5)) {
       this.#queue = [];
@@ -230,35 +232,35 @@ class PipeEnd implements Pipe {
     this.#scheduled++;
     scheduler.at(this.notBeforeMs, () => {
       this.#scheduled--;
-      this.#arrive();
+      this.#deliverNext();
     });
   }
 
-  /** The head of the queue reaches the other host, unless it is stuck: then it waits for `resumeSending`. */
-  #arrive(): void {
-    const other = this.#other;
+  /** Delivers the head of the queue. If it is stuck, it waits for `resumeSending`. */
+  #deliverNext(): void {
+    const peer = this.#peer;
     const head = this.#queue[0];
-    if (other === null || head === undefined || this.#link.cut || (head?.length ?? 0) > this.#link.stuckAboveBytes)
+    if (peer === null || head === undefined || this.#link.cut || (head?.length ?? 0) > this.#link.stuckAboveBytes)
       return;
-    if (!other.process.alive) {
+    if (!peer.process.alive) {
       this.#reset();
       return;
     }
     this.#queue.shift();
     if (head === null) {
-      other.#end(0);
-      this.#forgetWhenDone();
+      peer.#scheduleOnClose(0);
+      this.#removeIfDone();
       return;
     }
-    const arrived = this.#regroup(head);
-    this.#queueBytes -= arrived.length;
-    other.process.whenRunning(() => {
-      if (other.#state === 'open') other.onData(arrived);
+    const chunk = this.#splitOrCoalesce(head);
+    this.#queueBytes -= chunk.length;
+    peer.process.whenRunning(() => {
+      if (peer.#state === 'open') peer.onData(chunk);
     });
   }
 
-  /** What was written in one piece may arrive in several, and several in one. */
-  #regroup(head: Uint8Array): Uint8Array {
+  /** Randomly splits a write, or coalesces it with the next one. */
+  #splitOrCoalesce(head: Uint8Array): Uint8Array {
     const { random } = this.#network;
     const next = this.#queue[0];
     if (next && random.chance(1 / 8) && next.length <= this.#link.stuckAboveBytes) {
@@ -266,33 +268,37 @@ class PipeEnd implements Pipe {
       return new Uint8Array(Buffer.concat([head, next]));
     }
     if (head.length < 2 || !random.chance(1 / 8)) return head;
-    const cutAt = 1 + random.below(head.length - 1);
-    this.#queue.unshift(head.subarray(cutAt));
-    // One arrival more than was planned; the later ones keep their order by taking whatever is first.
+    const splitOffset = 1 + random.below(head.length - 1);
+    this.#queue.unshift(head.subarray(splitOffset));
+    // Schedule an extra delivery for the remainder. Order is preserved, since every delivery takes the head of the
+    // queue.
     this.#schedule(random.between(0, 0.2));
-    return head.slice(0, cutAt);
+    return head.slice(0, splitOffset);
   }
 
-  /** Bytes for a process that is gone: its system says so, if it has power and the way back is whole. */
+  /**
+   * The peer process is dead, so its OS resets the connection, provided that the host has power and the return link is
+   * up.
+   */
   #reset(): void {
-    if (this.#network.isDark(this.#to) || this.#network.link(this.#to, this.#from).cut) return;
+    if (this.#network.isPoweredOff(this.#to) || this.#network.link(this.#to, this.#from).cut) return;
     this.#queue = [];
     this.#queueBytes = 0;
-    this.#end(this.#network.random.between(...this.#link.delayMs));
+    this.#scheduleOnClose(this.#network.random.between(...this.#link.delayMs));
   }
 
-  #end(delayMs: number): void {
+  #scheduleOnClose(delayMs: number): void {
     this.process.after(delayMs, () => {
       if (this.#state === 'closed') return;
       this.#state = 'closed';
-      this.#forgetWhenDone();
+      this.#removeIfDone();
       this.onClose();
     });
   }
 
-  #forgetWhenDone(): void {
-    if (this.#state === 'closed' && this.#queue.length === 0) this.#network.forget(this);
+  #removeIfDone(): void {
+    if (this.#state === 'closed' && this.#queue.length === 0) this.#network.removeEnd(this);
   }
 }
 
-const nameOf = (address: Address): string => `${address.host}:${address.port}`;
+const formatAddress = (address: Address): string => `${address.host}:${address.port}`;

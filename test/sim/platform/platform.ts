@@ -1,4 +1,4 @@
-/** One boot of one simulated node: everything it takes from its machine. */
+/** The Platform for one boot of a simulated node. */
 import type { Platform } from '../../../src/platform/platform.ts';
 import { SimClock, type ClockSkew } from './clock.ts';
 import { simCodec } from './codec.ts';
@@ -13,7 +13,7 @@ export interface SimPlatform extends Platform {
   readonly process: SimProcess;
   readonly clock: SimClock;
   readonly random: SimRandom;
-  /** `disk.crash(kind)` ends the process too. */
+  /** `disk.crash(kind)` also kills the process. */
   readonly disk: SimDisk;
 }
 
@@ -23,7 +23,7 @@ export interface SimMachine {
   readonly skew: ClockSkew;
 }
 
-/** @param random a stream for this boot alone: `seed.fork('n1 boot 3')` */
+/** `random` must be a stream dedicated to this boot, such as `seed.fork('n1 boot 3')`. */
 export function bootSimPlatform(machine: SimMachine, random: SimRandom): SimPlatform {
   const process = new SimProcess(machine.scheduler);
   return {

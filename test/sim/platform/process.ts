@@ -1,6 +1,6 @@
 /**
- * One run of one node's process, from boot to crash. Everything that happens *to* the node (timers, completions, bytes)
- * passes through `whenRunning`, so a paused process sees nothing until it goes on, and a dead one never again.
+ * One run of a node's process, from boot to crash. Every input to the node (timers, I/O completions, received bytes)
+ * passes through `whenRunning`, so a paused process observes nothing until it resumes, and a dead one nothing at all.
  */
 import type { SimScheduler } from './scheduler.ts';
 
@@ -8,13 +8,13 @@ export class SimProcess {
   readonly scheduler: SimScheduler;
   /** Virtual time of the boot. */
   readonly bootMs: number;
-  /** Grows with everything that happens to the node: where it did not, the node is as it was. */
-  turns = 0;
+  /** Incremented on every input to the process. If it is unchanged, so is the node's state. */
+  activityCount = 0;
   #alive = true;
   #paused = false;
   #runningSinceMs: number;
-  #held: (() => void)[] = [];
-  #deathAt: { left: number; readonly die: (where: string) => void } | null = null;
+  #deferred: (() => void)[] = [];
+  #pendingCrash: { remaining: number; readonly crash: (location: string) => void } | null = null;
   #draining = false;
 
   constructor(scheduler: SimScheduler) {
@@ -31,63 +31,63 @@ export class SimProcess {
     return this.#paused;
   }
 
-  /** Whether it has run without a pause since `sinceMs`. */
-  ranSince(sinceMs: number): boolean {
+  /** Returns whether the process has run without interruption since `sinceMs`. */
+  hasRunSince(sinceMs: number): boolean {
     return this.#alive && !this.#paused && this.#runningSinceMs <= sinceMs;
   }
 
-  /** Does `action` now, or once the process runs again, in order; never when it dies first. */
+  /** Runs `action` now or, if the process is paused, in order after it resumes. Drops it if the process dies first. */
   whenRunning(action: () => void): void {
     if (!this.#alive) return;
-    if (this.#paused || this.#held.length > 0) {
-      this.#held.push(action);
+    if (this.#paused || this.#deferred.length > 0) {
+      this.#deferred.push(action);
       return;
     }
-    this.turns += 1;
+    this.activityCount += 1;
     action();
   }
 
   /**
-   * The process stands before or behind an effect: a write, a message, an entry applied. Code that goes on after a death here
-   * is a ghost: nothing it does shows.
+   * Marks a point just before or after a side effect (a write, a message or an applied entry) where the simulator can
+   * crash the process. The calling code continues after such a crash, but its effects are discarded.
    */
-  boundary(where: string): void {
-    const death = this.#deathAt;
-    if (death === null || !this.#alive) return;
-    death.left -= 1;
-    if (death.left > 0) return;
-    this.#deathAt = null;
-    death.die(where);
+  crashPoint(location: string): void {
+    const pending = this.#pendingCrash;
+    if (pending === null || !this.#alive) return;
+    pending.remaining -= 1;
+    if (pending.remaining > 0) return;
+    this.#pendingCrash = null;
+    pending.crash(location);
   }
 
-  /** Calls `die` at the `count`th boundary from now. */
-  dieAtBoundary(count: number, die: (where: string) => void): void {
-    this.#deathAt = { left: count, die };
+  /** Calls `crash` at the `count`th crash point from now. */
+  armCrashPoint(count: number, crash: (location: string) => void): void {
+    this.#pendingCrash = { remaining: count, crash };
   }
 
-  /** `whenRunning`, as an event `delayMs` from now. */
+  /** Schedules `action` through `whenRunning`. Returns a function that cancels it. */
   after(delayMs: number, action: () => void): () => void {
-    let cancelled = false;
+    let isCanceled = false;
     const cancelEvent = this.scheduler.after(delayMs, () =>
       this.whenRunning(() => {
-        if (!cancelled) action();
+        if (!isCanceled) action();
       }),
     );
     return () => {
-      cancelled = true;
+      isCanceled = true;
       cancelEvent();
     };
   }
 
-  /** SIGSTOP, or a loop that is stuck. */
+  /** Simulates SIGSTOP, or a blocked event loop. */
   pause(): void {
-    this.turns += 1;
+    this.activityCount += 1;
     this.#paused = true;
   }
 
-  /** SIGCONT: what was held happens now, each thing an event of its own, before anything newer. */
+  /** Simulates SIGCONT. Deferred actions run first, each as a separate event. */
   resume(): void {
-    this.turns += 1;
+    this.activityCount += 1;
     this.#paused = false;
     this.#runningSinceMs = this.scheduler.nowMs;
     if (!this.#draining) this.#drain();
@@ -98,25 +98,25 @@ export class SimProcess {
     this.scheduler.after(durationMs, () => this.resume());
   }
 
-  /** The process is gone. Nothing that was pending reaches it; its promises stay open for ever. */
+  /** Kills the process. Deferred actions are dropped, and its promises never settle. */
   kill(): void {
     this.#alive = false;
-    this.#held = [];
+    this.#deferred = [];
   }
 
   #drain(): void {
-    this.#draining = this.#held.length > 0;
+    this.#draining = this.#deferred.length > 0;
     if (!this.#draining) return;
     this.scheduler.after(0, () => {
       if (this.#paused) {
         this.#draining = false;
         return;
       }
-      this.turns += 1;
-      const action = this.#held[0];
-      // It leaves the line only when it is done: until then newer things must queue behind it.
+      this.activityCount += 1;
+      const action = this.#deferred[0];
+      // Dequeue the action only after it has run, so that actions added meanwhile queue behind it.
       action?.();
-      this.#held.shift();
+      this.#deferred.shift();
       this.#drain();
     });
   }

@@ -1,4 +1,7 @@
-/** Randomness from a seed: sfc32 (Chris Doty-Humphrey's small fast counter generator), seeded by hashing text. */
+/**
+ * A seeded random number generator: sfc32 (Chris Doty-Humphrey's Small Fast Counter), initialized from a hash of the
+ * seed.
+ */
 import type { Random } from '../../../src/platform/random.ts';
 
 export class SimRandom implements Random {
@@ -10,15 +13,15 @@ export class SimRandom implements Random {
 
   constructor(seed: number | string) {
     this.#seed = String(seed);
-    this.#a = hashText(this.#seed, 0x9e3779b9);
-    this.#b = hashText(this.#seed, 0x243f6a88);
-    this.#c = hashText(this.#seed, 0xb7e15162);
+    this.#a = hashString(this.#seed, 0x9e3779b9);
+    this.#b = hashString(this.#seed, 0x243f6a88);
+    this.#c = hashString(this.#seed, 0xb7e15162);
     for (let n = 0; n < 12; n++) this.next();
   }
 
   /**
-   * Another stream, set by this one's seed and `name` alone: however much is drawn from one, the others do not move.
-   * The same name gives the same stream again.
+   * Returns an independent stream that depends only on this stream's seed and `name`. Draws from one stream do not
+   * affect any other, and the same name always yields the same stream.
    */
   fork(name: string): SimRandom {
     return new SimRandom(`${this.#seed}/${name}`);
@@ -40,24 +43,24 @@ export class SimRandom implements Random {
   }
 
   bytes(length: number): Uint8Array {
-    const drawn = new Uint8Array(length);
-    for (let at = 0; at < length; at++) drawn[at] = this.next() >>> 24;
-    return drawn;
+    const result = new Uint8Array(length);
+    for (let index = 0; index < length; index++) result[index] = this.next() >>> 24;
+    return result;
   }
 
   /** A uniform number in [0, 1). */
-  unit(): number {
+  nextFloat(): number {
     return this.next() / 2 ** 32;
   }
 
   /** A uniform number in [low, high). */
   between(low: number, high: number): number {
-    return low + this.unit() * (high - low);
+    return low + this.nextFloat() * (high - low);
   }
 
   /** True with the given probability. */
   chance(probability: number): boolean {
-    return this.unit() < probability;
+    return this.nextFloat() < probability;
   }
 
   pick<Item>(items: readonly Item[]): Item {
@@ -66,26 +69,26 @@ export class SimRandom implements Random {
     return item;
   }
 
-  /** One bit is not what it was. */
+  /** Flips one random bit in place. */
   flipBit(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
-    const at = this.below(bytes.length);
-    bytes[at] = (bytes[at] ?? 0) ^ (1 << this.below(8));
+    const index = this.below(bytes.length);
+    bytes[index] = (bytes[index] ?? 0) ^ (1 << this.below(8));
   }
 
-  /** In a new order. */
+  /** Returns a shuffled copy. */
   shuffle<Item>(items: readonly Item[]): Item[] {
-    const left = [...items];
-    const order: Item[] = [];
-    while (left.length > 0) order.push(...left.splice(this.below(left.length), 1));
-    return order;
+    const remaining = [...items];
+    const shuffled: Item[] = [];
+    while (remaining.length > 0) shuffled.push(...remaining.splice(this.below(remaining.length), 1));
+    return shuffled;
   }
 }
 
 /** FNV-1a with a final mix. */
-function hashText(text: string, basis: number): number {
+function hashString(text: string, basis: number): number {
   let hash = basis;
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;

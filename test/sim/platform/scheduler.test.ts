@@ -1,4 +1,4 @@
-/** Virtual time: order, rest between events, pauses and deaths; and that a seed repeats. */
+/** Virtual time: event order, draining of microtasks, paused and dead processes, and reproducible randomness. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ClockSkew, SimClock } from './clock.ts';
@@ -7,7 +7,7 @@ import { SimRandom } from './random.ts';
 import { SimScheduler } from './scheduler.ts';
 
 describe('scheduler', () => {
-  it('runs events by time, and those of one time in the order they were set', async () => {
+  it('runs events in time order, and simultaneous events in the order in which they were scheduled', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fc.tuple(fc.nat(20), fc.boolean()), { maxLength: 300 }), async (plan) => {
         const scheduler = new SimScheduler();
@@ -17,15 +17,15 @@ describe('scheduler', () => {
         const expected = [...plan.keys()]
           .filter((n) => plan[n]?.[1])
           .sort((a, b) => (plan[a]?.[0] ?? 0) - (plan[b]?.[0] ?? 0) || a - b);
-        expect(scheduler.pending).toBe(expected.length);
+        expect(scheduler.pendingCount).toBe(expected.length);
         await scheduler.run();
         expect(ran).toEqual(expected);
-        expect(scheduler.pending).toBe(0);
+        expect(scheduler.pendingCount).toBe(0);
       }),
     );
   });
 
-  it('lets every microtask run, however long their chain, before the next event', async () => {
+  it('drains all microtasks, however long their chain, before the next event', async () => {
     const scheduler = new SimScheduler();
     const seen: string[] = [];
     scheduler.at(1, () => {
@@ -35,11 +35,11 @@ describe('scheduler', () => {
       })();
     });
     scheduler.at(1, () => seen.push('second'));
-    await scheduler.run({ atRest: () => void seen.push('at rest') });
+    await scheduler.run({ afterEvent: () => void seen.push('at rest') });
     expect(seen).toEqual(['chain of the first', 'at rest', 'second', 'at rest']);
   });
 
-  it('stops at its time, and goes on from there', async () => {
+  it('stops at the given time, and resumes from there', async () => {
     const scheduler = new SimScheduler();
     const ran: number[] = [];
     for (const timeMs of [5, 10, 10.5]) scheduler.at(timeMs, () => ran.push(timeMs));
@@ -50,7 +50,7 @@ describe('scheduler', () => {
     expect(ran).toEqual([5, 10, 10.5]);
   });
 
-  it('passes on what an event throws, and says when a promise can no longer be kept', async () => {
+  it('propagates an error from an event, and rejects when a promise can no longer settle', async () => {
     const scheduler = new SimScheduler();
     scheduler.after(1, () => {
       throw new Error('an invariant broke');
@@ -61,21 +61,21 @@ describe('scheduler', () => {
 });
 
 describe('process', () => {
-  it('sees nothing while it is paused, then everything in order, then what is new', async () => {
+  it('defers actions while paused, and runs them in order before newer ones', async () => {
     const scheduler = new SimScheduler();
     const process = new SimProcess(scheduler);
     const seen: string[] = [];
     for (const timeMs of [1, 2, 3]) process.after(timeMs, () => seen.push(`${timeMs} at ${scheduler.nowMs}`));
     const cancel = process.after(2.5, () => seen.push('cancelled while held'));
     process.pauseFor(10);
-    // Due at the very moment the pause ends, right behind its end: it must not overtake what was held.
+    // Scheduled for the instant at which the pause ends: it must not overtake the deferred actions.
     process.after(10, () => seen.push('10'));
     scheduler.at(5, () => cancel());
     await scheduler.run();
     expect(seen).toEqual(['1 at 10', '2 at 10', '3 at 10', '10']);
   });
 
-  it('paused again while it catches up, it stops again', async () => {
+  it('stops running deferred actions when it is paused again', async () => {
     const scheduler = new SimScheduler();
     const process = new SimProcess(scheduler);
     const seen: number[] = [];
@@ -88,7 +88,7 @@ describe('process', () => {
     expect(seen).toEqual([1, 2, 3]);
   });
 
-  it('never sees anything again once it is dead', async () => {
+  it('runs nothing after it is killed', async () => {
     const scheduler = new SimScheduler();
     const process = new SimProcess(scheduler);
     const seen: string[] = [];
@@ -102,7 +102,7 @@ describe('process', () => {
     expect(seen).toEqual([]);
   });
 
-  it('has a wall clock that jumps and a monotonic one that does not', async () => {
+  it('has a wall clock that can jump and a monotonic clock that cannot', async () => {
     const scheduler = new SimScheduler();
     await scheduler.run({ untilMs: 500 });
     const skew = new ClockSkew();
@@ -118,7 +118,7 @@ describe('process', () => {
 });
 
 describe('random', () => {
-  it('repeats with its seed, differs without, and forks do not move each other', () => {
+  it('is determined by its seed, and has independent forks', () => {
     const draw = (random: SimRandom): number[] => Array.from({ length: 20 }, () => random.next());
     expect(draw(new SimRandom(7))).toEqual(draw(new SimRandom(7)));
     expect(draw(new SimRandom(7))).not.toEqual(draw(new SimRandom(8)));
@@ -128,7 +128,7 @@ describe('random', () => {
     expect(draw(used.fork('disk'))).not.toEqual(draw(used.fork('net')));
   });
 
-  it('is even enough: each of ten thousand bits is set about half the time', () => {
+  it('sets each bit in about half of 10,000 draws', () => {
     const random = new SimRandom('even');
     const ones = Array.from({ length: 32 }, () => 0);
     for (let n = 0; n < 10_000; n++) {
@@ -138,7 +138,7 @@ describe('random', () => {
     for (const count of ones) expect(Math.abs(count - 5000)).toBeLessThan(250);
   });
 
-  it('shuffles without losing anything', () => {
+  it('shuffles into a permutation of the input', () => {
     const items = [...Array(50).keys()];
     const shuffled = new SimRandom(1).shuffle(items);
     expect(shuffled).not.toEqual(items);

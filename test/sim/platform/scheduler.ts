@@ -1,31 +1,39 @@
 /**
- * Virtual time: a heap of events ordered by (time, sequence). One event runs at a time, then everything it set in motion
- * (all microtasks) comes to rest before the next. Same events in, same order out: nothing here reads a clock.
+ * A discrete-event scheduler with virtual time: a min-heap of events ordered by (time, sequence). One event runs at a
+ * time, and all microtasks that it triggers are drained before the next. It never reads a real clock, so the same
+ * events always run in the same order.
  */
 
 interface ScheduledEvent {
   readonly timeMs: number;
   readonly sequence: number;
-  /** null once cancelled. */
+  /** Null once the event has been canceled or has run. */
   fire: (() => void) | null;
 }
 
 export interface RunOptions {
-  /** Stops before the first event later than this; the clock then stands at this time. Absent: until no event is left. */
+  /**
+   * Stops before the first later event, and advances the clock to this time. By default, runs until no event is left.
+   */
   readonly untilMs?: number;
-  /** Called between events, everything at rest: the place for invariants. True stops the run. */
-  readonly atRest?: () => boolean | void;
+  /**
+   * Called after each event, once its microtasks are drained; invariants are checked here. Returning true stops the
+   * run.
+   */
+  readonly afterEvent?: () => boolean | void;
 }
 
-/** After so many events real I/O, real timers and reports of unhandled rejections get their turn. */
+/**
+ * After this many events, the scheduler yields so that real I/O, real timers and unhandled-rejection reports can run.
+ */
 const eventsPerTurn = 4096;
 
 /**
- * Resolves once every microtask that is queued, and every one that those queue, has run. Node drains all microtasks before
- * it takes the next tick, so one tick is a full drain, at a fifth of the cost of setImmediate.
+ * Resolves once all queued microtasks, and all that they queue, have run. Node drains the microtask queue before it
+ * runs the next tick callback, so one tick is a full drain, at a fifth of the cost of setImmediate.
  */
-async function microtasksDrained(): Promise<void> {
-  // From within a tick, the one that is asked for would come before them.
+async function drainMicrotasks(): Promise<void> {
+  // Enter a microtask first: a tick scheduled from within another tick would run before the microtasks.
   await Promise.resolve();
   return new Promise((resolve) => process.nextTick(resolve));
 }
@@ -35,32 +43,32 @@ const resolved = Promise.resolve();
 export class SimScheduler {
   #nowMs = 0;
   #sequence = 0;
-  #events = 0;
+  #eventCount = 0;
   #heap: ScheduledEvent[] = [];
-  #cancelled = 0;
+  #canceledCount = 0;
   #running = false;
 
-  /** Virtual ms since the start of the run, with fractions. */
+  /** Virtual milliseconds since the start of the run, with a fractional part. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** Events run so far. */
-  get events(): number {
-    return this.#events;
+  /** Number of events that have run. */
+  get eventCount(): number {
+    return this.#eventCount;
   }
 
-  /** Events waiting. */
-  get pending(): number {
-    return this.#heap.length - this.#cancelled;
+  /** Number of events that are scheduled and not canceled. */
+  get pendingCount(): number {
+    return this.#heap.length - this.#canceledCount;
   }
 
-  /** Runs `fire` as an event of its own, `delayMs` from now. The returned function cancels it. */
+  /** Schedules `fire` as a separate event, `delayMs` from now. Returns a function that cancels it. */
   after(delayMs: number, fire: () => void): () => void {
     return this.at(this.#nowMs + delayMs, fire);
   }
 
-  /** Runs `fire` at `timeMs`, or next when that is past. */
+  /** Schedules `fire` at `timeMs`, or at the current time if that has passed. */
   at(timeMs: number, fire: () => void): () => void {
     if (Number.isNaN(timeMs)) throw new RangeError('an event needs a time');
     const event: ScheduledEvent = { timeMs: Math.max(timeMs, this.#nowMs), sequence: this.#sequence++, fire };
@@ -68,21 +76,21 @@ export class SimScheduler {
     return () => {
       if (event.fire === null) return;
       event.fire = null;
-      this.#cancelled++;
-      if (this.#cancelled > 64 && this.#cancelled * 2 > this.#heap.length) this.#dropCancelled();
+      this.#canceledCount++;
+      if (this.#canceledCount > 64 && this.#canceledCount * 2 > this.#heap.length) this.#removeCanceled();
     };
   }
 
-  /** Runs one event and lets everything come to rest. False when there is none. */
+  /** Runs one event and drains its microtasks. Returns false if there is no event. */
   async step(): Promise<boolean> {
-    const event = this.#next();
+    const event = this.#popNext();
     if (event === undefined) return false;
     this.#fire(event);
-    await microtasksDrained();
+    await drainMicrotasks();
     return true;
   }
 
-  /** Runs events in order. Rejects with what an event or `atRest` throws. */
+  /** Runs events in order. Rejects if an event or `afterEvent` throws. */
   async run(options: RunOptions = {}): Promise<void> {
     if (this.#running) throw new Error('the scheduler is running already');
     this.#running = true;
@@ -93,9 +101,9 @@ export class SimScheduler {
     }
   }
 
-  /** Drains microtasks like `microtasksDrained`, but with callbacks: three promises per event are a measurable cost. */
+  /** Drains microtasks like `drainMicrotasks`, but with callbacks: three promises per event are a measurable cost. */
   #loop(
-    { untilMs: deadlineMs = Infinity, atRest }: RunOptions,
+    { untilMs: deadlineMs = Infinity, afterEvent }: RunOptions,
     resolve: () => void,
     reject: (error: unknown) => void,
   ): void {
@@ -103,8 +111,8 @@ export class SimScheduler {
     const stepOnNextTick = (): void => process.nextTick(step);
     const step = (): void => {
       try {
-        if (fired > 0 && atRest?.() === true) return resolve();
-        const event = this.#next(deadlineMs);
+        if (fired > 0 && afterEvent?.() === true) return resolve();
+        const event = this.#popNext(deadlineMs);
         if (event === undefined) {
           if (deadlineMs !== Infinity) this.#nowMs = Math.max(this.#nowMs, deadlineMs);
           return resolve();
@@ -121,18 +129,18 @@ export class SimScheduler {
   }
 
   /**
-   * Runs events until `promise` has an outcome, and passes it on. Rejects when the events run out before, or when `stopped`,
-   * asked after each, says so.
+   * Runs events until `promise` settles, and returns its result. Rejects if the events run out first, or if
+   * `shouldStop`, which is called after each event, returns true.
    */
-  async complete<Result>(promise: Promise<Result>, stopped: () => boolean = () => false): Promise<Result> {
-    let over = false;
-    const end = (): void => {
-      over = true;
+  async complete<Result>(promise: Promise<Result>, shouldStop: () => boolean = () => false): Promise<Result> {
+    let isSettled = false;
+    const onSettled = (): void => {
+      isSettled = true;
     };
-    promise.then(end, end);
-    await microtasksDrained();
-    if (!over) await this.run({ atRest: () => over || stopped() });
-    if (!over)
+    promise.then(onSettled, onSettled);
+    await drainMicrotasks();
+    if (!isSettled) await this.run({ afterEvent: () => isSettled || shouldStop() });
+    if (!isSettled)
       throw new Error(`stopped, or nothing is left to happen at ${this.#nowMs} ms, and the promise is still open`);
     return promise;
   }
@@ -141,17 +149,17 @@ export class SimScheduler {
     const { fire } = event;
     if (fire === null) throw new Error('a cancelled event must not run');
     this.#nowMs = event.timeMs;
-    this.#events++;
+    this.#eventCount++;
     event.fire = null;
     fire();
   }
 
-  /** Takes the earliest event that is not cancelled and not later than `untilMs`. */
-  #next(deadlineMs = Infinity): ScheduledEvent | undefined {
+  /** Removes and returns the earliest live event, unless it is later than `deadlineMs`. */
+  #popNext(deadlineMs = Infinity): ScheduledEvent | undefined {
     for (let top = this.#heap[0]; top !== undefined; top = this.#heap[0]) {
       if (top.fire === null) {
         this.#pop();
-        this.#cancelled--;
+        this.#canceledCount--;
         continue;
       }
       return top.timeMs > deadlineMs ? undefined : this.#pop();
@@ -159,22 +167,22 @@ export class SimScheduler {
     return undefined;
   }
 
-  #dropCancelled(): void {
-    this.#heap = this.#heap.filter((event) => event.fire !== null).sort((a, b) => (before(a, b) ? -1 : 1));
-    this.#cancelled = 0;
+  #removeCanceled(): void {
+    this.#heap = this.#heap.filter((event) => event.fire !== null).sort((a, b) => (isEarlier(a, b) ? -1 : 1));
+    this.#canceledCount = 0;
   }
 
   #push(event: ScheduledEvent): void {
     const heap = this.#heap;
-    let at = heap.length;
-    while (at > 0) {
-      const parentAt = (at - 1) >> 1;
-      const parent = heap[parentAt];
-      if (parent === undefined || before(parent, event)) break;
-      heap[at] = parent;
-      at = parentAt;
+    let index = heap.length;
+    while (index > 0) {
+      const parentIndex = (index - 1) >> 1;
+      const parent = heap[parentIndex];
+      if (parent === undefined || isEarlier(parent, event)) break;
+      heap[index] = parent;
+      index = parentIndex;
     }
-    heap[at] = event;
+    heap[index] = event;
   }
 
   #pop(): ScheduledEvent | undefined {
@@ -182,22 +190,22 @@ export class SimScheduler {
     const top = heap[0];
     const last = heap.pop();
     if (last === undefined || heap.length === 0) return top;
-    let at = 0;
+    let index = 0;
     for (;;) {
-      const leftAt = 2 * at + 1;
-      const left = heap[leftAt];
+      const leftIndex = 2 * index + 1;
+      const left = heap[leftIndex];
       if (left === undefined) break;
-      const right = heap[leftAt + 1];
-      const child = right !== undefined && before(right, left) ? right : left;
-      if (before(last, child)) break;
-      heap[at] = child;
-      at = child === left ? leftAt : leftAt + 1;
+      const right = heap[leftIndex + 1];
+      const child = right !== undefined && isEarlier(right, left) ? right : left;
+      if (isEarlier(last, child)) break;
+      heap[index] = child;
+      index = child === left ? leftIndex : leftIndex + 1;
     }
-    heap[at] = last;
+    heap[index] = last;
     return top;
   }
 }
 
-function before(a: ScheduledEvent, b: ScheduledEvent): boolean {
+function isEarlier(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.timeMs < b.timeMs || (a.timeMs === b.timeMs && a.sequence < b.sequence);
 }

@@ -1,4 +1,6 @@
-/** One boot's handle of a simulated slot file. A write that a crash cuts short leaves each sector old, new or garbage. */
+/**
+ * One boot's handle to a simulated slot file. A write interrupted by a crash leaves each sector old, new or garbage.
+ */
 import type { DiskError } from '../../../src/platform/disk-error.ts';
 import type { SlotFile } from '../../../src/platform/slot-file.ts';
 import type { CrashKind, DiskIo } from './disk-io.ts';
@@ -38,28 +40,28 @@ export class SimSlotFile implements SlotFile {
     );
   }
 
-  async write(first: number, bytes: Uint8Array): Promise<void> {
+  async write(firstSlot: number, bytes: Uint8Array): Promise<void> {
     const count = bytes.length / this.slotBytes;
-    if (!Number.isInteger(count) || count < 1 || first < 0 || first + count > this.slotCount) {
-      throw new RangeError(`not whole slots inside the file: ${bytes.length} bytes at slot ${first}`);
+    if (!Number.isInteger(count) || count < 1 || firstSlot < 0 || firstSlot + count > this.slotCount) {
+      throw new RangeError(`not whole slots inside the file: ${bytes.length} bytes at slot ${firstSlot}`);
     }
     if (this.#writing !== null) throw new Error('a slot file takes one write at a time');
     if (this.#failure !== null) throw this.#failure;
     const { name, file, disk, io } = this.#options;
-    io.boundary(`before a write of ${name}`);
-    const write = { offset: first * this.slotBytes, bytes: this.#buffer.subarray(0, bytes.length) };
+    io.crashPoint(`before a write of ${name}`);
+    const write = { offset: firstSlot * this.slotBytes, bytes: this.#buffer.subarray(0, bytes.length) };
     write.bytes.set(bytes);
     this.#writing = write;
-    // A dead process goes no further than this line.
+    // If the process dies, this promise never settles.
     await io.after('syncMs', () => {
       this.#writing = null;
-      this.#failure = io.writeFailure(name);
+      this.#failure = io.tryWrite(name);
       if (this.#failure !== null) {
         disk.tearSlots(file, write.offset, write.bytes, false);
         throw this.#failure;
       }
       disk.writeSlots(file, write.offset, write.bytes);
-      io.boundary(`after a write of ${name}`);
+      io.crashPoint(`after a write of ${name}`);
     });
     if (!io.alive) await new Promise(() => undefined);
   }

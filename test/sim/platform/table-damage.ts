@@ -1,10 +1,10 @@
 /**
- * What damage to LevelDB's tables does to a store, drawn from a seed. LevelDB does not compare the checksums of tables, so
- * beside lost and flipped values there are old values, wrong ones, strangers and views that disagree
- * (test/platform/damage/possible.ts). A function gives the keys it hurt, null for none.
+ * Simulates the effects of damaged LevelDB tables on a store. LevelDB does not verify table checksums, so besides lost
+ * and bit-flipped values there can be stale values, wrong values, keys that were never written, and views that disagree
+ * (test/platform/damage/possible.ts). Each function returns the affected keys, or null if there is nothing to damage.
  */
-import { views, type KeyValueState } from './key-value-state.ts';
-import { keyOf, type ByteKey } from './ordered-bytes.ts';
+import { storeViews, type KeyValueState } from './key-value-state.ts';
+import { toByteKey, type ByteKey } from './ordered-bytes.ts';
 import type { SimRandom } from './random.ts';
 
 export interface KeyRange {
@@ -12,90 +12,94 @@ export interface KeyRange {
   readonly lt: Uint8Array;
 }
 
-/** Behind every key that a store uses. */
-const lastKey = '\xff\xff';
+/** Sorts after every key that a store uses. */
+const maxKey = '\xff\xff';
 
-/** Some neighbouring keys lose their newest writes: a table is gone, and what it had replaced or deleted is back. */
-export function forgetRun(state: KeyValueState, random: SimRandom, range?: KeyRange): ByteKey[] | null {
+/**
+ * Simulates a lost table: a run of adjacent keys loses its newest writes, which restores what they had replaced or
+ * deleted.
+ */
+export function loseTable(state: KeyValueState, random: SimRandom, range?: KeyRange): ByteKey[] | null {
   const { history } = state;
   const written = history.flatMap(({ writes }) => writes.map(({ key }) => key));
-  const keys = [...new Set([...keysIn(state, range), ...written.filter((key) => isIn(key, range))])].sort();
+  const keys = [...new Set([...listKeys(state, range), ...written.filter((key) => isInRange(key, range))])].sort();
   if (keys.length === 0) return null;
   const first = random.below(keys.length);
   const run = keys.slice(first, first + 1 + random.below(keys.length - first));
-  // The table holds what came in with one batch and the ones after it; sometimes all there ever was of these keys.
-  const since = random.below(history.length + 1) - 1;
-  const lost = history.slice(Math.max(0, since)).flatMap(({ writes }) => writes);
-  const count = (key: ByteKey): number => (since < 0 ? Infinity : lost.filter((write) => write.key === key).length);
-  return state.forget(new Map(run.map((key) => [key, count(key)])));
+  // The table holds the writes from one batch onward or, sometimes, every write of these keys.
+  const firstLostBatch = random.below(history.length + 1) - 1;
+  const lost = history.slice(Math.max(0, firstLostBatch)).flatMap(({ writes }) => writes);
+  const countLostWrites = (key: ByteKey): number =>
+    firstLostBatch < 0 ? Infinity : lost.filter((write) => write.key === key).length;
+  return state.dropNewestWrites(new Map(run.map((key) => [key, countLostWrites(key)])));
 }
 
-/** One value has other bytes: a part is zeros or noise, its end is missing, or bytes of a neighbour follow. */
+/** Corrupts one value: zeroes or randomizes a part of it, truncates it, or appends garbage. */
 export function garbleValue(state: KeyValueState, random: SimRandom, range?: KeyRange): ByteKey[] | null {
-  const keys = keysIn(state, range).filter((key) => (state.contents.get(key)?.length ?? 0) > 0);
+  const keys = listKeys(state, range).filter((key) => (state.contents.get(key)?.length ?? 0) > 0);
   if (keys.length === 0) return null;
   const key = random.pick(keys);
   const value = new Uint8Array(state.contents.get(key) ?? []);
-  const at = random.below(value.length);
-  const length = 1 + random.below(value.length - at);
-  const garblings: readonly (() => Uint8Array)[] = [
-    () => value.fill(0, at, at + length),
-    () => (value.set(random.bytes(length), at), value),
-    () => value.slice(0, at),
+  const offset = random.below(value.length);
+  const length = 1 + random.below(value.length - offset);
+  const corruptions: readonly (() => Uint8Array)[] = [
+    () => value.fill(0, offset, offset + length),
+    () => (value.set(random.bytes(length), offset), value),
+    () => value.slice(0, offset),
     () => new Uint8Array([...value, ...random.bytes(length)]),
   ];
-  state.damage(key, random.pick(garblings)());
+  state.corruptValue(key, random.pick(corruptions)());
   return [key];
 }
 
-/** One value stands under another key: that of a neighbour, or one that nobody wrote. */
+/** Moves one value to a key that differs in one bit, which may or may not exist. */
 export function misplaceValue(state: KeyValueState, random: SimRandom, range?: KeyRange): ByteKey[] | null {
-  const keys = keysIn(state, range);
+  const keys = listKeys(state, range);
   if (keys.length === 0) return null;
   const from = random.pick(keys);
   const value = state.contents.get(from);
-  const strangers = Array.from({ length: 8 }, () => flipBitOf(from, random));
-  const to = strangers.find((key) => isIn(key, range));
+  const candidates = Array.from({ length: 8 }, () => flipKeyBit(from, random));
+  const to = candidates.find((key) => isInRange(key, range));
   if (value === undefined || to === undefined) return null;
-  state.forget(new Map([[from, 1]]));
+  state.dropNewestWrites(new Map([[from, 1]]));
   state.apply([{ key: to, value }], true);
-  // A scan meets it where it was written.
+  // Scans may still return it at its original position.
   if (random.chance(0.5)) state.misplaced.set(to, from);
   return [from, to];
 }
 
 /**
- * Some neighbouring keys cannot be read, or miss their newest writes, or one shows other bytes. A broken table fails or hides for whoever looks; a
- * broken filter or index blinds one view, and the others still see.
+ * Makes a run of adjacent keys unreadable or stale, or makes one key return other bytes. A damaged table affects every
+ * view, whereas a damaged filter or index affects only one.
  */
-export function blind(
+export function addReadFault(
   state: KeyValueState,
   random: SimRandom,
-  how: 'fails' | 'hides',
+  kind: 'fails' | 'hides',
   range?: KeyRange,
 ): ByteKey[] | null {
-  const keys = keysIn(state, range);
+  const keys = listKeys(state, range);
   if (keys.length === 0) return null;
   const from = random.below(keys.length);
-  const other = state.contents.get(keys[from] ?? '')?.map((byte) => byte ^ 0xff) ?? 'all';
-  const misses = how === 'fails' ? 'unreadable' : random.pick(['all', 1, 2, other] as const);
+  const inverted = state.contents.get(keys[from] ?? '')?.map((byte) => byte ^ 0xff) ?? 'all';
+  const misses = kind === 'fails' ? 'unreadable' : random.pick(['all', 1, 2, inverted] as const);
   const to = misses instanceof Uint8Array ? from + 1 : from + 1 + random.below(keys.length - from);
-  const blinded = how === 'fails' && random.chance(0.5) ? views : [random.pick(views)];
-  const [gte, lt] = [keys[from] ?? '', keys[to] ?? (range === undefined ? lastKey : keyOf(range.lt))];
-  for (const view of blinded) state.readFaults.push({ view, gte, lt, misses });
+  const affectedViews = kind === 'fails' && random.chance(0.5) ? storeViews : [random.pick(storeViews)];
+  const [gte, lt] = [keys[from] ?? '', keys[to] ?? (range === undefined ? maxKey : toByteKey(range.lt))];
+  for (const view of affectedViews) state.readFaults.push({ view, gte, lt, misses });
   return keys.slice(from, to);
 }
 
-function keysIn(state: KeyValueState, range?: KeyRange): ByteKey[] {
-  return range === undefined ? state.contents.all() : state.contents.keys(keyOf(range.gte), keyOf(range.lt));
+function listKeys(state: KeyValueState, range?: KeyRange): ByteKey[] {
+  return range === undefined ? state.contents.all() : state.contents.keys(toByteKey(range.gte), toByteKey(range.lt));
 }
 
-function isIn(key: ByteKey, range?: KeyRange): boolean {
-  return range === undefined || (keyOf(range.gte) <= key && key < keyOf(range.lt));
+function isInRange(key: ByteKey, range?: KeyRange): boolean {
+  return range === undefined || (toByteKey(range.gte) <= key && key < toByteKey(range.lt));
 }
 
-function flipBitOf(key: ByteKey, random: SimRandom): ByteKey {
-  const at = random.below(key.length);
-  const flipped = key.charCodeAt(at) ^ (1 << random.below(8));
-  return key.slice(0, at) + String.fromCharCode(flipped) + key.slice(at + 1);
+function flipKeyBit(key: ByteKey, random: SimRandom): ByteKey {
+  const offset = random.below(key.length);
+  const flipped = key.charCodeAt(offset) ^ (1 << random.below(8));
+  return key.slice(0, offset) + String.fromCharCode(flipped) + key.slice(offset + 1);
 }

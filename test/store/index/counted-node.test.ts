@@ -62,7 +62,7 @@ async function loseRows(node: CountedNode): Promise<void> {
 }
 
 const rebuilt = (node: CountedNode): Promise<unknown> =>
-  node.machine.scheduler.run({ atRest: () => !node.indexer.rebuilding });
+  node.machine.scheduler.run({ afterEvent: () => !node.indexer.rebuilding });
 
 describe('each of these bugs was put in once, and seen here (issue 35)', () => {
   test('open-window-forgotten: spans count before their window is on disk', async () => {
@@ -146,7 +146,7 @@ describe('blocks of 0.3', () => {
     for (let looks = 0; looks < 100; looks += 1) {
       if (node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)) return;
       void node.indexer.maybeFlush();
-      await scheduler.run({ untilMs: scheduler.nowMs + 100, atRest: () => false });
+      await scheduler.run({ untilMs: scheduler.nowMs + 100, afterEvent: () => false });
     }
     throw new Error('the spans of some windows are never counted');
   }

@@ -8,7 +8,7 @@ import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
 import { windowKey } from '../../../src/store/index/index-records.ts';
 import { setUint64, toDataView, writeChecksum } from '../../../src/store/record.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { traceIdOf } from '../exports.ts';
 import { Machine } from '../machine.ts';
 import { chain } from '../support.ts';
@@ -75,7 +75,7 @@ test('weighs what its entries weigh, where all of them are there', async () => {
     const record = Uint8Array.from(machine.disk.peek('index', key) ?? []);
     for (const at of [24, 32]) setUint64(toDataView(record), at, 7);
     writeChecksum(record, crc32(key));
-    machine.disk.keyValue('index').apply([{ key: keyOf(key), value: record }], true);
+    machine.disk.keyValue('index').apply([{ key: toByteKey(key), value: record }], true);
   };
   // The base cuts window 5: what it weighs cannot be told any more.
   spoil(5);

@@ -42,7 +42,7 @@ test('whatever is joined, flushed, crashed and trimmed', async () => {
     // Equal logs give equal numbers, whatever was in memory.
     const { repeated } = node;
     expect(await node.machine.wait(node.indexer.verifyBlock(node.log.last.index, [0 as Fingerprint]))).toBe(false);
-    await node.machine.scheduler.run({ atRest: () => !node.indexer.rebuilding });
+    await node.machine.scheduler.run({ afterEvent: () => !node.indexer.rebuilding });
     expect(node.repeated, `seed ${seed}, rebuilt`).toEqual(repeated);
   }
   expect(most).toBeGreaterThan(3);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { getStartUpperBound } from '../../../src/query/time-range.ts';
 import { timesKey } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { CountedNode, nowMs } from './counted-node.ts';
 
 test('a window that lost its time record still matches spans from a clock that is ahead (rule S1)', async () => {
@@ -10,7 +10,7 @@ test('a window that lost its time record still matches spans from a clock that i
   await node.start();
   await node.take();
   await node.machine.wait(node.indexer.maybeFlush());
-  node.machine.disk.keyValue('index').apply([{ key: keyOf(timesKey(0)), value: undefined }], true);
+  node.machine.disk.keyValue('index').apply([{ key: toByteKey(timesKey(0)), value: undefined }], true);
   await node.crash();
 
   const [window] = node.indexer.searchableAbove(node.base);

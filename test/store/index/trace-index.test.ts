@@ -319,7 +319,7 @@ describe('trace index, damaged', () => {
   test('flushes lost from the end leave an older index; one lost from the middle is damage (rule F1)', async () => {
     for (const age of [0, 1, 2, 3]) {
       const machine = await flushedIndex(age);
-      machine.disk.vanish('index', age);
+      machine.disk.dropBatch('index', age);
       const { index } = await reopen(machine);
       if (age === 0) expect([index.corruption, index.applied]).toEqual([null, 22]);
       else expect(index.corruption).not.toBeNull();
@@ -346,7 +346,7 @@ describe('trace index, damaged', () => {
     for (let seed = 0; seed < 10; seed += 1) {
       const machine = await flushedIndex(seed);
       for (let flips = 0; flips < 5; flips += 1) machine.disk.flipBit('index');
-      machine.disk.vanish('index');
+      machine.disk.dropBatch('index');
       const { index } = await reopen(machine);
       await machine.wait(index.reset());
       applyTo(index, someBlocks);

@@ -78,7 +78,7 @@ describe('an index found damaged', () => {
     damage(machine);
     await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
     indexer.apply(next);
-    await machine.scheduler.run({ atRest: () => !indexer.rebuilding });
+    await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
     expect(await machine.wait(indexer.lookup(traceOf(1)))).toEqual([3, 6, 9, 12, 15, 18, 21, 24, 27, 30]);
     expect(await machine.wait(indexer.lookup(traceOf(2)))).toContain(next.index);
   });
@@ -88,7 +88,7 @@ describe('an index found damaged', () => {
     const [window] = indexer.searchableAbove(emptyLog.index);
     damage(machine);
     await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
-    await machine.scheduler.run({ atRest: () => !indexer.rebuilding });
+    await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
     await expect(machine.wait(window?.summary(unlimited) ?? Promise.resolve(null))).rejects.toMatchObject({
       code: 'not-ready',
     });
@@ -109,7 +109,7 @@ describe('an index found damaged', () => {
     await machine.events(50);
     damage(machine);
     await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
-    await machine.scheduler.run({ atRest: () => !indexer.rebuilding });
+    await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
     rebuilt.resolve();
     await expect(machine.wait(late ?? Promise.resolve(null))).rejects.toMatchObject({ code: 'not-ready' });
     const [window] = indexer.searchableAbove(emptyLog.index);
@@ -222,7 +222,7 @@ describe('a log that begins later (invariant X11)', () => {
     }
 
     async ready(indexer: TraceIndexer): Promise<void> {
-      await this.machine.scheduler.run({ atRest: () => !indexer.rebuilding });
+      await this.machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
       expect(indexer.rebuilding).toBe(false);
     }
   }

@@ -61,7 +61,7 @@ async function rested(node: CountedNode): Promise<void> {
   const { scheduler } = node.machine;
   for (let looks = 0; looks < 4; looks += 1) {
     void node.indexer.maybeFlush();
-    await scheduler.run({ untilMs: scheduler.nowMs + 1_000, atRest: () => false });
+    await scheduler.run({ untilMs: scheduler.nowMs + 1_000, afterEvent: () => false });
   }
 }
 

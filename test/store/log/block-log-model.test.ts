@@ -210,7 +210,7 @@ describe('block log against a plain array', () => {
             all.push(...entries);
           }
           const range = { gte: entryKey(0), lt: entriesEnd };
-          if (how === 'vanish') machine.disk.vanish('log', machine.random.below(batches));
+          if (how === 'vanish') machine.disk.dropBatch('log', machine.random.below(batches));
           else if (how === 'cutLog') machine.disk.cutLog('log', machine.random.below(batches + 1));
           else machine.disk.flipBit('log', range);
           machine.crash('process');
@@ -278,7 +278,7 @@ describe('block log against a plain array', () => {
 
   test.each([
     ['is damaged', (machine: Machine) => machine.disk.flipBit('log', { gte: baseKey, lt: entryKey(0) })],
-    ['is missing', (machine: Machine) => machine.disk.vanish('log', 1)],
+    ['is missing', (machine: Machine) => machine.disk.dropBatch('log', 1)],
   ])('a base record that %s is reported, touches no entry, and can be founded again', async (what, hurt) => {
     const machine = new Machine(2);
     const log = await open(machine);

@@ -9,7 +9,7 @@ import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
 import { CorruptEntryError, CorruptionError } from '../../../src/store/storage-errors.ts';
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { Machine, story } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
 
@@ -437,12 +437,12 @@ describe('a repair', () => {
     story(async (machine) => {
       const { keyValue } = await logOf(machine, entries);
       const failing = new Map([
-        [keyOf(entryKey(3)), new DiskError('damaged', 'a block of the store has another checksum')],
-        [keyOf(entryKey(4)), new DiskError('io', 'the disk failed')],
+        [toByteKey(entryKey(3)), new DiskError('damaged', 'a block of the store has another checksum')],
+        [toByteKey(entryKey(4)), new DiskError('io', 'the disk failed')],
       ]);
       const store: KeyValueStore = {
         get: async (key) => {
-          const error = failing.get(keyOf(key));
+          const error = failing.get(toByteKey(key));
           if (error !== undefined) throw error;
           return keyValue.get(key);
         },
@@ -465,7 +465,7 @@ describe('a repair', () => {
       const log = await reopened(machine, entries);
       const [stranger] = entriesAfter(second, [1], 'another ') as [Entry];
       const keyValue = machine.disk.keyValue('log');
-      keyValue.apply([{ key: keyOf(entryKey(3)), value: encodeEntry(stranger) }], true);
+      keyValue.apply([{ key: toByteKey(entryKey(3)), value: encodeEntry(stranger) }], true);
       await expect(log.readRange(asIndex(3), asIndex(6), 1e6)).rejects.toMatchObject({
         index: 3,
         reason: 'entry 4 does not follow it',

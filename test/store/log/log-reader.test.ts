@@ -20,7 +20,7 @@ import type { Limiter } from '../../../src/platform/semaphore.ts';
 import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts';
 import { encodeEntry, sealEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { Machine } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
 
@@ -97,7 +97,9 @@ class Stage {
   }
 
   put(entry: Entry): void {
-    this.machine.disk.keyValue('log').apply([{ key: keyOf(entryKey(entry.index)), value: encodeEntry(entry) }], true);
+    this.machine.disk
+      .keyValue('log')
+      .apply([{ key: toByteKey(entryKey(entry.index)), value: encodeEntry(entry) }], true);
   }
 
   async runFor(durationMs: number): Promise<void> {
@@ -402,7 +404,7 @@ describe('who waits', () => {
     await stage.machine.wait(stage.repair.idle());
     await stage.runFor(5 * limits.repairRetryMs);
     expect(reading.ended).toMatchObject({ message: 'the log is closed' });
-    expect([stage.asked.length, stage.repair.repairedCount, stage.machine.scheduler.pending]).toEqual([1, 0, 0]);
+    expect([stage.asked.length, stage.repair.repairedCount, stage.machine.scheduler.pendingCount]).toEqual([1, 0, 0]);
   });
 
   test('and a repair that cannot be written stops the node (rule A5)', async () => {

@@ -40,7 +40,7 @@ async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: M
     await machine.wait(written.flush());
   }
   machine.crash('process');
-  expect(machine.disk.vanish('log', 1)?.keys).toEqual([entryKey(3), replacedKey(3, 3, 2)]);
+  expect(machine.disk.dropBatch('log', 1)?.keys).toEqual([entryKey(3), replacedKey(3, 3, 2)]);
   return { log: await machine.wait(open()), machine, entries: [...old.slice(0, 2), ...replacing, ...rest] };
 }
 

@@ -8,7 +8,7 @@ import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { type DurableTail, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
-import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { Machine } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
 
@@ -41,13 +41,13 @@ class Spoilt {
   }
 
   lose(...indexes: readonly number[]): this {
-    const writes = indexes.map((index) => ({ key: keyOf(entryKey(index)), value: undefined }));
+    const writes = indexes.map((index) => ({ key: toByteKey(entryKey(index)), value: undefined }));
     this.machine.disk.keyValue('log').apply(writes, true);
     return this;
   }
 
   put(...entries: readonly Entry[]): this {
-    const writes = entries.map((entry) => ({ key: keyOf(entryKey(entry.index)), value: encodeEntry(entry) }));
+    const writes = entries.map((entry) => ({ key: toByteKey(entryKey(entry.index)), value: encodeEntry(entry) }));
     this.machine.disk.keyValue('log').apply(writes, true);
     return this;
   }

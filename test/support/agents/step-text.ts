@@ -12,11 +12,11 @@ function partText(part: MessagePart): string {
     case 'call':
       return `${part.name}(${formatValueAsJson(part.args)})`;
     case 'result':
-      return `= ${formatValueAsJson(part.value)}`;
+      return `= ${formatValueAsJson(part.addValue)}`;
     case 'file':
       return '';
     default:
-      return `?${formatValueAsJson(part.value)}`;
+      return `?${formatValueAsJson(part.addValue)}`;
   }
 }
 
