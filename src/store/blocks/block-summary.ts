@@ -183,22 +183,22 @@ function readTable(table: Uint8Array, format: SummaryFormat): ParsedTable {
   const time = (i: number): number => (reader.ok ? getUint64(times, 8 * i) : 0);
   const stored =
     format === 1
-      ? { counted: readSeries(reader), rows: null }
-      : { counted: null, rows: readRollupColumns(reader, time(0)) };
+      ? { series: readSeries(reader), rollups: null }
+      : { series: null, rollups: readRollupColumns(reader, time(0)) };
   const strings = reader.stringColumn();
   const names = reader.stringColumn();
   const nameFlags = reader.take(names.length);
   const hasMoreNames = reader.byte() !== 0;
   if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'its columns do not fill it');
   const [near, far] = [fromStoredRange(time(1), time(2)), fromStoredRange(time(3), time(4))];
-  if (stored.rows !== null) validateRollupColumns(stored.rows, strings.length, location);
-  const { series, countSpans } = stored.rows === null ? stored.counted : toSearchSeries(stored.rows);
+  if (stored.rollups !== null) validateRollupColumns(stored.rollups, strings.length, location);
+  const { series, countSpans } = stored.rollups === null ? stored.series : toSearchSeries(stored.rollups);
   const { service, operation } = series;
   for (let i = 1; i < service.length; i += 1)
     if (Math.max(service[i] as number, operation[i] as number) >= strings.length)
       throw new CorruptionError(location, 'its series have names that are not there');
   const columns = { near, far, strings, ...series, names, nameFlags, hasMoreNames };
-  return { columns, rollups: stored.rows === null ? null : new BlockRollups(stored.rows, strings), countSpans };
+  return { columns, rollups: stored.rollups === null ? null : new BlockRollups(stored.rollups, strings), countSpans };
 }
 
 /** Encodes a summary as its two directory sections. */

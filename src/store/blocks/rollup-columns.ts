@@ -143,12 +143,12 @@ function areAscending(bucketsEnd: Uint32Array, bucket: Uint16Array): boolean {
 export function validateRollupColumns(columns: RollupColumns, stringCount: number, location: string): void {
   const { deploymentService, deploymentVersion, deployment, operation, address, series, minute, bucketsEnd, bucket } =
     columns;
-  const areBelow = (numbers: Uint16Array | Uint32Array, end: number): boolean => {
-    for (let i = 0; i < numbers.length; i += 1) if ((numbers[i] as number) >= end) return false;
+  const areBelow = (values: Uint16Array | Uint32Array, end: number): boolean => {
+    for (let i = 0; i < values.length; i += 1) if ((values[i] as number) >= end) return false;
     return true;
   };
   const isValid =
-    [deploymentService, deploymentVersion, operation, address].every((numbers) => areBelow(numbers, stringCount)) &&
+    [deploymentService, deploymentVersion, operation, address].every((values) => areBelow(values, stringCount)) &&
     // The catch-all series has no deployment.
     areBelow(deployment.subarray(1), deploymentService.length) &&
     areBelow(series, deployment.length) &&

@@ -165,10 +165,10 @@ export class Summarizer {
       this.#services.getLength(serviceId) > maxNameBytes ? 0 : strings.addFrom(this.#services, serviceId),
     );
     const series = this.#readSeries(instance);
-    const names = wasm.namesSize.value;
-    const pairsOfName = new Int32Array(view.buffer, wasm.pairsOfName.value, names);
+    const nameCount = wasm.namesSize.value;
+    const pairsOfName = new Int32Array(view.buffer, wasm.pairsOfName.value, nameCount);
     const nameFlags = instance
-      .bytes(wasm.types.value, names)
+      .bytes(wasm.types.value, nameCount)
       .map((types, name) => types | ((pairsOfName[name] as number) > maxLowCardinalityPairs ? highCardinalityFlag : 0));
     const table = writeTable({
       blockTimeMs: this.#blockTimeMs,
@@ -187,7 +187,7 @@ export class Summarizer {
         }
       },
       strings,
-      names: { size: names, writeTo: (writer) => writeNames(writer, instance) },
+      names: { size: nameCount, writeTo: (writer) => writeNames(writer, instance) },
       nameFlags,
       hasMoreNames: wasm.hasMoreNames.value !== 0,
     });
@@ -248,7 +248,7 @@ function writeFormat1Series(
   writer: ByteWriter,
   instance: WasmSummarizer,
   series: WasmSeries,
-  serviceTexts: Uint32Array,
+  serviceStringIds: Uint32Array,
 ): void {
   const { wasm, view } = instance;
   const { deployment, operation, bits } = series;
@@ -258,7 +258,7 @@ function writeFormat1Series(
   if (endBucket[0] === 0) firstBucket[0] = 0;
   writeSeries(writer, {
     seriesCount,
-    service: deployment.map((service, i) => (i === 0 ? 0 : (serviceTexts[service] as number))),
+    service: deployment.map((service, i) => (i === 0 ? 0 : (serviceStringIds[service] as number))),
     operation,
     bits,
     longestNs: new Float64Array(view.buffer, wasm.longestNs.value, seriesCount),
@@ -292,8 +292,8 @@ function toTimeRange(min: { readonly value: bigint }, max: { readonly value: big
 /** Returns the 32-bit hash that block filters store for a canonical KeyValue message. */
 export function computeFilterHash(message: Uint8Array): number {
   const instance = WasmSummarizer.acquire();
-  const i = instance.put(message);
-  const hash = instance.wasm.filterHash(i, i + message.length);
+  const address = instance.put(message);
+  const hash = instance.wasm.filterHash(address, address + message.length);
   instance.release();
   return hash;
 }

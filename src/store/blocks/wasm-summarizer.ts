@@ -6,9 +6,9 @@ import { toDataView } from '../record.ts';
 type Address = number;
 
 interface WasmFunctions {
-  readonly begin: (firstNearMs: number, lastNearMs: number, withRows: boolean) => void;
+  readonly begin: (firstNearMs: number, lastNearMs: number, withRollups: boolean) => void;
   readonly readResource: (start: Address, end: Address) => void;
-  readonly addScope: (service: number, place: number) => void;
+  readonly addScope: (service: number, deployment: number) => void;
   readonly addFrame: (start: Address, end: Address) => void;
   readonly addEnvelope: (start: Address, end: Address, attributesTag: number, service: number) => void;
   readonly addAttribute: (start: Address, end: Address, service: number) => void;

@@ -1,10 +1,9 @@
 /**
  * Detects resent exports by their fingerprints (see export-list.ts). A client resends an export if it gets no response,
- * and both copies can end up stored. Invariant:
+ * and both copies can end up stored.
  *
- *   an export is a resend if an equal one is at most ten minutes of entry time and `recentExportsMax` exports older
- *
- * The result depends only on the log, so all nodes agree regardless of when they started.
+ * An export counts as a resend if an equal one precedes it by at most ten minutes of entry time and at most
+ * `recentExportsMax` exports. This depends only on the log, so all nodes agree regardless of when they started.
  */
 import { limits } from '../../common/limits.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
@@ -32,10 +31,10 @@ class ExportGeneration {
   readonly fingerprints = new FingerprintTable();
   block = new Float64Array(64);
   /** The entry with the earlier copy of the export, or 0 if it is not a resend. */
-  before = new Float64Array(64);
+  original = new Float64Array(64);
   timeMs = new Float64Array(64);
   /** The export's sequence number. */
-  number = new Float64Array(64);
+  sequence = new Float64Array(64);
   spans = new Uint32Array(64);
 
   constructor(firstMs: number) {
@@ -46,7 +45,7 @@ class ExportGeneration {
   add(fingerprint: Fingerprint): number {
     const row = this.fingerprints.add(fingerprint);
     if (row < this.block.length) return row;
-    for (const column of ['block', 'before', 'timeMs', 'number'] as const) this[column] = growArray(this[column]);
+    for (const column of ['block', 'original', 'timeMs', 'sequence'] as const) this[column] = growArray(this[column]);
     this.spans = growArray(this.spans);
     return row;
   }
@@ -70,23 +69,29 @@ export class RecentExports {
         this.#current = new ExportGeneration(timeMs);
       }
       const match = this.#find(fingerprint, timeMs);
-      const before = match === null ? 0 : isContinuation ? match.before : match.block;
-      if (before > 0 || isSecondTry) resentSpans.push({ block, original: before > 0 ? asIndex(before) : block, spans });
-      this.#record(fingerprint, { block, before, timeMs, spans: isContinuation ? (match?.spans ?? 0) + spans : spans });
+      const original = match === null ? 0 : isContinuation ? match.original : match.block;
+      if (original > 0 || isSecondTry)
+        resentSpans.push({ block, original: original > 0 ? asIndex(original) : block, spans });
+      this.#record(fingerprint, {
+        block,
+        original,
+        timeMs,
+        spans: isContinuation ? (match?.spans ?? 0) + spans : spans,
+      });
     }
     return resentSpans;
   }
 
   #record(
     fingerprint: Fingerprint,
-    { block, before, timeMs, spans }: { block: number; before: number; timeMs: number; spans: number },
+    { block, original, timeMs, spans }: { block: number; original: number; timeMs: number; spans: number },
   ): void {
     const exports = this.#current;
     const row = exports.add(fingerprint);
     exports.block[row] = block;
-    exports.before[row] = before;
+    exports.original[row] = original;
     exports.timeMs[row] = timeMs;
-    exports.number[row] = this.#count;
+    exports.sequence[row] = this.#count;
     exports.spans[row] = spans;
     this.#count += 1;
   }
@@ -94,15 +99,15 @@ export class RecentExports {
   #find(
     fingerprint: Fingerprint,
     timeMs: number,
-  ): { readonly block: number; readonly before: number; readonly spans: number } | null {
-    for (const { fingerprints, block, before, timeMs: times, number, spans } of [this.#current, this.#previous]) {
+  ): { readonly block: number; readonly original: number; readonly spans: number } | null {
+    for (const { fingerprints, block, original, timeMs: times, sequence, spans } of [this.#current, this.#previous]) {
       const row = fingerprints.find(fingerprint);
       if (row === none) continue;
       const isRecent =
         timeMs - (times[row] as number) <= limits.repeatedExportMs &&
-        this.#count - (number[row] as number) <= limits.recentExportsMax;
+        this.#count - (sequence[row] as number) <= limits.recentExportsMax;
       return isRecent
-        ? { block: block[row] as number, before: before[row] as number, spans: spans[row] as number }
+        ? { block: block[row] as number, original: original[row] as number, spans: spans[row] as number }
         : null;
     }
     return null;
@@ -113,7 +118,7 @@ export class RecentExports {
    * resends its export to another node.
    */
   findDuplicatesIn(other: RecentExports, above: LogIndex): ResentSpans[] {
-    return [this.#current, this.#previous].flatMap(({ fingerprints, block, before, spans }) => {
+    return [this.#current, this.#previous].flatMap(({ fingerprints, block, original, spans }) => {
       const duplicates: ResentSpans[] = [];
       for (let row = 0; row < fingerprints.size; row += 1) {
         if ((block[row] as number) <= above || !other.#has(fingerprints.at(row))) continue;
@@ -123,7 +128,7 @@ export class RecentExports {
         )
           continue;
         // If this log has the export twice, the second copy is already reported, so report the first.
-        const first = asIndex((before[row] as number) > above ? (before[row] as number) : (block[row] as number));
+        const first = asIndex((original[row] as number) > above ? (original[row] as number) : (block[row] as number));
         duplicates.push({ block: first, original: emptyLog.index, spans: spans[row] as number });
       }
       return duplicates;

@@ -119,8 +119,9 @@ export function toSearchableOnDisk(
 
 function toUnsummarized(window: StoredWindow): Omit<SearchableWindow, 'rollups' | 'hour'> {
   const { first, last, stats, resentSpans, hasRollups: hasAllRollups } = window;
-  // Windows from early versions are assumed to have correct clocks; otherwise every search would start by scanning all of them. A
-  // window with rollups has probably lost its time record, and its counts are reported as exact, so it must match any time (rule S1).
+  // Windows from early versions are assumed to have correct clocks; otherwise every search would start by scanning all
+  // of them. A window with rollups has probably lost its time record, and its counts are reported as exact, so it must
+  // match any time (rule S1).
   const latestMs = hasAllRollups ? latestTimestampMs : stats.timeMs;
   return {
     first,

@@ -34,7 +34,7 @@ export interface SummaryBackfillOptions {
 
 export class SummaryBackfill {
   readonly #options: SummaryBackfillOptions;
-  readonly #pause: Sleeper;
+  readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
   #running: Promise<void> | null = null;
   #stopped = false;
@@ -46,7 +46,7 @@ export class SummaryBackfill {
 
   constructor(options: SummaryBackfillOptions) {
     this.#options = options;
-    this.#pause = new Sleeper(options.platform.clock);
+    this.#sleeper = new Sleeper(options.platform.clock);
   }
 
   /** Starts the backfill if there is work. Safe to call at any time. */
@@ -84,7 +84,7 @@ export class SummaryBackfill {
           { error: toError(error).message },
           'stored spans could not be summarised now. Searches find them all the same, and this node tries again by itself',
         );
-        await this.#pause.sleep(limits.summaryRetryMs);
+        await this.#sleeper.sleep(limits.summaryRetryMs);
       }
     }
   }
@@ -96,7 +96,7 @@ export class SummaryBackfill {
     if (entry === undefined) return;
     const { rollups } = await loadBlockAggregates(entry, this.#summarizer, platform);
     index.updater.addRollups(block, rollups);
-    await this.#pause.sleep(limits.summaryRestMs);
+    await this.#sleeper.sleep(limits.summaryRestMs);
   }
 
   async #summarize(window: WindowInfo): Promise<void> {
@@ -111,14 +111,14 @@ export class SummaryBackfill {
       const block = await loadBlockAggregates(entry, this.#summarizer, platform);
       summary.add(next, block.summary);
       accumulator.add(block.rollups);
-      await this.#pause.sleep(limits.summaryRestMs);
+      await this.#sleeper.sleep(limits.summaryRestMs);
     }
     await index.updater.addSummary(window, summary, accumulator.snapshot()());
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#pause.wake();
+    this.#sleeper.wake();
   }
 
   /** Resolves when all background work has finished. Call it after `stop`. */

@@ -18,9 +18,7 @@ export interface SummaryReaderOptions {
 
 type WindowRef = Pick<StoredWindow, 'number'>;
 
-/**
- * Every read rejects with `CorruptionError` if the record is missing or corrupt, so callers must know that it exists.
- */
+/** Every read rejects with `CorruptionError` if its record is missing or corrupt. */
 export class SummaryReader {
   readonly #options: SummaryReaderOptions;
   readonly #summaries: WindowCache<WindowSummary>;

@@ -59,7 +59,7 @@ export class TraceIndexer {
   readonly name = 'index';
   readonly #options: TraceIndexerOptions;
   readonly #index: TraceIndex;
-  readonly #pause: Sleeper;
+  readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
   readonly #backfill: SummaryBackfill;
   readonly #partialRollups: PartialRollups;
@@ -78,7 +78,7 @@ export class TraceIndexer {
     this.#options = options;
     options.metadata?.merge(index.storedMetadata);
     this.#index = index;
-    this.#pause = new Sleeper(options.platform.clock);
+    this.#sleeper = new Sleeper(options.platform.clock);
     this.#applied = applied;
     this.#partialRollups = new PartialRollups(options);
     this.#backfill = new SummaryBackfill({ ...options, index, base: () => this.#base.index });
@@ -348,7 +348,7 @@ export class TraceIndexer {
           );
         hasLogged = true;
       }
-      await this.#pause.sleep(limits.indexRebuildRetryMs);
+      await this.#sleeper.sleep(limits.indexRebuildRetryMs);
     }
   }
 
@@ -416,7 +416,7 @@ export class TraceIndexer {
   stop(): void {
     this.#stopped = true;
     this.#backfill.stop();
-    this.#pause.wake();
+    this.#sleeper.wake();
   }
 
   async close(): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * The windows of the trace index, oldest first: those on disk, the full ones that await a flush, and the open one. Together they cover
- * consecutive log entries, and the windows on disk have consecutive numbers.
+ * The windows of the trace index, oldest first: those on disk, the full ones that await a flush, and the open one.
+ * Together they cover consecutive log entries, and the windows on disk have consecutive numbers.
  */
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
 import type { StoredWindow } from './index-records.ts';

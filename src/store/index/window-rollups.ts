@@ -64,10 +64,10 @@ export class WindowRollups extends BlockRollups {
     const reader = new VarintReader(raw);
     const time = reader.take(8);
     const timeMs = reader.ok ? getUint64(toDataView(time), 0) : 0;
-    const texts = reader.stringColumn();
+    const strings = reader.stringColumn();
     const columns: RollupColumns = readRollupColumns(reader, timeMs);
     if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'their columns do not fill them');
-    validateRollupColumns(columns, texts.length, location);
-    return new WindowRollups(columns, texts);
+    validateRollupColumns(columns, strings.length, location);
+    return new WindowRollups(columns, strings);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Turns a batch of staged writes into one atomic write of the key-value store. A batch is written only if it continues the hash chain on
- * disk, so a diverged log is never extended or trimmed.
+ * Turns a batch of staged writes into one atomic write to the key-value store. A batch is written only if it continues
+ * the hash chain on disk, so a diverged log is never extended or trimmed.
  */
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';

@@ -40,7 +40,7 @@ const archiveState: Reader<ArchiveState> = shape({
   holdsBack: boolean,
 } satisfies ReadersOf<ArchiveState>);
 
-/** The schema of the metadata in a record. */
+/** The schema of the `facts` field in records. `early` maps each origin to its newest local block in the log. */
 export const storedMetadata: Reader<LogMetadata> = shape({
   modeEpoch: wholeNumber,
   early: dictionary(string, shape({ start: wholeNumber, number: wholeNumber, index: logIndex })),

@@ -79,7 +79,7 @@ interface PendingRepair {
 
 export class LogReader {
   readonly #options: LogReaderOptions;
-  readonly #pause: Sleeper;
+  readonly #sleeper: Sleeper;
   readonly #repairs = new Map<LogIndex, PendingRepair>();
   #raftState: RaftLogState = { committed: () => emptyLog.index, termAt: () => undefined };
   #repairedCount = 0;
@@ -90,7 +90,7 @@ export class LogReader {
 
   constructor(options: LogReaderOptions) {
     this.#options = options;
-    this.#pause = new Sleeper(options.clock);
+    this.#sleeper = new Sleeper(options.clock);
   }
 
   /**
@@ -239,7 +239,7 @@ export class LogReader {
       requestCount: 0,
       hasCopy: false,
     });
-    this.#pause.wake();
+    this.#sleeper.wake();
     this.#start();
   }
 
@@ -259,7 +259,7 @@ export class LogReader {
     while (this.#repairs.size > 0 && !this.#closed) {
       this.#cancelTrimmed();
       // Start the delay before sending, so that a response that arrives in between interrupts it.
-      const delay = this.#pause.sleep(limits.repairRetryMs);
+      const delay = this.#sleeper.sleep(limits.repairRetryMs);
       for (const repair of this.#getDueRepairs()) {
         await this.#requestCopy(repair);
         if (this.#closed) return;
@@ -385,7 +385,7 @@ export class LogReader {
     repair.lastPeer = null;
     if (repair.requestCount % this.#options.peers().length === 0) return;
     repair.retryAtMs = 0;
-    this.#pause.wake();
+    this.#sleeper.wake();
   }
 
   /** Handles an entry from a peer. It is ignored unless it was requested and has the expected hash. */
@@ -460,7 +460,7 @@ export class LogReader {
     this.#repairs.delete(repair.index);
     for (const waiter of repair.waiters) waiter.resume();
     repair.waiters.clear();
-    this.#pause.wake();
+    this.#sleeper.wake();
   }
 
   #fail(error: unknown): void {
@@ -476,7 +476,7 @@ export class LogReader {
       for (const waiter of waiters) waiter.fail(createClosedError());
       waiters.clear();
     }
-    this.#pause.wake();
+    this.#sleeper.wake();
   }
 
   /** Resolves when the background repair work has finished. Call it after `close`. */

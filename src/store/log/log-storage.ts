@@ -1,6 +1,6 @@
 /**
- * The key-value store under the log, shared by `BlockLog`, `JournalStore` and `LogCompactor`. It is fail-stop: after the first failed
- * write, `assertUsable` throws that error and nothing is retried (rule A5).
+ * The key-value store under the log, shared by `BlockLog`, `JournalStore` and `LogCompactor`. It is fail-stop: after
+ * the first failed write, `assertUsable` throws that error and nothing is retried (rule A5).
  */
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
@@ -14,8 +14,8 @@ export class LogStorage {
   readonly keyValue: KeyValueStore;
   #failure: Error | null = null;
   /**
-   * Called for the first failed write. Background jobs write too, and they retry on errors, so without a listener the node would keep
-   * running with an unusable log.
+   * Called for the first failed write. Background jobs write too, and they retry on errors, so without a listener the
+   * node would keep running with an unusable log.
    */
   onWriteFailure: (error: Error) => void = () => undefined;
 

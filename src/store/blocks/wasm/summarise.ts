@@ -49,7 +49,7 @@ export const firstBucket: usize = memory.data(1_025, 8);
 export const endBucket: usize = memory.data(1_025, 8);
 
 /** True in format 2, which distinguishes series by version and called address, and counts spans in rollup rows. */
-let hasRows: bool = false;
+let hasRollups: bool = false;
 export let seriesSize: i32 = 0;
 let addressesSize: i32 = 0;
 // The range of span start times near the block time, and of all others, in ns since the Unix epoch. A range is empty if
@@ -182,7 +182,7 @@ function addSpan(start: usize, end: usize, scope: Scope): void {
     } else if (tag === kindTag) {
       kind = <u32>readVarint(field + 1);
       field = cursor;
-      isCall = hasRows && canHaveAddress(kind);
+      isCall = hasRollups && canHaveAddress(kind);
       // Fields can be in any order, and the kind determines which attributes are addresses, so rescan the earlier
       // attributes.
       if (hasAttributes) findAddress(start, field, isCall ? kind : 0);
@@ -261,7 +261,7 @@ function countSpan(
     }
     series = name + 1;
   }
-  if (!hasRows) countInSeries(series, ns);
+  if (!hasRollups) countInSeries(series, ns);
   else {
     // A series that does not fit into the table is counted in an overflow series of its service, which has a negative
     // ID.
@@ -306,11 +306,11 @@ const nsPerMs: u64 = 1_000_000;
 
 /**
  * Clears the state of the previous block and keeps its memory. Spans that start in [firstNearMs, lastNearMs] are near
- * the block time. `withRows` selects format 2.
+ * the block time. `withRollups` selects format 2.
  */
-export function begin(firstNearMs: f64, lastNearMs: f64, withRows: bool): void {
-  hasRows = withRows;
-  if (withRows) {
+export function begin(firstNearMs: f64, lastNearMs: f64, withRollups: bool): void {
+  hasRollups = withRollups;
+  if (withRollups) {
     resetRows();
     memory.fill(addressSlots, 0, 2 * nameSlots);
     memory.fill(addressCounts, 0, <usize>servicesCapacity);
