@@ -181,11 +181,11 @@ function addPart(
         ? lines.add(`${role} calls ${formatName(part.name)}.`)
         : lines.addValue(`${role} calls ${formatName(part.name)}`, part.args);
     case 'result':
-      return lines.addValue('Result of a tool', part.addValue);
+      return lines.addValue('Result of a tool', part.value);
     case 'file':
       return lines.addText(`${role} sends ${formatName(part.type)}`, part.source ?? '');
     default:
-      return lines.addValue(role, part.addValue);
+      return lines.addValue(role, part.value);
   }
 }
 
@@ -212,8 +212,8 @@ class BoundedLines {
     this.#remaining -= line.length + 1;
   }
 
-  addValue(title: string, addValue: AttributeValue): void {
-    if (addValue !== null) this.addText(title, typeof addValue === 'string' ? addValue : formatValueAsJson(addValue));
+  addValue(title: string, value: AttributeValue): void {
+    if (value !== null) this.addText(title, typeof value === 'string' ? value : formatValueAsJson(value));
   }
 
   /** Adds untrusted text as a quotation. */

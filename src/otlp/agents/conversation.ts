@@ -282,7 +282,7 @@ class ToolCallTracker {
   #attachResult(part: MessagePart): boolean {
     const step = part.kind === 'result' && part.id !== null ? this.#stepsById.get(part.id) : undefined;
     if (part.kind !== 'result' || !step?.tool) return false;
-    step.tool = { ...step.tool, result: step.tool.result ?? part.addValue };
+    step.tool = { ...step.tool, result: step.tool.result ?? part.value };
     return true;
   }
 }
@@ -324,8 +324,8 @@ function hashString(text: string): number {
 
 function getComparedValues(part: MessagePart): readonly AttributeValue[] {
   if (part.kind === 'call') return [part.name, part.args];
-  if (part.kind === 'result') return ['', part.addValue];
-  return part.kind === 'file' ? [part.source] : part.kind === 'other' ? [part.addValue] : [part.text];
+  if (part.kind === 'result') return ['', part.value];
+  return part.kind === 'file' ? [part.source] : part.kind === 'other' ? [part.value] : [part.text];
 }
 
 const comparedBytes = 64;

@@ -49,6 +49,6 @@ function getPartValue(part: MessagePart): AttributeValue {
     case 'file':
       return part.source;
     default:
-      return part.addValue;
+      return part.value;
   }
 }

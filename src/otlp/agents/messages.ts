@@ -17,10 +17,10 @@ export type MessagePart<Value = AttributeValue> =
   /** A tool call that the model requests. */
   | { readonly kind: 'call'; readonly id: string | null; readonly name: string; readonly args: Value }
   /** The result of the tool call with this `id`. */
-  | { readonly kind: 'result'; readonly id: string | null; readonly addValue: Value }
+  | { readonly kind: 'result'; readonly id: string | null; readonly value: Value }
   /** An image, audio or a document. `source` is its URL or its base64 content, or null if it was sent another way. */
   | { readonly kind: 'file'; readonly type: string; readonly source: string | null }
-  | { readonly kind: 'other'; readonly addValue: Value };
+  | { readonly kind: 'other'; readonly value: Value };
 
 const roles: ReadonlyMap<string, string> = new Map([
   ...['human', 'user'].map((name) => [name, 'user'] as const),
@@ -97,7 +97,7 @@ function parseParts(part: AttributeValue): MessagePart[] {
       {
         kind: 'result',
         id,
-        addValue: parseToolResult(findFirstValue(result, ['response', 'result', 'output', 'content'])),
+        value: parseToolResult(findFirstValue(result, ['response', 'result', 'output', 'content'])),
       },
     ];
   }
@@ -107,7 +107,7 @@ function parseParts(part: AttributeValue): MessagePart[] {
     return [{ kind: 'file', type: mediaType, source: findFileSource(part) }];
   }
   const text = findFirstValue(part, ['content', 'text']);
-  return text === null ? [{ kind: 'other', addValue: part }] : parseParts(text);
+  return text === null ? [{ kind: 'other', value: part }] : parseParts(text);
 }
 
 /** Parses a tool call, from a message part or an element of `tool_calls`. */

@@ -80,7 +80,7 @@ const toFailedCall = (span: TurnSpan): FailedCall => ({
 
 function serializePart(part: MessagePart): MessagePart<SerializedValue> {
   if (part.kind === 'call') return { ...part, args: serializeValue(part.args) };
-  return part.kind === 'result' || part.kind === 'other' ? { ...part, addValue: serializeValue(part.addValue) } : part;
+  return part.kind === 'result' || part.kind === 'other' ? { ...part, value: serializeValue(part.value) } : part;
 }
 
 const serializeValue = (value: AttributeValue): SerializedValue =>

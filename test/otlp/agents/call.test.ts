@@ -24,7 +24,7 @@ test.each<[string, unknown, MessagePart]>([
   [
     'Anthropic, the result of a tool',
     [{ type: 'tool_result', tool_use_id: 't1', content: [{ type: 'text', text: 'sunny' }] }],
-    { kind: 'result', id: 't1', addValue: 'sunny' },
+    { kind: 'result', id: 't1', value: 'sunny' },
   ],
   [
     'Bedrock, a call',
@@ -34,7 +34,7 @@ test.each<[string, unknown, MessagePart]>([
   [
     'Bedrock, a result',
     [{ toolResult: { toolUseId: 't1', content: [{ text: 'sunny' }] } }],
-    { kind: 'result', id: 't1', addValue: [new Map([['text', 'sunny']])] },
+    { kind: 'result', id: 't1', value: [new Map([['text', 'sunny']])] },
   ],
   [
     'Gemini, a call',
@@ -46,7 +46,7 @@ test.each<[string, unknown, MessagePart]>([
   [
     'a new kind of part',
     [{ type: 'dance', steps: 3 }],
-    { kind: 'other', addValue: new Map<string, AttributeValue>([['type', 'dance']]).set('steps', 3) },
+    { kind: 'other', value: new Map<string, AttributeValue>([['type', 'dance']]).set('steps', 3) },
   ],
 ])('%s', (_, content, part) => {
   expect(sent(content)).toEqual([part]);

@@ -12,11 +12,11 @@ function partText(part: MessagePart): string {
     case 'call':
       return `${part.name}(${formatValueAsJson(part.args)})`;
     case 'result':
-      return `= ${formatValueAsJson(part.addValue)}`;
+      return `= ${formatValueAsJson(part.value)}`;
     case 'file':
       return '';
     default:
-      return `?${formatValueAsJson(part.addValue)}`;
+      return `?${formatValueAsJson(part.value)}`;
   }
 }
 

@@ -118,7 +118,7 @@ function toContent(part: MessagePart): LineContent[] {
     case 'file':
       return [toFileContent(part.type, part.source)];
     default:
-      return toValueContent(part.addValue);
+      return toValueContent(part.value);
   }
 }
 
