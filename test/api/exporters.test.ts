@@ -1,4 +1,6 @@
-/** OpenTelemetry's own exporters against one node: what they send is stored, and a busy node makes them send it again. */
+/**
+ * The official OpenTelemetry exporters against one node: their spans are stored, and they retry when the node is busy.
+ */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QuorateClient, eventually } from '../support/quorate-client.ts';
@@ -6,7 +8,7 @@ import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 import { OneNode } from './one-node.ts';
 
 const MiB = 1 << 20;
-const busy = 'quorate_limits_met_total{limit="admissionBytesMax"}';
+const admissionLimitSeries = 'quorate_limits_met_total{limit="admissionBytesMax"}';
 
 let node: OneNode;
 beforeAll(async () => {
@@ -14,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-const senderOf = (kind: (typeof senderKinds)[number]): SdkSender =>
+const createSender = (kind: (typeof senderKinds)[number]): SdkSender =>
   new SdkSender({ kind, http: node.url, grpc: node.grpcAddress });
 
 async function expectStored({ acked }: SdkSender): Promise<void> {
@@ -23,41 +25,45 @@ async function expectStored({ acked }: SdkSender): Promise<void> {
   client.close();
 }
 
-test.each(senderKinds)('%s', async (kind) => {
-  const sender = senderOf(kind);
+test.each(senderKinds)('%s: stores an exported batch', async (kind) => {
+  const sender = createSender(kind);
   expect(await sender.exportBatch()).toBe('success');
   expect([...sender.acked.values()].map(({ size }) => size)).toEqual([10]);
   await expectStored(sender);
   await sender.stop();
 });
 
-test.each(senderKinds)('%s: numbers that no integer holds cost no span', async (kind) => {
-  const sender = senderOf(kind);
-  const most = Number.MAX_VALUE;
-  expect(await sender.exportBatch({ most, least: -most, big: 1e19, nan: Number.NaN, infinite: Infinity })).toBe(
-    'success',
-  );
+test.each(senderKinds)('%s: stores spans with numbers that do not fit a 64-bit integer', async (kind) => {
+  const sender = createSender(kind);
+  const max = Number.MAX_VALUE;
+  expect(await sender.exportBatch({ max, min: -max, big: 1e19, nan: Number.NaN, infinite: Infinity })).toBe('success');
   await expectStored(sender);
   await sender.stop();
 });
 
-test.each(['http/json', 'http/protobuf'] as const)('%s is refused by a busy node and sends it again', async (kind) => {
-  const sender = senderOf(kind);
-  const before = await node.metric(busy);
-  // Two bodies that never come hold all the room there is.
-  const hogs = [MiB, MiB / 2].map((length) => {
-    const socket = connect(node.node.http.port, '127.0.0.1');
-    socket.on('error', () => undefined);
-    socket.write(
-      `POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/json\r\ncontent-length: ${length}\r\n\r\n`,
+test.each(['http/json', 'http/protobuf'] as const)(
+  '%s: the exporter retries after a busy node rejects it',
+  async (kind) => {
+    const sender = createSender(kind);
+    const before = await node.metric(admissionLimitSeries);
+    // Two requests whose bodies never arrive reserve the entire admission budget.
+    const stalledSockets = [MiB, MiB / 2].map((length) => {
+      const socket = connect(node.node.http.port, '127.0.0.1');
+      socket.on('error', () => undefined);
+      socket.write(
+        `POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/json\r\ncontent-length: ${length}\r\n\r\n`,
+      );
+      return socket;
+    });
+    await eventually(
+      'the budget to be exhausted',
+      async () => (await node.metric('quorate_admitted_bytes')) === 1.5 * MiB,
     );
-    return socket;
-  });
-  await eventually('no room', async () => (await node.metric('quorate_admitted_bytes')) === 1.5 * MiB);
-  const exported = sender.exportBatch();
-  await eventually('a refusal', async () => (await node.metric(busy)) > before);
-  for (const socket of hogs) socket.destroy();
-  expect(await exported).toBe('success');
-  await expectStored(sender);
-  await sender.stop();
-});
+    const exported = sender.exportBatch();
+    await eventually('a rejection', async () => (await node.metric(admissionLimitSeries)) > before);
+    for (const socket of stalledSockets) socket.destroy();
+    expect(await exported).toBe('success');
+    await expectStored(sender);
+    await sender.stop();
+  },
+);

@@ -1,4 +1,4 @@
-/** The HTTP face of one real node: what a client sends, and exactly what it is answered. */
+/** The HTTP API of one real node: requests and their exact responses. */
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -33,85 +33,85 @@ function post(body: Uint8Array | string, headers: Record<string, string>): Promi
   });
 }
 
-const exportOf = (traceId: string, spanId: string, rest: object = {}): string =>
-  JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [{ traceId, spanId, name: 'a', ...rest }] }] }] });
+const encodeJsonExport = (traceId: string, spanId: string, overrides: object = {}): string =>
+  JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [{ traceId, spanId, name: 'a', ...overrides }] }] }] });
 
 describe('POST /v1/traces', () => {
-  test('protobuf: 200, empty message, same encoding', async () => {
-    const answer = await post(smallExport(random, { spans: 3 }).body, protobuf);
-    expect([answer.status, answer.headers.get('content-type'), (await answer.arrayBuffer()).byteLength]).toEqual([
+  test('responds to protobuf with 200 and an empty protobuf message', async () => {
+    const response = await post(smallExport(random, { spans: 3 }).body, protobuf);
+    expect([response.status, response.headers.get('content-type'), (await response.arrayBuffer()).byteLength]).toEqual([
       200,
       'application/x-protobuf',
       0,
     ]);
   });
 
-  test('JSON, with parameters and any case of Content-Type: 200 and {}', async () => {
-    const answer = await post(exportOf('5b8efff798038103d269b633813fc60c', 'eee19b7ec3c1b174'), {
+  test('responds to JSON with 200 and {}, ignoring the case and parameters of Content-Type', async () => {
+    const response = await post(encodeJsonExport('5b8efff798038103d269b633813fc60c', 'eee19b7ec3c1b174'), {
       'content-type': 'Application/JSON; charset=utf-8',
     });
-    expect([answer.status, await answer.json()]).toEqual([200, {}]);
+    expect([response.status, await response.json()]).toEqual([200, {}]);
   });
 
-  test('gzip', async () => {
+  test('accepts a gzip-compressed body', async () => {
     const { body, traceId } = smallExport(random, { spans: 2 });
     expect((await post(gzipSync(body), { ...protobuf, 'content-encoding': 'gzip' })).status).toBe(200);
     expect((await fetch(`${url}/api/v1/traces/${traceId}`)).status).toBe(200);
   });
 
-  test('an empty request is a success', async () => {
+  test('accepts an empty request', async () => {
     expect((await post('', protobuf)).status).toBe(200);
     expect(await (await post('{}', json)).json()).toEqual({});
   });
 
-  test('one bad span is rejected alone, by partial_success', async () => {
+  test('rejects only the invalid span, through partial_success', async () => {
     const good = { traceId: '00000000000000000000000000000001', spanId: '0000000000000001', name: 'good' };
     const bad = { traceId: '00', spanId: '0000000000000002', name: 'bad' };
-    const answer = await post(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [good, bad] }] }] }), json);
-    expect(answer.status).toBe(200);
-    expect(await answer.json()).toEqual({
+    const response = await post(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [good, bad] }] }] }), json);
+    expect(response.status).toBe(200);
+    expect(await response.json()).toEqual({
       partialSuccess: { rejectedSpans: '1', errorMessage: expect.stringContaining('span 1') },
     });
     expect((await fetch(`${url}/api/v1/traces/${good.traceId}`)).status).toBe(200);
   });
 
   test.each([
-    ['protobuf cut short', () => post(Buffer.from([0x0a, 0x7f, 0x01]), protobuf), 400],
-    ['no JSON', () => post('{"resourceSpans":', json), 400],
-    ['not gzip', () => post('plain', { ...protobuf, 'content-encoding': 'gzip' }), 400],
-    ['another encoding', () => post('x', { ...protobuf, 'content-encoding': 'br' }), 415],
-    ['another type', () => post('x', { 'content-type': 'text/plain' }), 415],
+    ['truncated protobuf', () => post(Buffer.from([0x0a, 0x7f, 0x01]), protobuf), 400],
+    ['malformed JSON', () => post('{"resourceSpans":', json), 400],
+    ['invalid gzip', () => post('plain', { ...protobuf, 'content-encoding': 'gzip' }), 400],
+    ['an unsupported encoding', () => post('x', { ...protobuf, 'content-encoding': 'br' }), 415],
+    ['an unsupported content type', () => post('x', { 'content-type': 'text/plain' }), 415],
     [
-      'too large once inflated',
+      'a body that is too large after decompression',
       () => post(gzipSync(Buffer.alloc(limits.requestBytesMax + 1)), { ...protobuf, 'content-encoding': 'gzip' }),
       413,
     ],
-  ] as const)('%s', async (_, send, status) => {
-    const answer = await send();
-    expect(answer.status).toBe(status);
-    const text = Buffer.from(await answer.arrayBuffer()).toString('utf8');
-    if (answer.headers.get('content-type')?.includes('json') === true) {
+  ] as const)('returns an RPC status for %s', async (_, send, status) => {
+    const response = await send();
+    expect(response.status).toBe(status);
+    const text = Buffer.from(await response.arrayBuffer()).toString('utf8');
+    if (response.headers.get('content-type')?.includes('json') === true) {
       expect(JSON.parse(text)).toMatchObject({ code: expect.any(Number), message: expect.any(String) });
     } else {
-      // google.rpc.Status: code as field 1, message as field 2.
+      // In google.rpc.Status, the code is field 1 and the message is field 2.
       expect(text.charCodeAt(0)).toBe(0x08);
       expect(text.charCodeAt(2)).toBe(0x12);
     }
   });
 
-  // A large text is read by another thread.
+  // A large body is parsed on a worker thread.
   test.each([
-    ['a list', '[]', 'body', 'the request body: must be an object'],
+    ['an array as the body', '[]', 'body', 'the request body: must be an object'],
     ['a wrong type', '{"resourceSpans":7}', 'resourceSpans', 'resourceSpans: must be an array'],
     [
-      'a wrong type in a large text',
+      'a wrong type in a large body',
       `{"resourceSpans":[{"scopeSpans":7}]${' '.repeat(limits.jsonInlineBytesMax)}}`,
       'resourceSpans[0].scopeSpans',
       'resourceSpans[0].scopeSpans: must be an array',
     ],
-  ])('%s: 400 names the field', async (_, body, field, description) => {
-    const answer = await post(body, json);
-    expect([answer.status, await answer.json()]).toEqual([
+  ])('returns 400 with the field path for %s', async (_, body, field, description) => {
+    const response = await post(body, json);
+    expect([response.status, await response.json()]).toEqual([
       400,
       {
         code: 3,
@@ -121,16 +121,16 @@ describe('POST /v1/traces', () => {
     ]);
   });
 
-  test('another method: 405', async () => {
-    const answer = await fetch(`${url}/v1/traces`);
-    expect([answer.status, answer.headers.get('allow'), await answer.text()]).toEqual([
+  test('returns 405 for another method', async () => {
+    const response = await fetch(`${url}/v1/traces`);
+    expect([response.status, response.headers.get('allow'), await response.text()]).toEqual([
       405,
       'POST',
       expect.stringContaining('read at /api/v1/traces/TRACE_ID'),
     ]);
   });
 
-  test.each(['//v1/traces', '/v1/traces/', '/v1/traces?team=shop'])('an export to %s is taken', async (path) => {
+  test.each(['//v1/traces', '/v1/traces/', '/v1/traces?team=shop'])('accepts an export to %s', async (path) => {
     expect((await fetch(url + path, { method: 'POST', headers: json, body: '{}' })).status).toBe(200);
   });
 
@@ -141,40 +141,45 @@ describe('POST /v1/traces', () => {
     ['/opentelemetry.proto.collector.trace.v1.TraceService/Export', 'send traces to /v1/traces, or gRPC to port GRPC'],
     ['/v1/metrics', 'this node stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
     ['/v1/logs', 'this node stores traces only'],
-  ])('an export to %s hears the right endpoint, in its own encoding', async (path, expected) => {
-    const message = expected.replace('GRPC', String(node.node.grpc.port));
-    const logged = warnings.length;
-    for (const headers of [protobuf, json, { 'content-type': 'text/plain' }]) {
-      const answer = await fetch(url + path, { method: 'POST', headers, body: 'x' });
-      const text = await answer.text();
-      expect([answer.status, text]).toEqual([404, expect.stringContaining(message)]);
-      expect(text.startsWith('{')).toBe(headers !== protobuf);
-    }
-    expect(warnings.slice(logged)).toEqual(message.includes('traces only') ? [] : [expect.stringContaining(message)]);
-  });
+  ])(
+    'responds to an export to %s with the correct endpoint, in the encoding of the request',
+    async (path, expected) => {
+      const message = expected.replace('GRPC', String(node.node.grpc.port));
+      const warningsBefore = warnings.length;
+      for (const headers of [protobuf, json, { 'content-type': 'text/plain' }]) {
+        const response = await fetch(url + path, { method: 'POST', headers, body: 'x' });
+        const text = await response.text();
+        expect([response.status, text]).toEqual([404, expect.stringContaining(message)]);
+        expect(text.startsWith('{')).toBe(headers !== protobuf);
+      }
+      expect(warnings.slice(warningsBefore)).toEqual(
+        message.includes('traces only') ? [] : [expect.stringContaining(message)],
+      );
+    },
+  );
 
   test.each([
     ['TLS', '\u0016\u0003\u0001\u0002', 'not valid HTTP/1.1', 'used TLS on the HTTP port'],
-    ['anything', 'hello\r\n\r\n', 'not valid HTTP/1.1', null],
-  ])('%s is answered in words, and logged once', async (_, bytes, answer, line) => {
+    ['arbitrary bytes', 'hello\r\n\r\n', 'not valid HTTP/1.1', null],
+  ])('responds to %s with a readable error, and logs it at most once', async (_, bytes, expectedText, line) => {
     const port = String(node.node.grpc.port);
-    const logged = warnings.length;
+    const warningsBefore = warnings.length;
     for (let n = 0; n < 2; n += 1) {
       const socket = connect(node.node.http.port, '127.0.0.1');
       socket.write(bytes, 'latin1');
       const text = Buffer.concat(await socket.toArray()).toString();
       expect(text).toMatch(/^HTTP\/1\.1 400 /);
-      expect(text).toContain(answer.replace('GRPC', port));
+      expect(text).toContain(expectedText.replace('GRPC', port));
     }
     const lines = line === null ? [] : [expect.stringContaining(line.replace('GRPC', port))];
-    expect(warnings.slice(logged)).toEqual(lines);
+    expect(warnings.slice(warningsBefore)).toEqual(lines);
   });
 });
 
 describe('GET /api/v1/traces/:traceId', () => {
   const traceId = 'abcdefabcdefabcdefabcdefabcdef01';
   beforeAll(async () => {
-    const span = exportOf(traceId, '00000000000000aa', {
+    const span = encodeJsonExport(traceId, '00000000000000aa', {
       startTimeUnixNano: '18446744073709551615',
       attributes: [{ key: 'n', value: { intValue: '9007199254740993' } }],
     });
@@ -182,12 +187,12 @@ describe('GET /api/v1/traces/:traceId', () => {
     expect((await post(span, json)).status).toBe(200);
   });
 
-  test('OTLP JSON, exact beyond 2^53, a retried export once', async () => {
-    const answer = await fetch(`${url}/api/v1/traces/${traceId.toUpperCase()}`);
-    expect(answer.headers.get('quorate-node')).toBe('n1');
-    expect(answer.headers.get('quorate-consistency')).toBe('linearizable');
-    expect(Number(answer.headers.get('quorate-applied-index'))).toBeGreaterThan(1);
-    expect(await answer.json()).toEqual({
+  test('returns OTLP JSON with exact integers above 2^53, and a resent span only once', async () => {
+    const response = await fetch(`${url}/api/v1/traces/${traceId.toUpperCase()}`);
+    expect(response.headers.get('quorate-node')).toBe('n1');
+    expect(response.headers.get('quorate-consistency')).toBe('linearizable');
+    expect(Number(response.headers.get('quorate-applied-index'))).toBeGreaterThan(1);
+    expect(await response.json()).toEqual({
       resourceSpans: [
         {
           scopeSpans: [
@@ -208,34 +213,39 @@ describe('GET /api/v1/traces/:traceId', () => {
     });
   });
 
-  test('protobuf by Accept, the bytes that were sent', async () => {
-    const { body, traceId: sent } = smallExport(random, { spans: 1 });
+  test('returns the original bytes if the client accepts protobuf', async () => {
+    const { body, traceId: sentTraceId } = smallExport(random, { spans: 1 });
     await post(body, protobuf);
-    const answer = await fetch(`${url}/api/v1/traces/${sent}`, { headers: { accept: 'application/x-protobuf' } });
-    expect(answer.headers.get('content-type')).toBe('application/x-protobuf');
-    expect(Buffer.from(await answer.arrayBuffer()).equals(body)).toBe(true);
+    const response = await fetch(`${url}/api/v1/traces/${sentTraceId}`, {
+      headers: { accept: 'application/x-protobuf' },
+    });
+    expect(response.headers.get('content-type')).toBe('application/x-protobuf');
+    expect(Buffer.from(await response.arrayBuffer()).equals(body)).toBe(true);
   });
 
-  test.each([` ${traceId} `, `00-${traceId}-00000000000000aa-01`])('found as "%s", too', async (copied) => {
-    expect((await fetch(`${url}/api/v1/traces/${encodeURIComponent(copied)}`)).status).toBe(200);
-  });
+  test.each([` ${traceId} `, `00-${traceId}-00000000000000aa-01`])(
+    'also accepts the ID in the form "%s"',
+    async (pastedId) => {
+      expect((await fetch(`${url}/api/v1/traces/${encodeURIComponent(pastedId)}`)).status).toBe(200);
+    },
+  );
 
-  test('stale, when asked for', async () => {
-    const answer = await fetch(`${url}/api/v1/traces/${traceId}?consistency=stale`);
-    expect([answer.status, answer.headers.get('quorate-consistency')]).toEqual([200, 'stale']);
+  test('serves a stale read on request', async () => {
+    const response = await fetch(`${url}/api/v1/traces/${traceId}?consistency=stale`);
+    expect([response.status, response.headers.get('quorate-consistency')]).toEqual([200, 'stale']);
   });
 
   test.each([
-    ['unknown', '/api/v1/traces/00000000000000000000000000000fff', 404, 'not-found'],
-    ['a bad id', '/api/v1/traces/xyz', 400, 'bad-request'],
-    ['an id of zeros', `/api/v1/traces/${'0'.repeat(32)}`, 400, 'bad-request'],
-    ['a lease (bug r4)', `/api/v1/traces/${traceId}?consistency=lease`, 400, 'bad-request'],
-    ['a wrong consistency', `/api/v1/traces/${traceId}?consistency=maybe`, 400, 'bad-request'],
-    ['no such route', '/api/v9', 404, 'no-such-path'],
-  ])('%s', async (_, path, status, code) => {
-    const answer = await fetch(url + path);
-    expect(answer.status).toBe(status);
-    expect(await answer.json()).toEqual({ error: { code, message: expect.any(String) } });
+    ['an unknown trace', '/api/v1/traces/00000000000000000000000000000fff', 404, 'not-found'],
+    ['an invalid ID', '/api/v1/traces/xyz', 400, 'bad-request'],
+    ['an all-zero ID', `/api/v1/traces/${'0'.repeat(32)}`, 400, 'bad-request'],
+    ['a lease read (bug r4)', `/api/v1/traces/${traceId}?consistency=lease`, 400, 'bad-request'],
+    ['an unknown consistency level', `/api/v1/traces/${traceId}?consistency=maybe`, 400, 'bad-request'],
+    ['an unknown route', '/api/v9', 404, 'no-such-path'],
+  ])('returns an error for %s', async (_, path, status, code) => {
+    const response = await fetch(url + path);
+    expect(response.status).toBe(status);
+    expect(await response.json()).toEqual({ error: { code, message: expect.any(String) } });
   });
 });
 
@@ -247,30 +257,60 @@ describe('/api/v1/cluster/members', () => {
   const largeBody = { headers: json, body: `"${'n'.repeat(limits.adminBodyBytesMax)}"` };
 
   test.each([
-    ['a node that never came', () => add('{"id":"n9"}'), 409, 'conflict', /^n9 is not connected to the leader/],
-    ['a member', () => add('{"id":"n1"}'), 409, 'conflict', 'n1 is a member already: no action is needed'],
-    ['no id', () => add('{}'), 400, 'bad-request', 'id null is not a node id: give for example n4'],
-    ['a wrong id', () => add('{"id":"n 1"}'), 400, 'bad-request', 'id "n 1" is not a node id: give for example n4'],
-    ['a wrong one to replace', () => add('{"id":"n9","replaces":7}'), 400, 'bad-request', /^replaces 7 is not/],
     [
-      'a wrong index',
+      'adding a node that is not connected',
+      () => add('{"id":"n9"}'),
+      409,
+      'conflict',
+      /^n9 is not connected to the leader/,
+    ],
+    [
+      'adding an existing member',
+      () => add('{"id":"n1"}'),
+      409,
+      'conflict',
+      'n1 is a member already: no action is needed',
+    ],
+    ['a missing ID', () => add('{}'), 400, 'bad-request', 'id null is not a node id: give for example n4'],
+    ['an invalid ID', () => add('{"id":"n 1"}'), 400, 'bad-request', 'id "n 1" is not a node id: give for example n4'],
+    ['an invalid ID to replace', () => add('{"id":"n9","replaces":7}'), 400, 'bad-request', /^replaces 7 is not/],
+    [
+      'a negative configuration index',
       () => add('{"id":"n9","configurationIndex":-1}'),
       400,
       'bad-request',
       /^configurationIndex must be/,
     ],
-    ['something else', () => add('{"id":"n9","voter":true}'), 400, 'bad-request', /^the body must be/],
-    ['a list', () => add('["n9"]'), 400, 'bad-request', /^the body must be/],
-    ['no body', () => add(), 400, 'bad-request', /^the body must be/],
-    ['the last voter, removed', () => remove('n1'), 409, 'conflict', /^n1 is the last voter/],
-    ['nobody, removed', () => remove('n9'), 409, 'conflict', /^n9 is not a member/],
-    ['at another configuration', () => remove('n1?configurationIndex=5'), 409, 'conflict', /^the members have changed/],
-    ['at none', () => remove('n1?configurationIndex=x'), 400, 'bad-request', /^configurationIndex must be/],
-    ['a wrong id, removed', () => remove('n%201'), 400, 'bad-request', /is not a node id: give for example n4$/],
+    ['an unknown field', () => add('{"id":"n9","voter":true}'), 400, 'bad-request', /^the body must be/],
+    ['an array as the body', () => add('["n9"]'), 400, 'bad-request', /^the body must be/],
+    ['a missing body', () => add(), 400, 'bad-request', /^the body must be/],
+    ['removing the last voter', () => remove('n1'), 409, 'conflict', /^n1 is the last voter/],
+    ['removing a non-member', () => remove('n9'), 409, 'conflict', /^n9 is not a member/],
+    [
+      'a removal with an outdated configuration index',
+      () => remove('n1?configurationIndex=5'),
+      409,
+      'conflict',
+      /^the members have changed/,
+    ],
+    [
+      'a removal with an invalid configuration index',
+      () => remove('n1?configurationIndex=x'),
+      400,
+      'bad-request',
+      /^configurationIndex must be/,
+    ],
+    [
+      'a removal with an invalid ID',
+      () => remove('n%201'),
+      400,
+      'bad-request',
+      /is not a node id: give for example n4$/,
+    ],
     ['a removal with a large body', () => remove('n9', largeBody), 413, 'too-large', /./],
-  ])('%s', async (_, ask, status, code, message) => {
-    const answer = await ask();
-    expect([answer.status, await answer.json()]).toEqual([
+  ])('rejects %s', async (_, send, status, code, message) => {
+    const response = await send();
+    expect([response.status, await response.json()]).toEqual([
       status,
       { error: { code, message: typeof message === 'string' ? message : expect.stringMatching(message) } },
     ]);
@@ -278,52 +318,58 @@ describe('/api/v1/cluster/members', () => {
 });
 
 describe('POST /api/v1/cluster/ok-to-stop', () => {
-  const ask = (body: string): Promise<Response> =>
+  const requestStop = (body: string): Promise<Response> =>
     fetch(`${url}/api/v1/cluster/ok-to-stop`, { method: 'POST', body, headers: json });
 
-  test('a lone node may always stop, and says what that means', async () => {
-    const answer = await ask('{}');
+  test('always allows a single node to stop, and reports the consequence', async () => {
+    const response = await requestStop('{}');
     const reason = 'clients must wait until it is back, because no majority is left';
-    expect(await answer.json()).toEqual({ id: 'n1', okToStop: true, reason, forMs: limits.stopPermitMs });
-    expect(await (await ask('{"all":true}')).json()).toMatchObject({ okToStop: true, nodes: ['n1'] });
+    expect(await response.json()).toEqual({ id: 'n1', okToStop: true, reason, forMs: limits.stopPermitMs });
+    expect(await (await requestStop('{"all":true}')).json()).toMatchObject({ okToStop: true, nodes: ['n1'] });
   });
 
-  test.each(['{"all":"yes"}', '{"node":"n1"}', '["n1"]'])('%s is refused', async (body) => {
-    expect((await ask(body)).status).toBe(400);
+  test.each(['{"all":"yes"}', '{"node":"n1"}', '["n1"]'])('rejects the body %s', async (body) => {
+    expect((await requestStop(body)).status).toBe(400);
   });
 });
 
 describe('POST /api/v1/cluster/leader', () => {
-  const ask = (body?: string): Promise<Response> =>
+  const transferLeadership = (body?: string): Promise<Response> =>
     fetch(`${url}/api/v1/cluster/leader`, { method: 'POST', ...(body === undefined ? {} : { body, headers: json }) });
 
   test.each([
-    ['the leader itself', '{"to":"n1"}', 409, 'conflict', 'n1 is the leader already'],
-    ['anybody, where there is nobody', '{}', 409, 'conflict', /^no other voter can become the leader now/],
-    ['nobody in particular, without a body', undefined, 409, 'conflict', /^no other voter can become the leader now/],
+    ['a transfer to the current leader', '{"to":"n1"}', 409, 'conflict', 'n1 is the leader already'],
+    ['a transfer when there is no other voter', '{}', 409, 'conflict', /^no other voter can become the leader now/],
     [
-      'a node that there is not',
+      'a transfer without a body when there is no other voter',
+      undefined,
+      409,
+      'conflict',
+      /^no other voter can become the leader now/,
+    ],
+    [
+      'a transfer to a non-member',
       '{"to":"n9"}',
       400,
       'bad-request',
       'n9 is not a member of this cluster: choose one of n1',
     ],
-    ['no id', '{"to":7}', 400, 'bad-request', 'to 7 is not a node id: give for example n2'],
-    ['something else', '{"leader":"n1"}', 400, 'bad-request', /^the body must be/],
-    ['a list', '["n1"]', 400, 'bad-request', /^the body must be/],
+    ['an invalid ID', '{"to":7}', 400, 'bad-request', 'to 7 is not a node id: give for example n2'],
+    ['an unknown field', '{"leader":"n1"}', 400, 'bad-request', /^the body must be/],
+    ['an array as the body', '["n1"]', 400, 'bad-request', /^the body must be/],
     ['null', 'null', 400, 'bad-request', /^the body must be/],
-    ['no JSON', '{"to":', 400, 'bad-request', /JSON/],
-    ['more than a body holds', `{"to":"${'n'.repeat(limits.adminBodyBytesMax)}"}`, 413, 'too-large', /./],
-  ])('%s', async (_, body, status, code, message) => {
-    const answer = await ask(body);
-    expect([answer.status, await answer.json()]).toEqual([
+    ['malformed JSON', '{"to":', 400, 'bad-request', /JSON/],
+    ['an oversized body', `{"to":"${'n'.repeat(limits.adminBodyBytesMax)}"}`, 413, 'too-large', /./],
+  ])('rejects %s', async (_, body, status, code, message) => {
+    const response = await transferLeadership(body);
+    expect([response.status, await response.json()]).toEqual([
       status,
       { error: { code, message: typeof message === 'string' ? message : expect.stringMatching(message) } },
     ]);
   });
 });
 
-describe('pages in browsers', () => {
+describe('cross-origin requests', () => {
   let client: HttpClient;
   beforeAll(() => {
     client = new HttpClient(url);
@@ -331,13 +377,20 @@ describe('pages in browsers', () => {
   afterAll(() => client.close());
   const send = (request: Omit<HttpRequest, 'timeoutMs'>): Promise<HttpAnswer> =>
     client.send({ ...request, timeoutMs: hangTimeoutMs });
-  const stranger = 'https://stranger.example';
+  const unknownOrigin = 'https://stranger.example';
 
-  test('a browser that asks first is told what its page may do', async () => {
-    const asks = { 'access-control-request-method': 'POST', 'access-control-request-headers': 'content-type,x-team' };
+  test('accepts a preflight request only from an allowed origin', async () => {
+    const preflightHeaders = {
+      'access-control-request-method': 'POST',
+      'access-control-request-headers': 'content-type,x-team',
+    };
     const path = '/v1/traces';
-    const known = await send({ method: 'OPTIONS', path, headers: { origin: shopOrigin, ...asks } });
-    expect([known.status, known.headers]).toEqual([
+    const allowedResponse = await send({
+      method: 'OPTIONS',
+      path,
+      headers: { origin: shopOrigin, ...preflightHeaders },
+    });
+    expect([allowedResponse.status, allowedResponse.headers]).toEqual([
       204,
       expect.objectContaining({
         'access-control-allow-origin': shopOrigin,
@@ -347,75 +400,82 @@ describe('pages in browsers', () => {
         vary: 'origin',
       }),
     ]);
-    const unknown = await send({ method: 'OPTIONS', path, headers: { origin: stranger, ...asks } });
-    expect([unknown.status, unknown.headers['access-control-allow-origin']]).toEqual([403, undefined]);
-    expect(unknown.body.toString()).toContain(`start the nodes with --cors-origins ${stranger}`);
+    const deniedResponse = await send({
+      method: 'OPTIONS',
+      path,
+      headers: { origin: unknownOrigin, ...preflightHeaders },
+    });
+    expect([deniedResponse.status, deniedResponse.headers['access-control-allow-origin']]).toEqual([403, undefined]);
+    expect(deniedResponse.body.toString()).toContain(`start the nodes with --cors-origins ${unknownOrigin}`);
   });
 
   test.each([
     ['protobuf, stored', 200, { method: 'POST', path: '/v1/traces', headers: protobuf, body: Buffer.alloc(0) }],
-    ['protobuf, damaged', 400, { method: 'POST', path: '/v1/traces', headers: protobuf, body: Buffer.of(1) }],
+    ['protobuf, malformed', 400, { method: 'POST', path: '/v1/traces', headers: protobuf, body: Buffer.of(1) }],
     ['JSON, stored', 200, { method: 'POST', path: '/v1/traces', headers: json, body: Buffer.from('{}') }],
-    ['another type', 415, { method: 'POST', path: '/v1/traces', headers: {}, body: Buffer.from('{}') }],
+    ['an unsupported content type', 415, { method: 'POST', path: '/v1/traces', headers: {}, body: Buffer.from('{}') }],
     ['another method', 405, { path: '/v1/traces' }],
-    ['no trace', 404, { path: '/api/v1/traces/7' }],
-    ['no route', 404, { path: '/nothing' }],
-    ['no URL', 400, { path: '/%' }],
-  ] as const)('a known page reads every answer, a stranger none: %s', async (_, status, request) => {
+    ['an unknown trace', 404, { path: '/api/v1/traces/7' }],
+    ['an unknown route', 404, { path: '/nothing' }],
+    ['an invalid URL', 400, { path: '/%' }],
+  ] as const)('only an allowed origin can read the response: %s', async (_, status, request) => {
     for (const [origin, allowed] of [
       [shopOrigin, shopOrigin],
-      [stranger, undefined],
+      [unknownOrigin, undefined],
     ] as const) {
-      const answer = await send({ ...request, headers: { ...('headers' in request ? request.headers : {}), origin } });
-      expect([answer.status, answer.headers['access-control-allow-origin']]).toEqual([status, allowed]);
+      const response = await send({
+        ...request,
+        headers: { ...('headers' in request ? request.headers : {}), origin },
+      });
+      expect([response.status, response.headers['access-control-allow-origin']]).toEqual([status, allowed]);
     }
   });
 
-  test('every header of our own can be read', async () => {
+  test('exposes every quorate-* header to an allowed origin', async () => {
     const { body, traceId } = smallExport(random, { spans: 1 });
     await post(body, protobuf);
     const { headers } = await send({ path: `/api/v1/traces/${traceId}`, headers: { origin: shopOrigin } });
     const exposed = headers['access-control-expose-headers']?.toString().split(', ');
-    const own = Object.keys(headers).filter((name) => name.startsWith('quorate-'));
-    expect(own.length).toBeGreaterThan(2);
-    expect(exposed).toEqual(expect.arrayContaining(own));
+    const quorateHeaders = Object.keys(headers).filter((name) => name.startsWith('quorate-'));
+    expect(quorateHeaders.length).toBeGreaterThan(2);
+    expect(exposed).toEqual(expect.arrayContaining(quorateHeaders));
   });
 
-  // 409: asked for a successor that there is not.
+  // A 409 means that the request passed the origin check: there is no other node to transfer leadership to.
   test.each([
     ['a program', 409, {}],
-    ['a known page', 409, { origin: shopOrigin, 'sec-fetch-site': 'cross-site' }],
-    ['a page of this node', 409, { origin: 'http://127.0.0.1:9', host: '127.0.0.1:9' }],
+    ['an allowed origin', 409, { origin: shopOrigin, 'sec-fetch-site': 'cross-site' }],
+    ['a page served by this node', 409, { origin: 'http://127.0.0.1:9', host: '127.0.0.1:9' }],
     [
-      'the same at localhost',
+      'a page served by this node at localhost',
       409,
       { origin: 'http://localhost:9', host: 'localhost:9', 'sec-fetch-site': 'same-origin' },
     ],
-    ['the same at ::1', 409, { origin: 'http://[::1]:9', host: '[::1]:9' }],
+    ['a page served by this node at ::1', 409, { origin: 'http://[::1]:9', host: '[::1]:9' }],
     ['a page behind a proxy with TLS', 409, { origin: 'https://q.example', 'sec-fetch-site': 'same-origin' }],
-    ['an address typed by hand', 409, { 'sec-fetch-site': 'none' }],
-    ['a stranger', 403, { origin: stranger }],
-    ['a stranger who says so', 403, { origin: stranger, 'sec-fetch-site': 'cross-site' }],
-    ['a stranger who hides', 403, { origin: 'null' }],
-    ['a stranger without a name', 403, { 'sec-fetch-site': 'cross-site' }],
+    ['the address bar', 409, { 'sec-fetch-site': 'none' }],
+    ['an unknown origin', 403, { origin: unknownOrigin }],
+    ['an unknown origin marked as cross-site', 403, { origin: unknownOrigin, 'sec-fetch-site': 'cross-site' }],
+    ['an opaque origin', 403, { origin: 'null' }],
+    ['a cross-site page without an Origin header', 403, { 'sec-fetch-site': 'cross-site' }],
     [
-      'another port of this machine',
+      'another port on the same host',
       403,
       { origin: 'http://localhost:8', host: 'localhost:9', 'sec-fetch-site': 'same-site' },
     ],
-    ['a stranger whose name points here', 403, { origin: 'http://evil.example:9', host: 'evil.example:9' }],
-  ])('who may change the cluster: %s', async (_, status, headers) => {
-    const answer = await send({ method: 'POST', path: '/api/v1/cluster/leader', headers });
-    expect(answer.status).toBe(status);
+    ['a DNS rebinding origin', 403, { origin: 'http://evil.example:9', host: 'evil.example:9' }],
+  ])('a cluster change from %s is checked against the origin policy', async (_, status, headers) => {
+    const response = await send({ method: 'POST', path: '/api/v1/cluster/leader', headers });
+    expect(response.status).toBe(status);
     const removal = await send({ method: 'DELETE', path: '//api/v1/cluster/members/n9', headers });
     expect(removal.status).toBe(status);
     if (status === 403)
-      expect(answer.body.toString()).toContain('tried to change this cluster, which does not allow it. If you trust');
+      expect(response.body.toString()).toContain('tried to change this cluster, which does not allow it. If you trust');
   });
 });
 
-describe('operations', () => {
-  test('what an operator is told of disk, queues and lead', async () => {
+describe('monitoring', () => {
+  test('reports disk space, queues and leadership transfers', async () => {
     const { body } = smallExport(new SeededRandom(77), { spans: 1 });
     await fetch(`${url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/x-protobuf' }, body });
     const cluster = (await (await fetch(`${url}/api/v1/cluster`)).json()) as Record<string, unknown>;
@@ -427,16 +487,17 @@ describe('operations', () => {
       lastHandOver: null,
     });
     const metrics = await (await fetch(`${url}/metrics`)).text();
-    const valueOf = (series: string): number => Number(metrics.match(new RegExp(`^quorate_${series} (.+)$`, 'm'))?.[1]);
+    const readSeries = (series: string): number =>
+      Number(metrics.match(new RegExp(`^quorate_${series} (.+)$`, 'm'))?.[1]);
     for (const series of ['disk_free_bytes', 'disk_total_bytes', 'disk_low_mark_bytes', 'log_writes_total'])
-      expect(valueOf(series), series).toBeGreaterThan(0);
+      expect(readSeries(series), series).toBeGreaterThan(0);
     for (const series of ['disk_space_level', 'exports_queued', 'log_staged_bytes'])
-      expect(valueOf(series), series).toBeGreaterThanOrEqual(0);
+      expect(readSeries(series), series).toBeGreaterThanOrEqual(0);
     expect(metrics).toMatch(/^quorate_member_match_index\{member="n1"\} [1-9]/m);
     expect(metrics).toMatch(/^quorate_last_hand_over_timestamp_seconds\{why="slow disk"\} 0$/m);
   });
 
-  test('cluster, health and metrics', async () => {
+  test('serves the cluster status, the health check and metrics', async () => {
     const cluster = (await (await fetch(`${url}/api/v1/cluster`)).json()) as Record<string, unknown>;
     expect(cluster).toMatchObject({
       mode: 'cp',

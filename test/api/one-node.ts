@@ -1,4 +1,4 @@
-/** One real node in this process, on ports of its own, for tests of what clients see. */
+/** Runs a real single-node cluster in this process, on ephemeral ports, for tests of client-visible behavior. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,12 +12,12 @@ import { eventually } from '../support/quorate-client.ts';
 import { LeakWatch } from '../support/secrets.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
 
-/** Pages of it may use the node. */
+/** The origin that the node allows through CORS. */
 export const shopOrigin = 'https://shop.example';
 
 export class OneNode {
   readonly node: RunningNode;
-  /** Its data directory. */
+  /** The data directory. */
   readonly data: string;
   readonly #leaks: LeakWatch;
   readonly #scheme: 'http' | 'https';
@@ -29,7 +29,7 @@ export class OneNode {
     this.data = directory;
   }
 
-  /** Starts a cluster of one, on data that is there if that is said, and resolves when it serves. */
+  /** Starts the node and resolves when it is ready. Pass `directory` to restart on existing data. */
   static async start(
     {
       mode = 'cp',
@@ -46,7 +46,7 @@ export class OneNode {
       nats = null,
       prices = null,
       archive = null,
-      ...other
+      ...clientLimits
     }: Partial<
       ClientLimits &
         Pick<
@@ -77,7 +77,7 @@ export class OneNode {
     const anyPort = { host: '127.0.0.1', port: 0 };
     const node = await startNode(
       {
-        ...asByDefault(directory),
+        ...createDefaultConfig(directory),
         cluster: new Map([['n1', anyPort]]),
         mode,
         http,
@@ -100,13 +100,13 @@ export class OneNode {
         logLevel: 'silent',
         retention,
         freeSpaceMin: defaultFreeSpaceMin,
-        limits: { ...limits, ...other },
+        limits: { ...limits, ...clientLimits },
       },
       logger ?? leaks.logger,
     );
-    const one = new OneNode(node, directory, tls === null ? 'http' : 'https', leaks);
-    await eventually('readiness', async () => (await fetch(`${one.url}/readyz`)).status === 200);
-    return one;
+    const instance = new OneNode(node, directory, tls === null ? 'http' : 'https', leaks);
+    await eventually('readiness', async () => (await fetch(`${instance.url}/readyz`)).status === 200);
+    return instance;
   }
 
   get url(): string {
@@ -117,24 +117,25 @@ export class OneNode {
     return `127.0.0.1:${this.node.grpc.port}`;
   }
 
-  /** See test/support/metrics.ts. */
+  /** Returns the current value of a series in `/metrics`. */
   async metric(series: string): Promise<number> {
     return metric(this.url, series);
   }
 
-  /** Stops it and leaves its data. */
-  async end(): Promise<void> {
+  /** Stops the node, and throws if it has logged a secret. */
+  async stopAndKeepData(): Promise<void> {
     await this.node.stop();
     this.#leaks.check();
   }
 
+  /** Stops the node and deletes its data directory. */
   async stop(): Promise<void> {
-    await this.end();
+    await this.stopAndKeepData();
     rmSync(this.data, { recursive: true, force: true });
   }
 }
 
-function asByDefault(data: string): NodeConfig {
+function createDefaultConfig(data: string): NodeConfig {
   const flags = { id: 'n1', data, cluster: 'n1=127.0.0.1:4319' };
   return readNodeConfig({ flags, environment: {}, readFile: () => '' }).config;
 }

@@ -84,7 +84,7 @@ async function storeAndSearch(mode: Mode, rules: RedactionRules | null): Promise
   });
   // Resource 1, scope 2, span 8, for each export.
   expect(await node.metric('quorate_redactions_total{what="cards"}')).toBe(rules === null ? 0 : 4 * 11);
-  await node.end();
+  await node.stopAndKeepData();
   const found = await wordsStored(node.data, hidden);
   rmSync(node.data, { recursive: true });
   return { found, answer };

@@ -68,7 +68,7 @@ test('a data directory says who the members are; not while a node runs on it', a
   const parent = mkdtempSync(join(tmpdir(), 'quorate-members-'));
   const node = await OneNode.start({}, join(parent, 'n1'));
   await expect(readDataDirectories(parent)).rejects.toMatchObject({ code: 'locked' });
-  await node.end();
+  await node.stopAndKeepData();
   expect(deriveMembers(await readDataDirectories(parent))).toEqual({
     ids: ['n1'],
     withData: ['n1'],

@@ -107,7 +107,7 @@ test('requests about one cluster name it', async () => {
 });
 
 test('an export does not fail with its cell', async () => {
-  await nodes[0]?.end();
+  await nodes[0]?.stopAndKeepData();
   for (let left = 20; left > 0; left -= 1) await send();
   // The cell may have stored the first of them.
   const answer = await fetch(`${nodes[1]?.url}/api/v1/services?from=0&to=60000000000&step=60000`);

@@ -68,7 +68,7 @@ test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsent = [] }, { skip }
     expect(usage['tool']).toContainEqual(expect.objectContaining({ value: 'find_order' }));
     expect(usage['conversation']).toContainEqual(expect.objectContaining({ value: `about ${sdk}` }));
   } finally {
-    await Promise.all([plain.end(), redacting.end()]);
+    await Promise.all([plain.stopAndKeepData(), redacting.stopAndKeepData()]);
   }
   const sent = Object.entries(markers).flatMap(([kind, word]) => (unsent.includes(kind as ContentKind) ? [] : [word]));
   expect(await wordsStored(plain.data, Object.values(markers))).toEqual(sent);

@@ -37,7 +37,7 @@ export async function archivedNode(
     return status.archive.spans >= spans * traces;
   };
   await eventually('the archive has the traces', isArchived);
-  await node.end();
+  await node.stopAndKeepData();
   await trimLog(node.data, end);
   return { node: await OneNode.start({ archive }, node.data), traceIds };
 }

@@ -56,7 +56,7 @@ beforeAll(async () => {
   await store(lateTraceId);
   const archivedTo = await waitUntilArchived(8);
   await store(lateTraceId);
-  await node.end();
+  await node.stopAndKeepData();
   await trimLog(node.data, archivedTo);
   node = await OneNode.start({ archive }, node.data);
 }, 300_000);
@@ -118,14 +118,14 @@ test('verifies the candidates from DuckDB, and omits a trace that does not exist
 }, 60_000);
 
 test('returns 404 to a client that may read only another service', async () => {
-  await node.end();
+  await node.stopAndKeepData();
   const auth = join(directory, 'auth.json');
   const entry = tokenEntry('mail', ['read'], { services: ['mail'] });
   writeFileSync(auth, JSON.stringify({ tokens: [entry] }));
   node = await OneNode.start({ archive, auth }, node.data);
   const response = await get(`/api/v1/traces/${lateTraceId}`, { authorization: `Bearer ${testToken('mail')}` });
   expect(response.status).toBe(404);
-  await node.end();
+  await node.stopAndKeepData();
   node = await OneNode.start({ archive }, node.data);
 }, 60_000);
 
@@ -145,7 +145,7 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
 }, 60_000);
 
 test('returns the complete trace after an index rebuild has lost the record of what expired', async () => {
-  await node.end();
+  await node.stopAndKeepData();
   rmSync(join(node.data, 'index'), { recursive: true });
   node = await OneNode.start({ archive }, node.data);
   expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);

@@ -56,10 +56,10 @@ async function startFixture(
   const node = async (name: string, overrides: Partial<NatsConfig> = {}): Promise<OneNode> => {
     const instance = await OneNode.start({ nats: { ...config, ...overrides } }, join(directory, name), logger);
     running.add(instance);
-    const { end } = instance;
-    instance.end = async () => {
+    const { stopAndKeepData } = instance;
+    instance.stopAndKeepData = async () => {
       running.delete(instance);
-      await end.call(instance);
+      await stopAndKeepData.call(instance);
     };
     return instance;
   };
@@ -147,7 +147,7 @@ test('publishing and ingestion resume after a recovery, without duplicate events
   const before = await fixture.node('n1', { ingest: 'otel.spans' });
   await send(before, 3);
   await expectPublishedOnce(fixture, 3);
-  await before.end();
+  await before.stopAndKeepData();
   await recover(before.data);
   const after = await fixture.node('n1', { ingest: 'otel.spans' });
   await jetstream(fixture.connection).publish('otel.spans', smallExport(random, { spans: 1 }).body);

@@ -107,7 +107,7 @@ test.each([
     };
     await expect.poll(readTokens).toEqual(Object.fromEntries(paths.map((path) => [path, 120])));
   } finally {
-    await node.end();
+    await node.stopAndKeepData();
   }
   const markers = [marker, ...paths.map((path) => `${marker}-${path}`)];
   expect(await wordsStored(node.data, markers)).toEqual(config.redaction === null ? markers : []);

@@ -1,4 +1,4 @@
-/** Who may take over an archive or copy its journal, and which requests are rejected. */
+/** Authorization and validation of the routes that take over an archive or copy its journal. */
 import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,9 +12,9 @@ let node: OneNode;
 beforeAll(async () => {
   const auth = join(directory, 'auth.json');
   const rights = { ada: {}, bob: { roles: ['read'] }, eve: { services: ['cart'] } };
-  const tokens = Object.entries(rights).map(([name, own]) => ({
+  const tokens = Object.entries(rights).map(([name, overrides]) => ({
     ...{ name, sha256: createHash('sha256').update(name).digest('hex'), roles: ['read', 'admin'] },
-    ...own,
+    ...overrides,
   }));
   writeFileSync(auth, JSON.stringify({ tokens }));
   node = await OneNode.start({ auth });
@@ -29,15 +29,15 @@ async function request(token: string, path: string, body?: unknown): Promise<num
   return response.status;
 }
 
-test.each(['bob', 'eve'])('%s is not an admin of all services, and is rejected', async (token) => {
+test.each(['bob', 'eve'])('rejects %s, who is not an admin of all services', async (token) => {
   const requests = [request(token, 'journal'), request(token, 'take-over'), request(token, 'take-over', {})];
   expect(await Promise.all(requests)).toEqual([403, 403, 403]);
 });
 
-test.each([[[]], [null], [{ force: true }], [{ inPlace: 'yes' }]])('the body %j is rejected', async (body) => {
+test.each([[[]], [null], [{ force: true }], [{ inPlace: 'yes' }]])('rejects the take-over body %j', async (body) => {
   expect(await request('ada', 'take-over', body)).toBe(400);
 });
 
-test('without --archive, the journal can be copied, but there is nothing to take over', async () => {
+test('without --archive, serves the journal but rejects a take-over', async () => {
   expect([await request('ada', 'journal'), await request('ada', 'take-over', {})]).toEqual([200, 409]);
 });

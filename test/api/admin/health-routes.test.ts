@@ -1,4 +1,4 @@
-/** The probes of proxies and load balancers, as they send them when they are told little. */
+/** Health probes as proxies and load balancers send them with their default settings. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -11,7 +11,7 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-async function statusOf(head: string): Promise<string> {
+async function requestStatus(head: string): Promise<string> {
   const socket = connect(Number(new URL(node.url).port), '127.0.0.1');
   await once(socket, 'connect');
   socket.end(`${head}\r\nConnection: close\r\n\r\n`);
@@ -24,14 +24,14 @@ test.each([
   ['HAProxy with HTTP/1.1 and no host', 'GET /livez HTTP/1.1'],
   ['Apache', 'OPTIONS * HTTP/1.0\r\nHost: n1:4318'],
   ['Amazon and Google', 'GET / HTTP/1.1\r\nHost: n1\r\nAccept: */*'],
-  ['an old one of Amazon', 'GET /index.html HTTP/1.1\r\nHost: n1'],
+  ['an Amazon Classic Load Balancer', 'GET /index.html HTTP/1.1\r\nHost: n1'],
   ['Alibaba', 'HEAD / HTTP/1.0'],
   ['a monitor', 'HEAD /livez HTTP/1.1\r\nHost: n1'],
-  ['a proxy that sends whole addresses', 'GET http://n1:4318/readyz HTTP/1.1\r\nHost: n1:4318'],
-  ['the same without a path', 'GET http://n1:4318 HTTP/1.1\r\nHost: n1:4318'],
-])('%s finds a node that is ready: %j', async (_who, head) => expect(await statusOf(head)).toBe('200'));
+  ['a proxy that sends absolute URLs', 'GET http://n1:4318/readyz HTTP/1.1\r\nHost: n1:4318'],
+  ['a proxy that sends an absolute URL without a path', 'GET http://n1:4318 HTTP/1.1\r\nHost: n1:4318'],
+])('returns 200 for the probe from %s: %j', async (_client, head) => expect(await requestStatus(head)).toBe('200'));
 
-test('a browser gets the web UI at the same address, and an exporter its mistake', async () => {
-  expect(await statusOf('GET / HTTP/1.1\r\nHost: n1\r\nAccept: text/html')).toBe('302');
-  expect(await statusOf('POST / HTTP/1.1\r\nHost: n1\r\nContent-Length: 0')).toBe('404');
+test('at the root path, redirects a browser to the web UI and returns 404 to an exporter', async () => {
+  expect(await requestStatus('GET / HTTP/1.1\r\nHost: n1\r\nAccept: text/html')).toBe('302');
+  expect(await requestStatus('POST / HTTP/1.1\r\nHost: n1\r\nContent-Length: 0')).toBe('404');
 });

@@ -1,4 +1,4 @@
-/** Legal holds over HTTP: who may ask, and what a client learns of a mistake. */
+/** Legal holds over HTTP: their lifecycle, validation errors and authorization. */
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,57 +14,64 @@ const path = '/api/v1/cluster/holds';
 const { traceId, body } = smallExport(new SeededRandom(1), { spans: 2 });
 let node: OneNode;
 
-const tokenOf = (name: string, rights: object): object => ({
+const createTokenEntry = (name: string, rights: object): object => ({
   ...{ name, sha256: createHash('sha256').update(name).digest('hex'), roles: ['read', 'admin'] },
   ...rights,
 });
 
 beforeAll(async () => {
   const auth = join(directory, 'auth.json');
-  const tokens = [tokenOf('ada', {}), tokenOf('bob', { roles: ['read'] }), tokenOf('eve', { services: ['cart'] })];
+  const tokens = [
+    createTokenEntry('ada', {}),
+    createTokenEntry('bob', { roles: ['read'] }),
+    createTokenEntry('eve', { services: ['cart'] }),
+  ];
   writeFileSync(auth, JSON.stringify({ tokens, anonymous: ['write'] }));
   const archive = { location: join(directory, 'archive'), everyMs: 3_600_000, keep: [], duckdb: null };
   node = await OneNode.start({ auth, archive, audit: join(directory, 'audit.log') });
   const headers = { 'content-type': 'application/x-protobuf' };
   await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
 });
-afterAll(() => node.end());
+afterAll(() => node.stopAndKeepData());
 
-interface Answer {
+interface HoldsResponse {
   readonly status: number;
-  /** Of the holds, or the message of the error. */
-  readonly says: unknown;
+  /** The holds as "TICKET by USER", or the error message. */
+  readonly summary: unknown;
 }
 
-async function ask(method: string, at: string, given?: unknown, token = 'ada'): Promise<Answer> {
+async function send(method: string, route: string, requestBody?: unknown, token = 'ada'): Promise<HoldsResponse> {
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
-  const sent = given === undefined ? {} : { body: JSON.stringify(given) };
-  const { authorization, ...typed } = headers;
-  const answer = await fetch(node.url + at, {
+  const bodyOption = requestBody === undefined ? {} : { body: JSON.stringify(requestBody) };
+  const { authorization, ...contentType } = headers;
+  const response = await fetch(node.url + route, {
     method,
-    headers: given === undefined ? { authorization } : { ...typed, authorization },
-    ...sent,
+    headers: requestBody === undefined ? { authorization } : { ...contentType, authorization },
+    ...bodyOption,
   });
-  const read = (await answer.json()) as {
+  const json = (await response.json()) as {
     readonly holds?: readonly { readonly ticket: string; readonly by: string }[];
     readonly error?: { readonly message: string };
   };
   return {
-    status: answer.status,
-    says: read.error?.message ?? read.holds?.map(({ ticket, by }) => `${ticket} by ${by}`),
+    status: response.status,
+    summary: json.error?.message ?? json.holds?.map(({ ticket, by }) => `${ticket} by ${by}`),
   };
 }
 
-test('an admin holds a trace, lists it and releases it', async () => {
-  const hold = (ticket: string): Promise<Answer> => ask('POST', path, { traceId, ticket });
-  await eventually('the archive has begun', async () => (await hold('case 12')).status === 200);
-  expect(await hold(' case 12 ')).toEqual({ status: 200, says: ['case 12 by ada'] });
-  expect(await hold('DSR 8')).toEqual({ status: 200, says: ['case 12 by ada', 'DSR 8 by ada'] });
-  expect(await ask('GET', path)).toEqual({ status: 200, says: ['case 12 by ada', 'DSR 8 by ada'] });
-  expect(await ask('DELETE', `${path}/${traceId}`)).toMatchObject({ status: 409 });
-  expect(await ask('DELETE', `${path}/${traceId}?ticket=case%2012`)).toEqual({ status: 200, says: ['DSR 8 by ada'] });
-  expect(await ask('DELETE', `${path}/${traceId}`)).toEqual({ status: 200, says: [] });
-  expect(await ask('DELETE', `${path}/${traceId}`)).toEqual({ status: 404, says: `trace ${traceId} is not held` });
+test('an admin places, lists and releases holds on a trace', async () => {
+  const hold = (ticket: string): Promise<HoldsResponse> => send('POST', path, { traceId, ticket });
+  await eventually('the archiver to start', async () => (await hold('case 12')).status === 200);
+  expect(await hold(' case 12 ')).toEqual({ status: 200, summary: ['case 12 by ada'] });
+  expect(await hold('DSR 8')).toEqual({ status: 200, summary: ['case 12 by ada', 'DSR 8 by ada'] });
+  expect(await send('GET', path)).toEqual({ status: 200, summary: ['case 12 by ada', 'DSR 8 by ada'] });
+  expect(await send('DELETE', `${path}/${traceId}`)).toMatchObject({ status: 409 });
+  expect(await send('DELETE', `${path}/${traceId}?ticket=case%2012`)).toEqual({
+    status: 200,
+    summary: ['DSR 8 by ada'],
+  });
+  expect(await send('DELETE', `${path}/${traceId}`)).toEqual({ status: 200, summary: [] });
+  expect(await send('DELETE', `${path}/${traceId}`)).toEqual({ status: 404, summary: `trace ${traceId} is not held` });
   const lines = readFileSync(join(directory, 'audit.log'), 'utf8')
     .split('\n')
     .filter((line) => line.includes(path));
@@ -73,8 +80,8 @@ test('an admin holds a trace, lists it and releases it', async () => {
   });
 });
 
-test('mistakes are refused with a sentence', async () => {
-  const refusals: [unknown, number, string][] = [
+test('rejects invalid requests with an explanatory message', async () => {
+  const invalidRequests: [unknown, number, string][] = [
     [{ traceId: 'f'.repeat(32), ticket: 'x' }, 404, 'no span of trace'],
     [{ traceId: 'nonsense', ticket: 'x' }, 400, 'is not a trace id'],
     [{ traceId, ticket: '  ' }, 400, 'the ticket is empty'],
@@ -85,16 +92,16 @@ test('mistakes are refused with a sentence', async () => {
     [[], 400, 'the body must be'],
     [null, 400, 'the body must be'],
   ];
-  for (const [given, status, says] of refusals)
-    expect(await ask('POST', path, given)).toEqual({ status, says: expect.stringContaining(says) });
+  for (const [requestBody, status, message] of invalidRequests)
+    expect(await send('POST', path, requestBody)).toEqual({ status, summary: expect.stringContaining(message) });
 });
 
-test('only admins that may read all services have holds', async () => {
+test('rejects clients that are not admins of all services', async () => {
   for (const token of ['bob', 'eve'])
-    for (const [method, at, given] of [
+    for (const [method, route, requestBody] of [
       ['GET', path, undefined],
       ['POST', path, { traceId, ticket: 'x' }],
       ['DELETE', `${path}/${traceId}`, undefined],
     ] as const)
-      expect(await ask(method, at, given, token)).toMatchObject({ status: 403 });
+      expect(await send(method, route, requestBody, token)).toMatchObject({ status: 403 });
 });

@@ -1,4 +1,4 @@
-/** `GET /api/v1/log` gives everything that is stored, so it asks who wants it. */
+/** `GET /api/v1/log` exposes all stored data, so it requires an admin of all services. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,8 +28,8 @@ test.each([
   ['all', '?after=9000', 503, /has the log only up to entry \d+, not yet to 9000/],
   ['limited', '', 403, /limited may read only some services/],
   ['reader', '', 403, /role admin/],
-])('%s asks for %j: %i', async (name, query, status, said) => {
+])('the token "%s" with the query %j gets status %i', async (name, query, status, expectedBody) => {
   const headers = { authorization: `Bearer ${testToken(name)}` };
-  const answer = await fetch(`${node.url}/api/v1/log${query}`, { headers });
-  expect([answer.status, await answer.text()]).toEqual([status, expect.stringMatching(said)]);
+  const response = await fetch(`${node.url}/api/v1/log${query}`, { headers });
+  expect([response.status, await response.text()]).toEqual([status, expect.stringMatching(expectedBody)]);
 });

@@ -1,4 +1,4 @@
-/** Who read spans, changed the cluster or was refused, as the file of `--audit` says it. */
+/** The `--audit` log records span reads, cluster changes and rejected requests. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { OneNode } from '../one-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-audit-'));
 const file = join(directory, 'audit.log');
-const entryOf = (name: string, roles: readonly string[]): object => ({
+const createTokenEntry = (name: string, roles: readonly string[]): object => ({
   name,
   sha256: createHash('sha256').update(`secret-of-${name}`).digest('hex'),
   roles,
@@ -29,7 +29,11 @@ const protobuf = { 'content-type': 'application/x-protobuf' };
 let node: OneNode;
 beforeAll(async () => {
   const auth = join(directory, 'auth.json');
-  const tokens = [entryOf('ada', ['read']), entryOf('shop', ['write']), entryOf('ops', ['admin'])];
+  const tokens = [
+    createTokenEntry('ada', ['read']),
+    createTokenEntry('shop', ['write']),
+    createTokenEntry('ops', ['admin']),
+  ];
   writeFileSync(auth, JSON.stringify({ tokens }));
   node = await OneNode.start({ auth, audit: file });
 });
@@ -38,28 +42,28 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-const as = (name: string): { authorization: string } => ({ authorization: `Bearer secret-of-${name}` });
-const ask = async (path: string, request: RequestInit = {}): Promise<number> => {
-  const answer = await fetch(node.url + path, request);
-  await answer.arrayBuffer();
-  return answer.status;
+const authHeaders = (name: string): { authorization: string } => ({ authorization: `Bearer secret-of-${name}` });
+const send = async (path: string, request: RequestInit = {}): Promise<number> => {
+  const response = await fetch(node.url + path, request);
+  await response.arrayBuffer();
+  return response.status;
 };
 
-type Line = Readonly<Record<string, unknown>>;
-const linesIn = (path: string): Line[] =>
+type AuditLine = Readonly<Record<string, unknown>>;
+const readLines = (path: string): AuditLine[] =>
   existsSync(path)
     ? readFileSync(path, 'utf8')
         .split('\n')
         .filter((line) => line !== '')
-        .map((line) => JSON.parse(line) as Line)
+        .map((line) => JSON.parse(line) as AuditLine)
     : [];
 
-/** The lines that `act` adds, without what they all have. */
-async function linesOf(count: number, act: () => Promise<unknown>): Promise<Line[]> {
-  const before = linesIn(file).length;
-  await act();
+/** Waits for `action` to add at least `count` lines. Checks and strips the fields that every line has. */
+async function captureLines(count: number, action: () => Promise<unknown>): Promise<AuditLine[]> {
+  const before = readLines(file).length;
+  await action();
   const lines = await eventually('the lines', async () => {
-    const added = linesIn(file).slice(before);
+    const added = readLines(file).slice(before);
     return added.length >= count && added;
   });
   return lines.map(({ time, node: id, address, ...line }) => {
@@ -68,16 +72,16 @@ async function linesOf(count: number, act: () => Promise<unknown>): Promise<Line
   });
 }
 
-test('reads of spans have a line, and the state of the cluster and exports have none', async () => {
-  const lines = await linesOf(4, async () => {
-    const headers = { ...as('shop'), ...protobuf };
-    expect(await ask('/v1/traces', { method: 'POST', headers, body: new Uint8Array(body) })).toBe(200);
-    expect(await ask('/api/v1/cluster', { headers: as('ada') })).toBe(200);
-    expect(await ask('/livez')).toBe(200);
-    expect(await ask(`/api/v1/traces/0x${traceId.toUpperCase()}`, { headers: as('ada') })).toBe(200);
-    await ask(`/api/v1/traces/${'ab'.repeat(16)}`, { headers: as('ada') });
-    await ask('/api/v1/traces?q=user.id%3D4711&token=secret-of-ada', { headers: as('ada') });
-    await ask('/api/v1/attributes/user.id/values', { headers: as('ada') });
+test('logs span reads, but not exports or cluster status requests', async () => {
+  const lines = await captureLines(4, async () => {
+    const headers = { ...authHeaders('shop'), ...protobuf };
+    expect(await send('/v1/traces', { method: 'POST', headers, body: new Uint8Array(body) })).toBe(200);
+    expect(await send('/api/v1/cluster', { headers: authHeaders('ada') })).toBe(200);
+    expect(await send('/livez')).toBe(200);
+    expect(await send(`/api/v1/traces/0x${traceId.toUpperCase()}`, { headers: authHeaders('ada') })).toBe(200);
+    await send(`/api/v1/traces/${'ab'.repeat(16)}`, { headers: authHeaders('ada') });
+    await send('/api/v1/traces?q=user.id%3D4711&token=secret-of-ada', { headers: authHeaders('ada') });
+    await send('/api/v1/attributes/user.id/values', { headers: authHeaders('ada') });
   });
   const read = { audit: 'read', client: 'ada', status: 200 };
   expect(lines).toEqual([
@@ -88,13 +92,13 @@ test('reads of spans have a line, and the state of the cluster and exports have 
   ]);
 });
 
-test('a client that goes away in the middle of a large answer has a line', async () => {
+test('logs a read whose client disconnects in the middle of a large response', async () => {
   const large = smallExport(new SeededRandom(6), { spans: 12_000 });
-  const headers = { ...as('shop'), ...protobuf };
-  expect(await ask('/v1/traces', { method: 'POST', headers, body: new Uint8Array(large.body) })).toBe(200);
-  const [line] = await linesOf(1, async () => {
+  const headers = { ...authHeaders('shop'), ...protobuf };
+  expect(await send('/v1/traces', { method: 'POST', headers, body: new Uint8Array(large.body) })).toBe(200);
+  const [line] = await captureLines(1, async () => {
     const socket = connect(node.node.http.port, '127.0.0.1');
-    const { authorization } = as('ada');
+    const { authorization } = authHeaders('ada');
     socket.write(`GET /api/v1/traces/${large.traceId} HTTP/1.1\r\nHost: n1\r\nAuthorization: ${authorization}\r\n\r\n`);
     await once(socket, 'data');
     socket.resetAndDestroy();
@@ -102,13 +106,13 @@ test('a client that goes away in the middle of a large answer has a line', async
   expect(line).toMatchObject({ audit: 'read', client: 'ada', status: 200 });
 });
 
-test('a WebSocket has a line, and needs a token like every other request', async () => {
+test('logs WebSocket connections, which require a token like any other request', async () => {
   const url = `${node.url.replace('http', 'ws')}/api/v1/events`;
-  const lines = await linesOf(2, async () => {
-    const refused = new WebSocket(url);
-    await once(refused, 'unexpected-response');
-    refused.on('error', () => undefined).terminate();
-    const socket = new WebSocket(url, { headers: as('ada') });
+  const lines = await captureLines(2, async () => {
+    const unauthenticated = new WebSocket(url);
+    await once(unauthenticated, 'unexpected-response');
+    unauthenticated.on('error', () => undefined).terminate();
+    const socket = new WebSocket(url, { headers: authHeaders('ada') });
     await once(socket, 'open');
     socket.close();
   });
@@ -118,14 +122,14 @@ test('a WebSocket has a line, and needs a token like every other request', async
   ]);
 });
 
-test('changes of the cluster have a line, whether they succeed or not', async () => {
-  const change = (path: string, given: object): Promise<number> =>
-    ask(path, {
+test('logs both successful and failed cluster changes', async () => {
+  const change = (path: string, requestBody: object): Promise<number> =>
+    send(path, {
       method: 'POST',
-      headers: { ...as('ops'), 'content-type': 'application/json' },
-      body: JSON.stringify(given),
+      headers: { ...authHeaders('ops'), 'content-type': 'application/json' },
+      body: JSON.stringify(requestBody),
     });
-  const lines = await linesOf(2, async () => {
+  const lines = await captureLines(2, async () => {
     expect(await change('/api/v1/cluster/mode', { mode: 'cp' })).toBe(200);
     expect(await change('/api/v1/cluster/members', { id: 'n4', replaces: 'n9', secret: 'secret-of-ops' })).toBe(400);
   });
@@ -141,53 +145,60 @@ test('changes of the cluster have a line, whether they succeed or not', async ()
   ]);
 });
 
-test('refusals have a line, over HTTP and gRPC', async () => {
+test('logs rejected requests over HTTP and gRPC', async () => {
   const grpc = new GrpcClient(node.grpcAddress);
-  const lines = await linesOf(6, async () => {
-    await ask(`/api/v1/traces/${traceId}`);
-    await ask('/api/v1/traces', { headers: as('nobody') });
-    await ask('/api/v1/cluster', { headers: as('shop') });
-    await ask('/v1/traces', { method: 'POST', headers: { ...as('ada'), ...protobuf }, body: new Uint8Array(body) });
-    await ask('/api/v1/cluster/mode', { method: 'POST', headers: { ...as('ops'), origin: 'https://foreign.example' } });
-    expect(await grpc.export(Buffer.from(body), { headers: as('ada') })).toMatchObject({ code: 7 });
+  const lines = await captureLines(6, async () => {
+    await send(`/api/v1/traces/${traceId}`);
+    await send('/api/v1/traces', { headers: authHeaders('nobody') });
+    await send('/api/v1/cluster', { headers: authHeaders('shop') });
+    await send('/v1/traces', {
+      method: 'POST',
+      headers: { ...authHeaders('ada'), ...protobuf },
+      body: new Uint8Array(body),
+    });
+    await send('/api/v1/cluster/mode', {
+      method: 'POST',
+      headers: { ...authHeaders('ops'), origin: 'https://foreign.example' },
+    });
+    expect(await grpc.export(Buffer.from(body), { headers: authHeaders('ada') })).toMatchObject({ code: 7 });
   });
   grpc.close();
-  const unknown = { audit: 'refused', client: null };
+  const rejection = { audit: 'refused', client: null };
   const method = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
   expect(lines).toEqual([
-    { ...unknown, request: 'GET /api/v1/traces/:traceId', asked: { traceId }, status: 401 },
-    { ...unknown, request: 'GET /api/v1/traces', asked: {}, status: 401 },
-    { ...unknown, client: 'shop', request: 'GET /api/v1/cluster', asked: {}, status: 403 },
-    { ...unknown, client: 'ada', request: 'POST /v1/traces', status: 403 },
-    { ...unknown, request: 'POST /api/v1/cluster/mode', asked: {}, status: 403 },
-    { ...unknown, client: 'ada', request: method, status: 403 },
+    { ...rejection, request: 'GET /api/v1/traces/:traceId', asked: { traceId }, status: 401 },
+    { ...rejection, request: 'GET /api/v1/traces', asked: {}, status: 401 },
+    { ...rejection, client: 'shop', request: 'GET /api/v1/cluster', asked: {}, status: 403 },
+    { ...rejection, client: 'ada', request: 'POST /v1/traces', status: 403 },
+    { ...rejection, request: 'POST /api/v1/cluster/mode', asked: {}, status: 403 },
+    { ...rejection, client: 'ada', request: method, status: 403 },
   ]);
 });
 
-test('the file can be moved away, and nobody else can read it', async () => {
+test('reopens the file after rotation, restricts it to its owner, and never writes a token', async () => {
   const moved = `${file}.1`;
-  const before = linesIn(file).length;
+  const before = readLines(file).length;
   renameSync(file, moved);
-  await ask('/api/v1/services', { headers: as('ada') });
-  await eventually('the new file', async () => linesIn(file).length === 1);
-  expect(linesIn(moved)).toHaveLength(before);
+  await send('/api/v1/services', { headers: authHeaders('ada') });
+  await eventually('the new file', async () => readLines(file).length === 1);
+  expect(readLines(moved)).toHaveLength(before);
   expect(statSync(file).mode & 0o777).toBe(0o600);
   expect(readFileSync(file, 'utf8') + readFileSync(moved, 'utf8')).not.toContain('secret');
 });
 
-test('a flood of refusals has few lines, which say how many there were', () => {
-  const lines: Line[] = [];
-  let minuteEnds = (): void => undefined;
+test('aggregates a flood of rejections into a bounded number of lines with counts', () => {
+  const lines: AuditLine[] = [];
+  let endMinute = (): void => undefined;
   const clock = {
     nowMs: () => 0,
     monotonicMs: () => 0,
     after: (_: number, fire: () => void) => {
-      minuteEnds = fire;
+      endMinute = fire;
       return () => undefined;
     },
   };
-  const audit = new Audit({ clock, logger: { info: (fields) => void lines.push(fields as Line) } });
-  const refuse = (address: string): void =>
+  const audit = new Audit({ clock, logger: { info: (fields) => void lines.push(fields as AuditLine) } });
+  const rejectRequest = (address: string): void =>
     expect(() =>
       audit.guard(
         () => ({ address, request: 'GET /' }),
@@ -197,11 +208,11 @@ test('a flood of refusals has few lines, which say how many there were', () => {
       ),
     ).toThrow('no');
   for (let client = 0; client < 1_000; client += 1)
-    for (let times = 0; times < 3; times += 1) refuse(`10.0.0.${client}`);
+    for (let attempt = 0; attempt < 3; attempt += 1) rejectRequest(`10.0.0.${client}`);
   expect(lines).toHaveLength(limits.auditRefusalsMax);
-  minuteEnds();
-  const summed = lines.slice(limits.auditRefusalsMax);
-  expect(summed[0]).toEqual({
+  endMinute();
+  const summaries = lines.slice(limits.auditRefusalsMax);
+  expect(summaries[0]).toEqual({
     audit: 'refused',
     client: 'ada',
     address: '10.0.0.0',
@@ -209,8 +220,8 @@ test('a flood of refusals has few lines, which say how many there were', () => {
     status: 403,
     more: 2,
   });
-  expect(summed).toHaveLength(limits.auditRefusalsMax + 1);
-  expect(lines.length + summed.reduce((sum, { more }) => sum + Number(more), 0) - summed.length).toBe(3_000);
-  refuse('10.0.0.1');
+  expect(summaries).toHaveLength(limits.auditRefusalsMax + 1);
+  expect(lines.length + summaries.reduce((sum, { more }) => sum + Number(more), 0) - summaries.length).toBe(3_000);
+  rejectRequest('10.0.0.1');
   expect(lines.at(-1)).not.toHaveProperty('more');
 });

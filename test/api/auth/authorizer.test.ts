@@ -1,4 +1,4 @@
-/** Every request passes the door, with the role that its route declares. */
+/** Every request goes through the authorizer, with the role that its route declares. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { FastifyInstance, RouteOptions } from 'fastify';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -25,9 +25,9 @@ import { GrpcClient } from '../../support/grpc-client.ts';
 import { testToken, tokenEntry } from '../../support/secrets.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 
-const page = 'https://shop.example';
+const pageOrigin = 'https://shop.example';
 const anyPort = { host: '127.0.0.1', port: 0 };
-const closedDoor: Authorizer = {
+const denyAllAuthorizer: Authorizer = {
   authorize: (_request, role) => {
     if (role !== 'open') throw new QuorateError('overloaded', `closed for ${role}`);
     return { name: 'anybody', services: null, quota: null };
@@ -35,51 +35,51 @@ const closedDoor: Authorizer = {
 };
 
 const routes: RouteOptions[] = [];
-let framework: FastifyInstance;
+let fastify: FastifyInstance;
 let options: ApiOptions;
 let http: HttpServer;
 
 /** Fastify announces each new server on this channel. */
 const channel = 'fastify.initialization';
-const watchRoutes = (message: unknown): void => {
-  framework = (message as { readonly fastify: FastifyInstance }).fastify;
-  framework.addHook('onRoute', (route) => void routes.push(route));
+const recordRoutes = (message: unknown): void => {
+  fastify = (message as { readonly fastify: FastifyInstance }).fastify;
+  fastify.addHook('onRoute', (route) => void routes.push(route));
 };
 
 beforeAll(async () => {
-  // There is nothing behind the door: a request that passes it by gets another answer.
-  const nothing = { tls: null, archive: {}, store: {}, intake: {}, json: {} };
+  // The backends are empty stubs, so a request that bypasses the authorizer gets a different response.
+  const stubs = { tls: null, archive: {}, store: {}, intake: {}, json: {} };
   const warnings = new ClientWarnings({ clock, logger });
   const ports = { http: 4318, grpc: 4317 };
   const audit = new Audit({ clock, logger });
-  const rest = {
-    authorizer: closedDoor,
+  const deps = {
+    authorizer: denyAllAuthorizer,
     audit,
     meters: new Meters(),
     limits,
     clock,
     logger,
-    corsOrigins: [page],
+    corsOrigins: [pageOrigin],
     signInRoutes: async (server: FastifyInstance) => {
-      const evaluateAccess = (kept: User) => ({ sessionUser: kept, roles: [], denialReason: null });
-      const given = { audit, clock, logger, signIn: new SignIn({ clock, logger }), evaluateAccess };
-      await browserRoutes(server, given);
-      await deviceRoutes(server, given);
-      serveResourceMetadata(server, given.signIn);
+      const evaluateAccess = (user: User) => ({ sessionUser: user, roles: [], denialReason: null });
+      const signInOptions = { audit, clock, logger, signIn: new SignIn({ clock, logger }), evaluateAccess };
+      await browserRoutes(server, signInOptions);
+      await deviceRoutes(server, signInOptions);
+      serveResourceMetadata(server, signInOptions.signIn);
     },
     connectionAgeMs: () => 300_000,
     warnings,
     ports,
   };
-  options = { ...nothing, ...rest } as unknown as ApiOptions;
-  subscribe(channel, watchRoutes);
+  options = { ...stubs, ...deps } as unknown as ApiOptions;
+  subscribe(channel, recordRoutes);
   http = await createServer(options);
-  unsubscribe(channel, watchRoutes);
+  unsubscribe(channel, recordRoutes);
 });
 afterAll(async () => http.close());
 
-/** A new route must be added here by hand: think about who may use it. */
-test('the role of each route', () => {
+/** Every new route must be added here, which forces a decision about who may use it. */
+test('every route and gRPC method declares the expected role', () => {
   const roles = routes
     .filter(({ method }) => method !== 'HEAD')
     .map(({ method, url: path, config }) => [`${Array.isArray(method) ? 'any' : method} ${path}`, config?.role]);
@@ -168,7 +168,7 @@ test('the role of each route', () => {
     'GET /jaeger/api/v3/trace-summaries': 'read',
     'GET /jaeger/api/v3/traces': 'read',
     'GET /jaeger/api/v3/traces/:traceId': 'read',
-    // They say that they are not served.
+    // These routes only report that they are not supported.
     'POST /jaeger/api/archive/:traceId': 'open',
     'POST /jaeger/api/transform': 'open',
     'POST /zipkin/api/v2/spans': 'write',
@@ -218,23 +218,23 @@ test('the role of each route', () => {
   });
 });
 
-test('a route without a role cannot be registered', () => {
-  expect(() => framework.get('/new', async () => null)).toThrow('the route GET /new has no role');
+test('rejects the registration of a route without a role', () => {
+  expect(() => fastify.get('/new', async () => null)).toThrow('the route GET /new has no role');
 });
 
-describe('who may do what', () => {
+describe('role enforcement', () => {
   const names = ['write', 'read', 'admin', 'metrics'] as const;
   const clients: readonly (readonly [token: string, status: 401 | 403])[] = [
     ['', 401],
     ['unknown', 401],
     ...names.map((name) => [name, 403] as const),
-    ...names.map((name) => [`person.${name}`, 403] as const),
+    ...names.map((name) => [`user.${name}`, 403] as const),
   ];
-  /** Whoever has the token `person.read` is in the group `read`. */
+  /** Resolves the token `user.GROUP` to a user in that group. */
   const userResolver: UserResolver = {
     readSession: () => null,
     resolveUser: (token) => {
-      const [, group] = /^person\.(.*)/.exec(token) ?? [];
+      const [, group] = /^user\.(.*)/.exec(token) ?? [];
       const claims = { issuer: 'https://login.example', isFromFirstIssuer: true, groupsClaim: 'groups', claims: {} };
       return group === undefined
         ? null
@@ -261,13 +261,13 @@ describe('who may do what', () => {
   });
   afterAll(async () => Promise.all([server.close(), grpc.close()]));
 
-  const authorization = (name: string): Record<string, string> =>
-    name === '' ? {} : { authorization: `Bearer ${name.startsWith('person.') ? name : testToken(name)}` };
-  /** What the door answered; null: it let the client in, to whom something else answered. */
-  const refusalIn = (status: number): number | null => (status === 401 || status === 403 ? status : null);
+  const authHeaders = (name: string): Record<string, string> =>
+    name === '' ? {} : { authorization: `Bearer ${name.startsWith('user.') ? name : testToken(name)}` };
+  /** Returns the status if it is an authentication or authorization failure, and null if the request was allowed. */
+  const toAuthFailure = (status: number): number | null => (status === 401 || status === 403 ? status : null);
 
-  test('over HTTP, at each route', async () => {
-    const cells = routes
+  test('every HTTP route admits only clients with its role', async () => {
+    const cases = routes
       .filter(({ config }) => config?.role !== undefined)
       .flatMap(({ method, url: path, config }) =>
         clients.map(([token, status]) => ({
@@ -278,37 +278,42 @@ describe('who may do what', () => {
           status,
         })),
       );
-    for (const { method, path, role, token, status } of cells) {
-      const answer = await fetch(url + path.replace('*', 'x'), {
+    for (const { method, path, role, token, status } of cases) {
+      const response = await fetch(url + path.replace('*', 'x'), {
         method,
-        headers: authorization(token),
+        headers: authHeaders(token),
         redirect: 'manual',
       });
-      const isIn = role === 'open' || role === token.replace('person.', '');
-      expect([method, path, token, refusalIn(answer.status)]).toEqual([method, path, token, isIn ? null : status]);
-      expect(answer.headers.get('www-authenticate')).toBe(answer.status === 401 ? 'Bearer' : null);
+      const isAllowed = role === 'open' || role === token.replace('user.', '');
+      expect([method, path, token, toAuthFailure(response.status)]).toEqual([
+        method,
+        path,
+        token,
+        isAllowed ? null : status,
+      ]);
+      expect(response.headers.get('www-authenticate')).toBe(response.status === 401 ? 'Bearer' : null);
     }
-    expect(cells.length).toBeGreaterThan(27 * clients.length);
+    expect(cases.length).toBeGreaterThan(27 * clients.length);
   });
 
-  test('over gRPC, at each method', async () => {
+  test('every gRPC method admits only clients with its role', async () => {
     const client = new GrpcClient(`127.0.0.1:${(await grpc.listen(anyPort)).port}`);
-    const cells = Object.entries(methodRoles).flatMap(([path, role]) =>
+    const cases = Object.entries(methodRoles).flatMap(([path, role]) =>
       clients.map(async ([token, status]) => {
-        // A health watch has no end.
+        // A health watch never ends.
         const timeoutMs = role === 'open' ? 500 : hangTimeoutMs;
-        const { code } = await client.call(path, Buffer.alloc(0), { headers: authorization(token), timeoutMs });
-        const isIn = role === 'open' || role === token.replace('person.', '');
-        const refused = code === 16 || code === 7 ? code : null;
-        expect([path, token, refused]).toEqual([path, token, isIn ? null : status === 401 ? 16 : 7]);
+        const { code } = await client.call(path, Buffer.alloc(0), { headers: authHeaders(token), timeoutMs });
+        const isAllowed = role === 'open' || role === token.replace('user.', '');
+        const authFailure = code === 16 || code === 7 ? code : null;
+        expect([path, token, authFailure]).toEqual([path, token, isAllowed ? null : status === 401 ? 16 : 7]);
       }),
     );
-    await Promise.all(cells);
+    await Promise.all(cases);
     client.close();
   });
 });
 
-describe('a closed door', () => {
+describe('an authorizer that denies every request', () => {
   let grpc: GrpcServer;
   let client: GrpcClient;
   let url: string;
@@ -326,27 +331,27 @@ describe('a closed door', () => {
   const protobuf = { 'content-type': 'application/x-protobuf' };
 
   test.each([
-    ['an export past the framework', 'write', '/v1/traces', { method: 'POST', headers: protobuf, body }],
+    ['an export that bypasses Fastify', 'write', '/v1/traces', { method: 'POST', headers: protobuf, body }],
     [
-      'an export through the framework',
+      'an export that goes through Fastify',
       'write',
       '/v1/traces',
       { method: 'POST', headers: { ...protobuf, 'content-encoding': 'gzip' }, body },
     ],
     ['a lookup', 'read', '/api/v1/traces/1', {}],
     ['a scrape', 'metrics', '/metrics', {}],
-    ['a change of the cluster', 'admin', '/api/v1/cluster/leader', { method: 'POST' }],
-  ])('refuses %s', async (_what, role, path, { headers = {}, ...request }: RequestInit) => {
-    const answer = await fetch(url + path, { ...request, headers: { ...headers, origin: page } });
-    expect([answer.status, await answer.text()]).toEqual([
+    ['a cluster change', 'admin', '/api/v1/cluster/leader', { method: 'POST' }],
+  ])('rejects %s', async (_name, role, path, { headers = {}, ...request }: RequestInit) => {
+    const response = await fetch(url + path, { ...request, headers: { ...headers, origin: pageOrigin } });
+    expect([response.status, await response.text()]).toEqual([
       role === 'write' ? 503 : 429,
       expect.stringContaining(`closed for ${role}`),
     ]);
-    // A page can read why.
-    expect(answer.headers.get('access-control-allow-origin')).toBe(page);
+    // The CORS header lets a web page read the error.
+    expect(response.headers.get('access-control-allow-origin')).toBe(pageOrigin);
   });
 
-  test('refuses an export over gRPC', async () => {
+  test('rejects an export over gRPC', async () => {
     expect(await client.export(Buffer.from(body))).toMatchObject({ code: 14, message: 'closed for write' });
   });
 
@@ -354,13 +359,17 @@ describe('a closed door', () => {
     ['/livez', 200, {}],
     ['/no/such/path', 404, {}],
     ['/v1/metrics', 404, { method: 'POST', headers: protobuf, body }],
-    ['/v1/traces', 204, { method: 'OPTIONS', headers: { origin: page, 'access-control-request-method': 'POST' } }],
+    [
+      '/v1/traces',
+      204,
+      { method: 'OPTIONS', headers: { origin: pageOrigin, 'access-control-request-method': 'POST' } },
+    ],
     ['/api/v1/cluster/leader', 403, { method: 'POST', headers: { origin: 'https://foreign.example' } }],
-  ])('does not change the answer at %s: %i', async (path, status, request) => {
+  ])('does not affect the response at %s: %i', async (path, status, request) => {
     expect((await fetch(url + path, request)).status).toBe(status);
   });
 
-  test('does not refuse a health check over gRPC', async () => {
+  test('does not reject a health check over gRPC', async () => {
     expect(await client.call('/grpc.health.v1.Health/Check', Buffer.alloc(0))).toMatchObject({ code: 0 });
   });
 });

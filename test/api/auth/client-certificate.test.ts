@@ -1,3 +1,4 @@
+/** Client certificates (mutual TLS): which names they prove, and how a node rejects invalid ones. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
@@ -14,37 +15,40 @@ import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { OneNode } from '../one-node.ts';
 
 const authority = await TestAuthority.create();
-const stranger = await TestAuthority.create();
+const untrustedAuthority = await TestAuthority.create();
 const { certificate: cert, key } = await authority.node('n1');
 const server = createServer({ cert, key, ca: authority.certificate, requestCert: true, rejectUnauthorized: false });
 
 beforeAll(() => once(server.listen(0, '127.0.0.1'), 'listening'));
 afterAll(() => void server.close());
 
-/** The names that a server learns from a client with this certificate. */
-async function namesOf(client: KeyPair | null): Promise<readonly string[]> {
+/** Connects with the given certificate and returns the names that the server verifies. */
+async function verifyClient(client: KeyPair | null): Promise<readonly string[]> {
   const { port } = server.address() as AddressInfo;
-  const own = client === null ? {} : { cert: client.certificate, key: client.key };
+  const credentials = client === null ? {} : { cert: client.certificate, key: client.key };
   const accepted = once(server, 'secureConnection');
-  const socket = connect({ port, host: '127.0.0.1', ca: authority.certificate, ...own }).on('error', () => undefined);
-  const [served] = (await accepted) as [TLSSocket];
-  const names = getVerifiedNames(served);
-  expect(getVerifiedNames(served)).toEqual(names);
+  const socket = connect({ port, host: '127.0.0.1', ca: authority.certificate, ...credentials }).on(
+    'error',
+    () => undefined,
+  );
+  const [serverSocket] = (await accepted) as [TLSSocket];
+  const names = getVerifiedNames(serverSocket);
+  expect(getVerifiedNames(serverSocket)).toEqual(names);
   socket.destroy();
   return names;
 }
 
-test('a valid certificate proves its names', async () => {
+test('returns the names of a valid certificate', async () => {
   const names = ['otel.mesh', 'collector'];
-  expect(await namesOf(await authority.client('otel.mesh', { names }))).toEqual(names);
+  expect(await verifyClient(await authority.client('otel.mesh', { names }))).toEqual(names);
 });
 
-test('nothing else proves any name', async () => {
+test('returns no names for a missing, untrusted, expired or server-only certificate', async () => {
   expect(getVerifiedNames(undefined)).toEqual([]);
-  expect(await namesOf(null)).toEqual([]);
-  expect(await namesOf(await stranger.client('otel.mesh'))).toEqual([]);
-  expect(await namesOf(await authority.client('otel.mesh', { validity: expired }))).toEqual([]);
-  expect(await namesOf(await authority.client('otel.mesh', { purposes: ['server'] }))).toEqual([]);
+  expect(await verifyClient(null)).toEqual([]);
+  expect(await verifyClient(await untrustedAuthority.client('otel.mesh'))).toEqual([]);
+  expect(await verifyClient(await authority.client('otel.mesh', { validity: expired }))).toEqual([]);
+  expect(await verifyClient(await authority.client('otel.mesh', { purposes: ['server'] }))).toEqual([]);
 });
 
 describe.each(['optional', 'required'] as const)('a node with --client-certificates %s', (clientCertificates) => {
@@ -60,9 +64,9 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
     rmSync(directory, { recursive: true });
   });
 
-  /** What a client gets over HTTP, and over gRPC. */
-  async function answers(own: KeyPair | null): Promise<{ readonly http: string; readonly grpc: string }> {
-    const [http, grpc] = [new HttpClient(node.url, own), new GrpcClient(node.grpcAddress, { own })];
+  /** Returns the status and error message that a client receives over HTTP and over gRPC. */
+  async function sendRequests(keyPair: KeyPair | null): Promise<{ readonly http: string; readonly grpc: string }> {
+    const [http, grpc] = [new HttpClient(node.url, keyPair), new GrpcClient(node.grpcAddress, { own: keyPair })];
     const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: hangTimeoutMs });
     const { error = { message: '' } } = JSON.parse(body.toString()) as { error?: { message: string } };
     const { code, message } = await grpc.export(Buffer.alloc(0));
@@ -71,24 +75,28 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
     return { http: `${status} ${error.message}`.trim(), grpc: `${code} ${message}`.trim() };
   }
 
-  test('a client with a valid certificate gets in', async () => {
-    expect(await answers(await authority.client('otel.mesh'))).toEqual({ http: '200', grpc: '0' });
+  test('accepts a client with a valid certificate', async () => {
+    expect(await sendRequests(await authority.client('otel.mesh'))).toEqual({ http: '200', grpc: '0' });
   });
 
   test.each([
     ['expired', () => authority.client('otel.mesh', { validity: expired }), 'it has expired'],
-    ['foreign', () => stranger.client('otel.mesh'), 'it is not signed by an authority (CA) that this side trusts'],
     [
-      'for servers',
+      'untrusted',
+      () => untrustedAuthority.client('otel.mesh'),
+      'it is not signed by an authority (CA) that this side trusts',
+    ],
+    [
+      'valid only for servers',
       () => authority.client('otel.mesh', { purposes: ['server'] }),
       'it is made for another purpose (its extended key usage)',
     ],
-  ])('a certificate that is %s is refused with the reason', async (_, make, fault) => {
-    const why = `the certificate for otel.mesh is refused: ${fault}`;
-    expect(await answers(await make())).toEqual({ http: `401 ${why}`, grpc: `16 ${why}` });
+  ])('rejects a certificate that is %s, and reports the reason', async (_, createCertificate, reason) => {
+    const message = `the certificate for otel.mesh is refused: ${reason}`;
+    expect(await sendRequests(await createCertificate())).toEqual({ http: `401 ${message}`, grpc: `16 ${message}` });
   });
 
-  test('a client without a certificate', async () => {
+  test('accepts a client without a certificate only if certificates are optional, except for health checks', async () => {
     const http = new HttpClient(node.url);
     expect((await http.send({ path: '/readyz', timeoutMs: hangTimeoutMs })).status).toBe(200);
     const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: hangTimeoutMs });

@@ -1,4 +1,7 @@
-/** Revocations and unverified addresses fail closed, both for bearer tokens and for the claims that a session keeps. */
+/**
+ * Revocations and unverified email addresses fail closed, both for bearer tokens and for the claims stored in a
+ * session.
+ */
 import { describe, expect, test } from 'vitest';
 import {
   type Claims,
@@ -15,7 +18,7 @@ import { realClock } from '../../../src/platform/real/clock.ts';
 const email = 'ada@example.com';
 const groupGrant = { group: 'sre', roles: ['admin'] };
 
-function createPerson(claims: Claims, nameClaim = 'email'): User {
+function createUser(claims: Claims, nameClaim = 'email'): User {
   const issuer = new Issuer(
     {
       issuer: 'https://login.example',
@@ -40,12 +43,12 @@ function createPerson(claims: Claims, nameClaim = 'email'): User {
 }
 
 describe.each([
-  { credential: 'a bearer token', keep: (person: User) => person },
+  { credential: 'a bearer token', toEffectiveUser: (user: User) => user },
   // The session predates every entry except the group grant.
-  { credential: 'a session', keep: (person: User) => trimUserForSession(person, parseUserRules([groupGrant])) },
-])('with $credential', ({ keep }) => {
-  const listRoles = (person: User, entries: readonly object[]): string[] => [
-    ...computeRights(keep(person), parseUserRules(entries)).roles,
+  { credential: 'a session', toEffectiveUser: (user: User) => trimUserForSession(user, parseUserRules([groupGrant])) },
+])('with $credential', ({ toEffectiveUser }) => {
+  const listRoles = (user: User, entries: readonly object[]): string[] => [
+    ...computeRights(toEffectiveUser(user), parseUserRules(entries)).roles,
   ];
 
   test.each([
@@ -63,22 +66,22 @@ describe.each([
     { claims: { email: 'Ada@Example.com', email_verified: false }, revoked: { claims: { email } } },
     { claims: { email }, revoked: { group: 'SRE' } },
   ])('$revoked revokes a user with $claims', ({ claims, nameClaim, revoked }) => {
-    const person = createPerson(claims, nameClaim);
-    expect(listRoles(person, [groupGrant, { person: 'bo@example.com', roles: [] }])).toEqual(['admin']);
-    expect(listRoles(person, [groupGrant, { ...revoked, roles: [] }])).toEqual([]);
+    const user = createUser(claims, nameClaim);
+    expect(listRoles(user, [groupGrant, { person: 'bo@example.com', roles: [] }])).toEqual(['admin']);
+    expect(listRoles(user, [groupGrant, { ...revoked, roles: [] }])).toEqual([]);
   });
 
   describe.each([{ person: email }, { claims: { email } }])('a grant to %j', (grantee) => {
     const entries = [{ ...grantee, roles: ['read'] }];
 
     test.each([false, 'false', 'False', 0, '0', 'no'])('does not apply if email_verified is %j', (flag) => {
-      const person = createPerson({ email, email_verified: flag });
-      expect(listRoles(person, entries)).toEqual([]);
-      expect(listRoles(person, [...entries, groupGrant])).toEqual(['admin']);
+      const user = createUser({ email, email_verified: flag });
+      expect(listRoles(user, entries)).toEqual([]);
+      expect(listRoles(user, [...entries, groupGrant])).toEqual(['admin']);
     });
 
     test.each([true, 'true', 'True', 1, undefined, null])('applies if email_verified is %j', (flag) => {
-      expect(listRoles(createPerson({ email, email_verified: flag }), entries)).toEqual(['read']);
+      expect(listRoles(createUser({ email, email_verified: flag }), entries)).toEqual(['read']);
     });
   });
 });
@@ -87,13 +90,13 @@ test.each([
   { claims: { email: 'Ada@Example.com', groups: [] }, cause: 'capitalization' },
   { claims: { email, email_verified: false, groups: [] }, cause: 'not verified' },
   { claims: { groups: undefined, _claim_names: { groups: 'src1' } }, cause: 'too many groups' },
-])('a user with $claims is told the cause of the rejection', ({ claims, cause }) => {
+])('explains why a user with $claims is rejected', ({ claims, cause }) => {
   expect(
-    explainMissingRole(createPerson(claims), parseUserRules([groupGrant, { person: email, roles: ['read'] }])),
+    explainMissingRole(createUser(claims), parseUserRules([groupGrant, { person: email, roles: ['read'] }])),
   ).toContain(cause);
 });
 
-test('the keys of an object count as groups, unless their value denies them', () => {
+test('the keys of an object-valued groups claim count as groups, unless their value is negative', () => {
   const groups = { sre: { 17: 'example.com' }, shop: true, billing: false, audit: null, staff: 'no' };
-  expect(createPerson({ groups }).groups).toEqual(['sre', 'shop']);
+  expect(createUser({ groups }).groups).toEqual(['sre', 'shop']);
 });

@@ -1,4 +1,4 @@
-/** `--watch-changes` and `--change-webhook`: who is told of a change, and how often. */
+/** `--watch-changes` and `--change-webhook`: formatting, publishing and delivery of detected changes. */
 import { writeFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -17,18 +17,18 @@ import { directoryForTest } from '../../support/for-test.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
 const nowMs = 1_800_000_000_000;
-const failing: DetectedChange = {
+const errorRateChange: DetectedChange = {
   ...{ kind: 'failed', service: 'cards', operation: null, to: null },
   attribute: { key: 'service.version', value: '7.33.0' },
   ...{ sinceMs: [nowMs - 120_000, nowMs - 60_000], untilMs: null, q: 'service:cards error', qOf: 'service:cards' },
   ...{ time: { from: '1', to: '2' }, spans: 107, of: 2_130, counted: 'all', usual: 0.002, tookMs: 3, usualMs: 3 },
 };
 
-test('a change is a sentence', () => {
-  expect(formatChange(failing)).toBe('cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %');
-  const waiting: DetectedChange = {
+test('formats a change as a one-line message', () => {
+  expect(formatChange(errorRateChange)).toBe('cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %');
+  const latencyChange: DetectedChange = {
     ...{
-      ...failing,
+      ...errorRateChange,
       kind: 'slow',
       service: 'loans',
       operation: 'GET',
@@ -38,10 +38,12 @@ test('a change is a sentence', () => {
     },
     attribute: { key: 'tenant.id', value: 'kestrel' },
   };
-  expect(formatChange(waiting)).toBe('loans waits 250 ms for bureau.example instead of 120 ms, if tenant.id=kestrel');
+  expect(formatChange(latencyChange)).toBe(
+    'loans waits 250 ms for bureau.example instead of 120 ms, if tenant.id=kestrel',
+  );
 });
 
-test('the webhook gets the events that this node tells', async () => {
+test('sends the webhook only the events that this node publishes', async () => {
   const timers: (() => void)[] = [];
   const clock: Clock = {
     nowMs: () => nowMs,
@@ -51,45 +53,45 @@ test('the webhook gets the events that this node tells', async () => {
       return () => undefined;
     },
   };
-  const called: string[] = [];
+  const webhookBodies: string[] = [];
   let isLeader = true;
   const meters = new Meters();
   const alerts = new ChangeAlerts({
-    changes: { read: async () => ({ changes: [failing], looked: null, isReading: false, share: 1 }) },
+    changes: { read: async () => ({ changes: [errorRateChange], looked: null, isReading: false, share: 1 }) },
     notifier: {
-      async *publish(found) {
-        for (const { service } of isLeader ? found : []) yield { id: '1', json: service };
-        // The events before it count.
+      async *publish(changes) {
+        for (const { service } of isLeader ? changes : []) yield { id: '1', json: service };
+        // Events that were published before this failure must still be delivered.
         throw new QuorateError('unavailable', 'no majority');
       },
     },
     ...{ clock, logger: silentLogger, meters },
-    webhook: { send: (body) => void called.push(body) },
+    webhook: { send: (body) => void webhookBodies.push(body) },
   });
-  const look = async (): Promise<void> => {
+  const runPoll = async (): Promise<void> => {
     const before = timers.length;
     timers.at(-1)?.();
-    await eventually('the look', async () => timers.length > before);
+    await eventually('the poll to finish', async () => timers.length > before);
   };
-  await look();
+  await runPoll();
   isLeader = false;
-  await look();
+  await runPoll();
   alerts.close();
-  expect(called).toEqual(['cards']);
+  expect(webhookBodies).toEqual(['cards']);
   const metrics = await meters.registry.metrics();
   expect(metrics).toContain('quorate_changes{kind="failed"} 1');
   expect(metrics).toContain('quorate_changes_told_total 1');
 });
 
-/** A receiver of a test, and the file that names it. */
-async function receiver(
-  answer: (
+/** Starts a webhook receiver, and writes a configuration file that points to it. */
+async function startReceiver(
+  respond: (
     request: { readonly path: string | undefined; readonly headers: IncomingHttpHeaders; readonly body: string },
     response: ServerResponse,
   ) => void,
 ): Promise<{ readonly url: string; readonly file: string }> {
   const server = createServer((request, response) => {
-    void text(request).then((body) => answer({ path: request.url, headers: request.headers, body }, response));
+    void text(request).then((body) => respond({ path: request.url, headers: request.headers, body }, response));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => {
@@ -102,8 +104,8 @@ async function receiver(
   return { url, file };
 }
 
-/** All pauses are over at once. */
-const hastyClock: Clock = {
+/** Fires every timer immediately, which skips retry delays. */
+const immediateClock: Clock = {
   nowMs: () => 0,
   monotonicMs: () => 0,
   after: (_, fire) => {
@@ -112,23 +114,25 @@ const hastyClock: Clock = {
   },
 };
 
-async function openHook(path: string): Promise<Awaited<ReturnType<typeof openWebhook>> & { readonly log: string[] }> {
+async function openTestWebhook(
+  path: string,
+): Promise<Awaited<ReturnType<typeof openWebhook>> & { readonly log: string[] }> {
   const log: string[] = [];
-  const note = (fields: object, line: string): void => void log.push(JSON.stringify(fields) + line);
-  const logger = { ...silentLogger, warn: note, error: note };
-  const hook = await openWebhook(path, { clock: hastyClock, logger, meters: new Meters() });
+  const record = (fields: object, line: string): void => void log.push(JSON.stringify(fields) + line);
+  const logger = { ...silentLogger, warn: record, error: record };
+  const hook = await openWebhook(path, { clock: immediateClock, logger, meters: new Meters() });
   onTestFinished(() => hook.webhook.close());
   return { ...hook, log };
 }
 
-test('a webhook that refuses, fails or redirects is called again, and its secrets stay out of the log', async () => {
+test('retries a webhook that rejects, fails or redirects, and keeps its secrets out of the log', async () => {
   const requests: object[] = [];
   const statuses = [503, 403, 200, 307, 307, 307, 307, 307, 200];
-  const { file } = await receiver(({ path, headers, body }, response) => {
+  const { file } = await startReceiver(({ path, headers, body }, response) => {
     requests.push({ path, key: headers.authorization, body });
     response.writeHead(statuses.shift() ?? 200, { location: '/elsewhere' }).end();
   });
-  const { webhook, log } = await openHook(file);
+  const { webhook, log } = await openTestWebhook(file);
   for (const body of ['1', '2', '3']) webhook.send(body);
   await eventually('nine calls', async () => requests.length === 9);
   expect(requests).toEqual([...'111222223'].map((body) => ({ path: '/hooks/s3cret', key: 'Bearer t0ken', body })));
@@ -136,26 +140,26 @@ test('a webhook that refuses, fails or redirects is called again, and its secret
   expect(log.join()).not.toMatch(/s3cret|t0ken|127\.0\.0\.1/);
 });
 
-test('a webhook that is gone or never answers holds up nobody, and the file can name another one', async () => {
+test('an unresponsive or unreachable webhook blocks nothing, and can be replaced by reloading the file', async () => {
   const bodies: string[] = [];
-  const silent = await receiver(() => undefined);
-  const { webhook, file, log } = await openHook(silent.file);
+  const unresponsive = await startReceiver(() => undefined);
+  const { webhook, file, log } = await openTestWebhook(unresponsive.file);
   webhook.send('1');
-  // The node can stop while it waits.
+  // Shutdown does not wait for the pending request.
   await webhook.close();
 
-  const other = await receiver(({ body }, response) => {
+  const healthy = await startReceiver(({ body }, response) => {
     bodies.push(body);
     response.end();
   });
-  const broken = await receiver((_, response) => void response.destroy());
-  const gone = await openHook(broken.file);
-  gone.webhook.send('2');
-  await eventually('the end of all attempts', async () => gone.log.length === 1);
-  expect(gone.log[0]).toContain('it cannot be reached (');
-  writeFileSync(broken.file, other.url);
-  await gone.file.reload();
-  gone.webhook.send('3');
+  const broken = await startReceiver((_, response) => void response.destroy());
+  const unreachable = await openTestWebhook(broken.file);
+  unreachable.webhook.send('2');
+  await eventually('all attempts to fail', async () => unreachable.log.length === 1);
+  expect(unreachable.log[0]).toContain('it cannot be reached (');
+  writeFileSync(broken.file, healthy.url);
+  await unreachable.file.reload();
+  unreachable.webhook.send('3');
   await eventually('the call', async () => bodies.length === 1);
   expect([bodies, log]).toEqual([['3'], []]);
   file.close();
@@ -169,17 +173,17 @@ test.each([
   ['https://chat.example/\nBearer s3cret', 'header 1 after its URL is none: write it as `Authorization: Bearer ...`'],
   ['https://chat.example/\nA: b\nAuthorization:', 'header 2 after its URL is none'],
   ['https://chat.example/\nToken: s3cret\u2026', 'header 1 after its URL is none'],
-])('a wrong file of --change-webhook gets a sentence that helps: %j', async (content, message) => {
+])('explains what is wrong with the --change-webhook file %j', async (content, message) => {
   const path = join(directoryForTest('webhook'), 'webhook');
   writeFileSync(path, content);
-  const options = { clock: hastyClock, logger: silentLogger, meters: new Meters() };
+  const options = { clock: immediateClock, logger: silentLogger, meters: new Meters() };
   const error: unknown = await openWebhook(path, options).catch((thrown: unknown) => thrown);
   expect(String(error)).toContain(`--change-webhook: ${path} is invalid (${message}`);
   expect(String(error)).not.toContain('s3cret');
 });
 
-test('a file of --change-webhook that is not there is named', async () => {
-  const options = { clock: hastyClock, logger: silentLogger, meters: new Meters() };
+test('reports the path of a missing --change-webhook file', async () => {
+  const options = { clock: immediateClock, logger: silentLogger, meters: new Meters() };
   await expect(openWebhook('/nowhere/webhook', options)).rejects.toThrow(
     '--change-webhook: /nowhere/webhook cannot be read (ENOENT). Correct it, and start again.',
   );

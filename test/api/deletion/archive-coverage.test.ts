@@ -1,4 +1,7 @@
-/** Deletions of traces that have left the log: each archive file is either searched or named, and expired traces can be deleted by ID. */
+/**
+ * Deletion of traces that are no longer in the log. Each archive file is either searched or reported as a gap, and
+ * expired traces can be deleted by ID.
+ */
 import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -14,12 +17,12 @@ import { exportWithWord } from '../../support/word-in-span.ts';
 import { OneNode } from '../one-node.ts';
 import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';
 
-const [recentId, word] = ['1'.repeat(32), 'Ada-Lovelace'];
-const where = `text:${word}`;
+const [recentId, keyword] = ['1'.repeat(32), 'Ada-Lovelace'];
+const where = `text:${keyword}`;
 
 async function storeRecentTrace({ url }: OneNode): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
-  const body = new Uint8Array(exportWithWord(recentId, word));
+  const body = new Uint8Array(exportWithWord(recentId, keyword));
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
@@ -29,12 +32,12 @@ async function deleteById(node: OneNode, traceId: string): Promise<DeletionResul
   return (await response.json()) as DeletionResult;
 }
 
-function findParquetFile(place: string): string {
-  const names = readdirSync(place, { recursive: true, encoding: 'utf8' });
-  return join(place, names.find((name) => name.endsWith('.parquet')) ?? '');
+function findParquetFile(location: string): string {
+  const names = readdirSync(location, { recursive: true, encoding: 'utf8' });
+  return join(location, names.find((name) => name.endsWith('.parquet')) ?? '');
 }
 
-/** Starts a node with one trace in an archive file alone, and one in its log. */
+/** Starts a node with one trace that exists only in an archive file, and one in its log. */
 async function startArchived(): Promise<{ node: OneNode; archivedId: string; file: string; duckdb: string }> {
   const directory = directoryForTest('archive-coverage');
   const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
@@ -58,13 +61,13 @@ test.each(
     ['truncated', (path: string) => truncateSync(path, 200)],
     ['missing', (path: string) => rmSync(path)],
   ]),
-)('a %s archive file is named, and does not block the deletion of other traces', async (_, damage) => {
+)('a %s archive file is reported, and does not block the deletion of other traces', async (_, damage) => {
   const { node, archivedId, file } = await startArchived();
   damage(file);
   const gap = { reason: 'archive-unreadable', names: [file.slice(file.indexOf('spans/'))] };
-  const found = await findTraces(node, { where });
-  expect(found).toMatchObject({ traceIds: [recentId], complete: false });
-  expect(found.gaps[0]).toMatchObject(gap);
+  const preview = await findTraces(node, { where });
+  expect(preview).toMatchObject({ traceIds: [recentId], complete: false });
+  expect(preview.gaps[0]).toMatchObject(gap);
 
   const byCondition = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
   expect(await byCondition.json()).toMatchObject({ traces: 1, complete: false });
@@ -75,7 +78,7 @@ test.each(
 });
 
 deepTest(
-  'a file that is known to be corrupt is named although the log has its spans, until it is restored',
+  'a file that is known to be corrupt is reported until it is restored, even though the log has its spans',
   async () => {
     const location = join(directoryForTest('archive-coverage'), 'archive');
     const node = await OneNode.start({ archive: { location, everyMs: 1_000, keep: [], duckdb: null } });
@@ -89,7 +92,7 @@ deepTest(
     await waitFor('files');
     const file = findParquetFile(location);
     flipBit(file);
-    // The node finds the fault when it tries to rewrite the file.
+    // The node detects the corruption when it tries to rewrite the file.
     await deleteById(node, recentId);
     await waitFor('faultyFiles');
     expect(listBlockingReasons(await deleteById(node, recentId))).toEqual(['archive-unreadable']);
@@ -113,17 +116,17 @@ deepTest('without DuckDB, a deletion by condition fails and a deletion by ID wor
   const { node, archivedId, duckdb } = await startArchived();
   expect(await findTraces(node, { where })).toMatchObject({ traceIds: [recentId], complete: true });
   rmSync(duckdb);
-  const refusal = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
-  expect([refusal.ok, await refusal.text()]).toEqual([false, expect.stringMatching(/duckdb/i)]);
+  const rejection = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
+  expect([rejection.ok, await rejection.text()]).toEqual([false, expect.stringMatching(/duckdb/i)]);
   expect(await deleteById(node, archivedId)).toMatchObject({ traces: 1, spans: 2, complete: true });
 });
 
-test('an expired trace is reported as unsearchable, and deleting it by ID passes it on to backups', async () => {
+test('an expired trace is reported as unsearchable, and deleting it by ID propagates the deletion to backups', async () => {
   let node = await OneNode.start();
   onTestFinished(async () => node.stop());
   await storeRecentTrace(node);
   const { commitIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { commitIndex: number };
-  await node.end();
+  await node.stopAndKeepData();
   await trimLog(node.data, commitIndex);
   node = await OneNode.start({}, node.data);
   expect(await findTraces(node, { where })).toMatchObject({

@@ -1,6 +1,6 @@
 /**
- * Deletion by condition, for every redaction flag and operator: it selects no trace that did not match as it was sent, and reports a gap
- * whenever it may have missed one.
+ * Deletion by condition, for every redaction flag and operator. It never selects a trace that did not match before
+ * redaction, and it reports a gap whenever it may have missed one.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
@@ -10,12 +10,12 @@ import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts'
 
 type Value = string | number | readonly Value[] | { readonly [key: string]: Value };
 type Attributes = Readonly<Record<string, Value>>;
-/** A condition, the names of the traces that it selects, and why a match may remain. */
-type Row = readonly [where: string, found: string, ...gaps: DeletionGapReason[]];
+/** A condition, the names of the traces that it selects, and the reasons why a match may remain. */
+type Row = readonly [where: string, selected: string, ...gaps: DeletionGapReason[]];
 
 interface Scenario {
   readonly rules: Partial<RedactionRules> | null;
-  /** The attributes of one span for each trace, by a name of at most 16 characters. */
+  /** The attributes of each trace's only span, keyed by a trace name of at most 16 characters. */
   readonly traces: Readonly<Record<string, Attributes>>;
   readonly rows: readonly Row[];
 }
@@ -49,7 +49,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['*=/tok_[0-9a-f]{24}/', 'early list long short', 'pattern-limit'],
       ['dump!=/tok_[0-9a-f]{24}/', '', 'pattern-limit'],
       ['{dump=*} !{dump=/tok_[0-9a-f]{24}/}', '', 'pattern-limit'],
-      // Matches wherever the value is cut.
+      // This pattern would match wherever the value is truncated.
       ['dump=/^tok_[ -z]{24}.*$/', '', 'pattern-limit'],
     ],
   },
@@ -166,12 +166,12 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   },
 };
 
-const rulesWith = (rules: Partial<RedactionRules>): RedactionRules => ({
+const createRules = (rules: Partial<RedactionRules>): RedactionRules => ({
   ...{ remove: [], hash: [], hashKey: Buffer.alloc(32, 7), cards: false, prompts: false },
   ...rules,
 });
-const traceIdOf = (name: string): string => Buffer.from(name.padEnd(16)).toString('hex');
-const nameOf = (traceId: string): string => Buffer.from(traceId, 'hex').toString().trim();
+const toTraceId = (name: string): string => Buffer.from(name.padEnd(16)).toString('hex');
+const toTraceName = (traceId: string): string => Buffer.from(traceId, 'hex').toString().trim();
 
 function encodeValue(value: Value): object {
   if (typeof value === 'string') return { stringValue: value };
@@ -183,12 +183,12 @@ function encodeValue(value: Value): object {
 const encodeAttributes = (entries: readonly (readonly [string, Value])[]): object[] =>
   entries.map(([key, value]) => ({ key, value: encodeValue(value) }));
 
-async function store(node: OneNode, traces: Scenario['traces']): Promise<void> {
+async function storeTraces(node: OneNode, traces: Scenario['traces']): Promise<void> {
   for (const [name, attributes] of Object.entries(traces)) {
     const entries = Object.entries(attributes);
     const resource = { attributes: encodeAttributes(entries.filter(([key]) => key.startsWith('service.'))) };
     const span = {
-      ...{ traceId: traceIdOf(name), spanId: '1'.repeat(16), name: 'call', kind: 3 },
+      ...{ traceId: toTraceId(name), spanId: '1'.repeat(16), name: 'call', kind: 3 },
       ...{ startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' },
       attributes: encodeAttributes(entries.filter(([key]) => !key.startsWith('service.'))),
     };
@@ -200,23 +200,23 @@ async function store(node: OneNode, traces: Scenario['traces']): Promise<void> {
 describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, rows }) => {
   let node: OneNode;
   beforeAll(async () => {
-    node = await OneNode.start({ redaction: rules && rulesWith(rules) });
-    await store(node, traces);
+    node = await OneNode.start({ redaction: rules && createRules(rules) });
+    await storeTraces(node, traces);
   });
   afterAll(() => node.stop());
 
   test.each(rows)('%s selects [%s] and reports what it may miss', async (where, names, ...reasons) => {
-    const found = await findTraces(node, { where });
+    const preview = await findTraces(node, { where });
     expect({
-      names: found.traceIds.map(nameOf).join(' '),
-      reasons: listBlockingReasons(found),
-      complete: found.complete,
+      names: preview.traceIds.map(toTraceName).join(' '),
+      reasons: listBlockingReasons(preview),
+      complete: preview.complete,
     }).toEqual({ names, reasons, complete: reasons.length === 0 });
   });
 });
 
 async function startNode(rules: Partial<RedactionRules> | null, data?: string): Promise<OneNode> {
-  return OneNode.start({ redaction: rules && rulesWith(rules) }, data);
+  return OneNode.start({ redaction: rules && createRules(rules) }, data);
 }
 
 test('values that were stored before and after a change of the hash flags are found or reported', async () => {
@@ -224,44 +224,44 @@ test('values that were stored before and after a change of the hash flags are fo
   let node = await startNode(null);
   onTestFinished(async () => node.stop());
   const restart = async (rules: Partial<RedactionRules> | null): Promise<void> => {
-    await node.end();
+    await node.stopAndKeepData();
     node = await startNode(rules, node.data);
   };
-  await store(node, { plain: { 'user.id': '4711' }, digits: { 'user.id': '1234567890123456' } });
+  await storeTraces(node, { plain: { 'user.id': '4711' }, digits: { 'user.id': '1234567890123456' } });
   expect(await findTraces(node, { where })).toMatchObject({ complete: true });
 
   await restart({ hash: ['user.id'] });
-  await store(node, { hashed: { 'user.id': '4711' } });
+  await storeTraces(node, { hashed: { 'user.id': '4711' } });
   const both = await findTraces(node, { where });
-  expect(both.traceIds.map(nameOf)).toEqual(['hashed', 'plain']);
+  expect(both.traceIds.map(toTraceName)).toEqual(['hashed', 'plain']);
   expect(both.gaps).toContainEqual(expect.objectContaining({ reason: 'hash-key', names: ['user.id'] }));
   expect(JSON.stringify(both.gaps)).not.toContain('4711');
 
   await restart(null);
   const withoutFlag = await findTraces(node, { where });
-  expect([withoutFlag.traceIds.map(nameOf), listBlockingReasons(withoutFlag)]).toEqual([['plain'], [hashed]]);
+  expect([withoutFlag.traceIds.map(toTraceName), listBlockingReasons(withoutFlag)]).toEqual([['plain'], [hashed]]);
 });
 
 test('a deletion removes what it found, and responds with 404 only after a complete search', async () => {
   const node = await startNode({ remove: ['email'] });
   onTestFinished(async () => node.stop());
-  await store(node, { ada: { email: 'ada@example.com', plan: 'gold' } });
-  const erase = async (where: string): Promise<unknown[]> => {
+  await storeTraces(node, { ada: { email: 'ada@example.com', plan: 'gold' } });
+  const deleteWhere = async (where: string): Promise<unknown[]> => {
     const response = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
     return [response.status, await response.json()];
   };
-  expect(await erase('email=ada@example.com')).toMatchObject([409, { error: { complete: false } }]);
-  expect(await erase('plan=gold or email=*')).toMatchObject([
+  expect(await deleteWhere('email=ada@example.com')).toMatchObject([409, { error: { complete: false } }]);
+  expect(await deleteWhere('plan=gold or email=*')).toMatchObject([
     200,
     { traces: 1, complete: false, gaps: [{ reason: removed, names: ['email'] }, { reason: 'backups' }] },
   ]);
-  expect(await erase('plan=gold')).toMatchObject([404, { error: { complete: true } }]);
+  expect(await deleteWhere('plan=gold')).toMatchObject([404, { error: { complete: true } }]);
 });
 
 test('a time range is reported, but does not make the search incomplete', async () => {
   const node = await startNode(null);
   onTestFinished(async () => node.stop());
-  await store(node, { ada: { plan: 'gold' } });
+  await storeTraces(node, { ada: { plan: 'gold' } });
   const backups = { reason: 'backups' };
   expect(await findTraces(node, { where: 'plan=gold' })).toMatchObject({ gaps: [backups] });
   for (const range of [{ from: 'now-1h' }, { to: '2020-01-01' }, { where: 'plan=gold last:1h' }])

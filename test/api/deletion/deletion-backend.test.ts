@@ -1,4 +1,4 @@
-/** A node deletes traces for those who may, and its audit never has the value that they looked for. */
+/** Deletion on a real node: it requires an admin, and the audit log never contains the value that was searched for. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { OneNode } from '../one-node.ts';
 
 const directory = directoryForTest('deleting', afterAll);
 const audit = join(directory, 'audit.log');
-const person = 'unicorn-4711';
+const userId = 'unicorn-4711';
 let node: OneNode;
 
 beforeAll(async () => {
@@ -24,36 +24,36 @@ beforeAll(async () => {
 });
 afterAll(() => node.stop());
 
-async function ask(client: string, path: string, body?: unknown) {
-  const answer = await fetch(node.url + path, {
+async function request(client: string, path: string, body?: unknown) {
+  const response = await fetch(node.url + path, {
     headers: { authorization: `Bearer ${testToken(client)}`, 'content-type': 'application/json' },
     ...(body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }),
   });
-  return { status: answer.status, body: (await answer.json()) as Record<string, unknown> };
+  return { status: response.status, body: (await response.json()) as Record<string, unknown> };
 }
 
-/** Stores a span of this person. */
-async function send(traceId: string, spanId: string): Promise<void> {
-  const attributes = [{ key: 'user.id', value: { stringValue: person } }];
+/** Stores a span that has `userId` as an attribute. */
+async function storeSpan(traceId: string, spanId: string): Promise<void> {
+  const attributes = [{ key: 'user.id', value: { stringValue: userId } }];
   const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
   const spans = [{ traceId, spanId, name: 'GET /cart', kind: 2, ...times, attributes }];
-  expect((await ask('ada', '/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);
+  expect((await request('ada', '/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);
 }
 
-test('traces are found, deleted and listed', async () => {
+test('previews, deletes and lists matching traces', async () => {
   const ids = ['1', '2', '3'].map((id) => id.padStart(32, '0'));
-  for (const id of ids) await send(id, id.slice(16));
-  const where = `user.id=${person}`;
-  expect((await ask('ada', '/api/v1/deletions/found', { where })).body).toMatchObject({
+  for (const id of ids) await storeSpan(id, id.slice(16));
+  const where = `user.id=${userId}`;
+  expect((await request('ada', '/api/v1/deletions/found', { where })).body).toMatchObject({
     ...{ traces: 3, spans: 3, matching: 3, uncopied: [] },
   });
-  expect((await ask('ada', '/api/v1/deletions', { where, confirm: 2 })).status).toBe(409);
-  const { body } = await ask('ada', '/api/v1/deletions', { where, confirm: 3, ticket: 'DSR-812' });
+  expect((await request('ada', '/api/v1/deletions', { where, confirm: 2 })).status).toBe(409);
+  const { body } = await request('ada', '/api/v1/deletions', { where, confirm: 3, ticket: 'DSR-812' });
   expect(body).toMatchObject({ deletion: 1, traces: 3, spans: 3, ticket: 'DSR-812', by: 'ada' });
-  const { deletions } = (await ask('ada', '/api/v1/deletions')).body as { deletions: Deletion[] };
+  const { deletions } = (await request('ada', '/api/v1/deletions')).body as { deletions: Deletion[] };
   expect(deletions.map(({ deletion, nodes }) => [deletion, nodes.map(({ id }) => id)])).toEqual([[1, ['n1']]]);
-  expect((await ask('ada', '/api/v1/deletions/1')).body).toMatchObject({ ticket: 'DSR-812' });
-  expect((await ask('ada', '/api/v1/deletions/2')).status).toBe(404);
+  expect((await request('ada', '/api/v1/deletions/1')).body).toMatchObject({ ticket: 'DSR-812' });
+  expect((await request('ada', '/api/v1/deletions/2')).status).toBe(404);
 });
 
 test('an empty list of IDs is rejected', async () => {
@@ -62,23 +62,23 @@ test('an empty list of IDs is rejected', async () => {
   expect(response.status).toBe(400);
 });
 
-test('only clients with the role admin may delete, and none that sees only some services', async () => {
-  await send('4'.padStart(32, '0'), '4'.padStart(16, '0'));
+test('only admins of all services may delete', async () => {
+  await storeSpan('4'.padStart(32, '0'), '4'.padStart(16, '0'));
   for (const client of ['bob', 'eve']) {
-    expect((await ask(client, '/api/v1/deletions/found', { where: `user.id=${person}` })).status).toBe(403);
-    expect((await ask(client, '/api/v1/deletions', { traceId: '4' })).status).toBe(403);
-    expect((await ask(client, '/api/v1/deletions/allowed')).body).toEqual({ allowed: false });
+    expect((await request(client, '/api/v1/deletions/found', { where: `user.id=${userId}` })).status).toBe(403);
+    expect((await request(client, '/api/v1/deletions', { traceId: '4' })).status).toBe(403);
+    expect((await request(client, '/api/v1/deletions/allowed')).body).toEqual({ allowed: false });
   }
-  expect((await ask('ada', '/api/v1/deletions/allowed')).body).toEqual({ allowed: true });
+  expect((await request('ada', '/api/v1/deletions/allowed')).body).toEqual({ allowed: true });
 });
 
-test('the audit says who deleted how many, and not what they looked for', async () => {
-  // Also if the condition is given as for a search, by mistake.
+test('the audit log records who deleted how many traces, but not the condition', async () => {
+  // The condition must stay out of the log even if it is mistakenly passed as a search parameter.
   for (const path of ['/api/v1/deletions', '/api/v1/deletions/found'])
-    expect((await ask('ada', `${path}?query=${person}`, { q: `user.id=${person}` })).status).toBe(400);
-  await node.end();
+    expect((await request('ada', `${path}?query=${userId}`, { q: `user.id=${userId}` })).status).toBe(400);
+  await node.stopAndKeepData();
   const text = readFileSync(audit, 'utf8');
-  expect(text).not.toContain(person);
+  expect(text).not.toContain(userId);
   const lines = text
     .trimEnd()
     .split('\n')

@@ -1,4 +1,4 @@
-/** What a client can ask of `/api/v1/deletions`: a wrong request deletes nothing. */
+/** The `/api/v1/deletions` routes, against a fake backend. An invalid request never deletes anything. */
 import { once } from 'node:events';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -15,23 +15,22 @@ import type { DeletionCriteria } from '../../../src/service/deletion/traces-to-d
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '00000000000000000000000000000a11'];
 const ada: Principal = { name: 'ada', services: null, quota: null };
 
-const refuse = (): never => {
+const throwForbidden = (): never => {
   throw new QuorateError('forbidden', 'this needs another role');
 };
 
 let principal = ada;
 let server: FastifyInstance;
 let url: string;
-let asked: string[];
-let orders: DeletionCommand[];
-/** Why searches ended early. */
-let ended: unknown[];
-/** What the audit would say. */
+let queries: string[];
+let commands: DeletionCommand[];
+let abortReasons: unknown[];
+/** The outcomes that the audit log would record. */
 let outcomes: unknown[];
 
 beforeEach(async () => {
   principal = ada;
-  [asked, orders, outcomes, ended] = [[], [], [], []];
+  [queries, commands, outcomes, abortReasons] = [[], [], [], []];
   server = Fastify({ forceCloseConnections: true });
   server.decorateRequest('outcome', null);
   server.setErrorHandler((error, _request, reply) => {
@@ -42,27 +41,29 @@ beforeEach(async () => {
   server.addHook('onResponse', async ({ outcome }) => void outcomes.push(outcome));
   await server.register(deletionRoutes, {
     clock,
-    authorizer: { authorize: (_request, role) => (principal.name === 'ada' || role === 'read' ? principal : refuse()) },
+    authorizer: {
+      authorize: (_request, role) => (principal.name === 'ada' || role === 'read' ? principal : throwForbidden()),
+    },
     deletionBackend: {
       async *find({ query }: DeletionCriteria, _client, signal) {
-        asked.push(formatQuery(query));
-        if (asked.at(-1) === 'user.id=slow') {
+        queries.push(formatQuery(query));
+        if (queries.at(-1) === 'user.id=slow') {
           yield { traceIds: ids, spans: 2, matching: 2, searchedToNs: 1n, uncopied: [] };
           await once(signal, 'abort');
-          ended.push(signal.reason);
+          abortReasons.push(signal.reason);
           throw signal.reason;
         }
-        if (asked.at(-1) === 'user.id=0')
+        if (queries.at(-1) === 'user.id=0')
           yield { traceIds: [], spans: 0, matching: 0, searchedToNs: null, uncopied: [], gaps: [] };
-        for (const id of asked.at(-1) === 'user.id=0' ? [] : ids)
+        for (const id of queries.at(-1) === 'user.id=0' ? [] : ids)
           yield { traceIds: [id], spans: 5, matching: 2, searchedToNs: null, uncopied: ['n2'], gaps: [] };
       },
-      deleteTraces: async (order) => {
-        orders.push(order);
-        const { ticket, by, spans } = order;
+      deleteTraces: async (command) => {
+        commands.push(command);
+        const { ticket, by, spans } = command;
         return {
           deletion: 17,
-          traces: order.traceIds.length / 16,
+          traces: command.traceIds.length / 16,
           spans,
           ticket,
           by,
@@ -79,27 +80,27 @@ beforeEach(async () => {
 afterEach(() => server.close());
 
 async function post(path: string, body: unknown, headers: Record<string, string> = {}) {
-  const isIds = body instanceof Buffer;
-  const answer = await fetch(`${url}/api/v1/deletions${path}`, {
+  const isIdList = body instanceof Buffer;
+  const response = await fetch(`${url}/api/v1/deletions${path}`, {
     method: 'POST',
-    headers: { 'content-type': isIds ? 'application/octet-stream' : 'application/json', ...headers },
-    body: isIds ? new Uint8Array(body) : JSON.stringify(body),
+    headers: { 'content-type': isIdList ? 'application/octet-stream' : 'application/json', ...headers },
+    body: isIdList ? new Uint8Array(body) : JSON.stringify(body),
   });
-  return { status: answer.status, text: await answer.text() };
+  return { status: response.status, text: await response.text() };
 }
 
-describe('what would be deleted', () => {
-  it('is counted', async () => {
+describe('a deletion preview', () => {
+  it('counts the matching traces and spans', async () => {
     const { status, text } = await post('/found', { where: 'user.id=4711' });
     expect([status, JSON.parse(text)]).toEqual([
       200,
       { traces: 2, spans: 10, matching: 4, uncopied: ['n2'], complete: true, gaps: [] },
     ]);
-    expect(asked).toEqual(['user.id=4711']);
-    expect(orders).toEqual([]);
+    expect(queries).toEqual(['user.id=4711']);
+    expect(commands).toEqual([]);
   });
 
-  it('comes with all ids, line by line', async () => {
+  it('streams all trace IDs as NDJSON', async () => {
     const { text } = await post('/found', { where: 'user.id=4711' }, { accept: 'application/x-ndjson' });
     const lines = text
       .trimEnd()
@@ -113,60 +114,60 @@ describe('what would be deleted', () => {
   });
 
   it.each([[{}], [{ where: ' ' }], [{ where: 'a=1', query: 'b=1' }], [{ where: 'a=(' }], [[]], ['user.id=4711']])(
-    'is not searched for %j',
+    'rejects the body %j without searching',
     async (body) => {
       expect((await post('/found', body)).status).toBe(400);
-      expect(asked).toEqual([]);
+      expect(queries).toEqual([]);
     },
   );
 });
 
-it('a search ends when its client leaves', async () => {
-  const leaving = new AbortController();
-  const answer = await fetch(`${url}/api/v1/deletions/found`, {
-    ...{ method: 'POST', body: JSON.stringify({ where: 'user.id=slow' }), signal: leaving.signal },
+it('aborts the search when its client disconnects', async () => {
+  const controller = new AbortController();
+  const response = await fetch(`${url}/api/v1/deletions/found`, {
+    ...{ method: 'POST', body: JSON.stringify({ where: 'user.id=slow' }), signal: controller.signal },
     headers: { 'content-type': 'application/json', accept: 'application/x-ndjson' },
   });
-  expect(answer.status).toBe(200);
-  leaving.abort();
-  await eventually('the end of the search', async () => ended.length > 0);
-  // Anything else would be logged as a bug.
-  expect(ended).toEqual([expect.any(QuorateError)]);
+  expect(response.status).toBe(200);
+  controller.abort();
+  await eventually('the end of the search', async () => abortReasons.length > 0);
+  // Any other error type would be logged as a bug.
+  expect(abortReasons).toEqual([expect.any(QuorateError)]);
 });
 
 describe('a deletion', () => {
-  it('takes the ids that a client was shown', async () => {
+  it('accepts the trace IDs from a preview', async () => {
     const traceIds = Buffer.from(ids.join(''), 'hex');
     const { status } = await post('?ticket=DSR-812&spans=10', traceIds);
     expect(status).toBe(200);
-    expect(orders).toEqual([{ traceIds, spans: 10, ticket: 'DSR-812', by: 'ada' }]);
+    expect(commands).toEqual([{ traceIds, spans: 10, ticket: 'DSR-812', by: 'ada' }]);
     expect(outcomes).toEqual([{ deletion: 17, traces: 2, spans: 10 }]);
   });
 
-  it('is refused with a negative number of spans', async () => {
+  it('is rejected with a negative span count', async () => {
     expect((await post('?spans=-1', Buffer.alloc(16, 1))).status).toBe(400);
-    expect(orders).toEqual([]);
+    expect(commands).toEqual([]);
   });
 
-  it('takes a condition with the number of traces that match', async () => {
+  it('accepts a condition together with the number of matching traces', async () => {
     const { status } = await post('', { where: 'user.id=4711', confirm: 2, ticket: 'DSR-812' });
     expect(status).toBe(200);
-    expect(orders.map(({ traceIds, spans }) => [Buffer.from(traceIds).toString('hex'), spans])).toEqual([
+    expect(commands.map(({ traceIds, spans }) => [Buffer.from(traceIds).toString('hex'), spans])).toEqual([
       [ids.join(''), 10],
     ]);
   });
 
-  it('is refused if another number was confirmed', async () => {
+  it('is rejected if the confirmed count differs from the number of matches', async () => {
     const { status, text } = await post('', { where: 'user.id=4711', confirm: 3 });
     expect([status, text]).toEqual([409, expect.stringContaining('3 traces were confirmed, but 2 match')]);
     expect((await post('', { where: 'user.id=0', confirm: 3 })).status).toBe(404);
-    expect(orders).toEqual([]);
+    expect(commands).toEqual([]);
   });
 
-  it('of one trace names it', async () => {
+  it('by trace ID searches for that trace only', async () => {
     await post('', { traceId: ids[0]?.toUpperCase() });
-    expect(asked).toEqual([`trace:${ids[0]}`]);
-    expect(orders).toHaveLength(1);
+    expect(queries).toEqual([`trace:${ids[0]}`]);
+    expect(commands).toHaveLength(1);
   });
 
   it.each([
@@ -179,25 +180,25 @@ describe('a deletion', () => {
     [{ traceId: ids[0], ticket: 'two\nlines' }],
     [{ traceId: ids[0], ticket: 7 }],
     [Buffer.alloc(15)],
-  ])('is refused for %j', async (body) => {
+  ])('is rejected for the body %j', async (body) => {
     expect((await post('', body)).status).toBe(400);
-    expect(orders).toEqual([]);
+    expect(commands).toEqual([]);
   });
 });
 
-it('a client that may read only some services can delete nothing, and sees no deletion', async () => {
+it('a client that is restricted to some services can neither delete traces nor list deletions', async () => {
   principal = { ...ada, services: new Set(['cart']) };
   expect((await post('/found', { where: 'user.id=4711' })).status).toBe(403);
   expect((await post('', Buffer.alloc(16, 1))).status).toBe(403);
   expect((await fetch(`${url}/api/v1/deletions`)).status).toBe(403);
-  expect([asked, orders]).toEqual([[], []]);
+  expect([queries, commands]).toEqual([[], []]);
 });
 
-it('a client can ask whether it may delete', async () => {
-  const ask = async (): Promise<unknown> => (await fetch(`${url}/api/v1/deletions/allowed`)).json();
-  expect(await ask()).toEqual({ allowed: true });
+it('reports whether the client may delete', async () => {
+  const fetchAllowed = async (): Promise<unknown> => (await fetch(`${url}/api/v1/deletions/allowed`)).json();
+  expect(await fetchAllowed()).toEqual({ allowed: true });
   principal = { ...ada, services: new Set(['cart']) };
-  expect(await ask()).toEqual({ allowed: false });
+  expect(await fetchAllowed()).toEqual({ allowed: false });
   principal = { ...ada, name: 'bob' };
-  expect(await ask()).toEqual({ allowed: false });
+  expect(await fetchAllowed()).toEqual({ allowed: false });
 });

@@ -1,4 +1,4 @@
-/** Deletions on a node that once had an archive. */
+/** Deletions on a node that previously had an archive. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -11,12 +11,12 @@ import { exportWithWord } from '../../support/word-in-span.ts';
 import { OneNode } from '../one-node.ts';
 import { findTraces, listBlockingReasons } from './deletion-client.ts';
 
-const [traceId, word] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
+const [traceId, keyword] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
 
 const post = ({ url }: OneNode, path: string, body: unknown): Promise<Response> =>
   fetch(url + path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
 
-test('after the archive was given up, traces can still be deleted, and the state says that it has them', async () => {
+test('after archiving is stopped, deletions succeed and report that the archive still holds the traces', async () => {
   const directory = directoryForTest('former-archive');
   const data = join(directory, 'n1');
   mkdirSync(data);
@@ -27,18 +27,19 @@ test('after the archive was given up, traces can still be deleted, and the state
   await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers,
-    body: new Uint8Array(exportWithWord(traceId, word)),
+    body: new Uint8Array(exportWithWord(traceId, keyword)),
   });
-  const status = async (): Promise<ArchiveStatus> =>
+  const getArchiveStatus = async (): Promise<ArchiveStatus> =>
     ((await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { archive: ArchiveStatus }).archive;
-  await eventually('a file in the archive', async () => (await status()).files > 0);
-  await node.end();
+  await eventually('a file in the archive', async () => (await getArchiveStatus()).files > 0);
+  await node.stopAndKeepData();
 
   node = await OneNode.start({}, data);
-  const refusal = await post(node, '/api/v1/deletions', { traceId });
-  expect([refusal.status, await refusal.text()]).toEqual([409, expect.stringContaining('cannot read the archive')]);
+  const rejection = await post(node, '/api/v1/deletions', { traceId });
+  expect([rejection.status, await rejection.text()]).toEqual([409, expect.stringContaining('cannot read the archive')]);
   expect(
-    (await post(node, '/api/v1/cluster/archive', { what: 'stop', archivedTo: (await status()).archivedTo })).status,
+    (await post(node, '/api/v1/cluster/archive', { what: 'stop', archivedTo: (await getArchiveStatus()).archivedTo }))
+      .status,
   ).toBe(200);
   const deletion = (await (await post(node, '/api/v1/deletions', { traceId })).json()) as DeletionResult;
   expect(deletion).toMatchObject({ traces: 1, archive: { left: 1, sinceMs: null }, complete: false });
@@ -46,14 +47,14 @@ test('after the archive was given up, traces can still be deleted, and the state
   expect(listBlockingReasons(await findTraces(node, { where: 'user.id=4711' }))).toEqual(['archive-stopped']);
 });
 
-test('a node that starts deletes the spans that its processes for the archive left when they were killed', async () => {
+test('at startup, deletes the temporary files with spans that killed archive workers left behind', async () => {
   let node = await OneNode.start();
   onTestFinished(async () => node.stop());
-  await node.end();
-  for (const folder of ['archive-drafts', 'archive/searches']) {
-    mkdirSync(join(node.data, folder), { recursive: true });
-    writeFileSync(join(node.data, folder, 'quorate-draft-1'), word);
+  await node.stopAndKeepData();
+  for (const subdirectory of ['archive-drafts', 'archive/searches']) {
+    mkdirSync(join(node.data, subdirectory), { recursive: true });
+    writeFileSync(join(node.data, subdirectory, 'quorate-draft-1'), keyword);
   }
   node = await OneNode.start({}, node.data);
-  expect(await wordsStored(node.data, [word], { opens: false })).toEqual([]);
+  expect(await wordsStored(node.data, [keyword], { opens: false })).toEqual([]);
 });

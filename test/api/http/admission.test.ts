@@ -1,4 +1,4 @@
-/** One byte budget over everything being taken in (rule C6). */
+/** All incoming requests share one memory budget (rule C6). */
 import { Readable } from 'node:stream';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
@@ -11,9 +11,9 @@ import {
 } from '../../../src/api/otlp/request-body.ts';
 
 const MiB = 1024 * 1024;
-const always = (): boolean => true;
+const alwaysReserve = (): boolean => true;
 
-interface Asked {
+interface ReadOptions {
   readonly coding?: ContentCoding;
   readonly requestBytesMax?: number;
   readonly inflationRatioMax?: number;
@@ -21,9 +21,9 @@ interface Asked {
   readonly reserve?: ReserveMemory;
 }
 
-function read(chunks: readonly Uint8Array[], asked: Asked = {}): Promise<DecompressedBody> {
-  const { coding = null, declaredBytes = null, reserve = always } = asked;
-  const { requestBytesMax = 64 * MiB, inflationRatioMax = Number.POSITIVE_INFINITY } = asked;
+function read(chunks: readonly Uint8Array[], options: ReadOptions = {}): Promise<DecompressedBody> {
+  const { coding = null, declaredBytes = null, reserve = alwaysReserve } = options;
+  const { requestBytesMax = 64 * MiB, inflationRatioMax = Number.POSITIVE_INFINITY } = options;
   const body = { source: Readable.from(chunks), coding, declaredBytes };
   return readBody(body, { requestBytesMax, inflationRatioMax }, reserve);
 }
@@ -42,50 +42,53 @@ test('admits up to its budget, and again after a release', () => {
   expect(admission.admit(100)).not.toBeNull();
 });
 
-test('leaves half of its budget to other clients, and takes a single large request', () => {
+test('keeps half of the budget for other clients, but lets a single large request exceed that share', () => {
   const admission = new Admission(100);
-  const [greedy, other] = [{}, {}];
-  const silent = admission.admit(40, greedy);
-  expect(admission.admit(11, greedy)).toBeNull();
-  expect(silent?.grow(60)).toBe(true);
-  expect(admission.admit(1, greedy)).toBeNull();
-  expect(admission.admit(40, other)).not.toBeNull();
-  silent?.release();
-  expect(admission.admit(50, greedy)).not.toBeNull();
+  const [greedyClient, otherClient] = [{}, {}];
+  const stalled = admission.admit(40, greedyClient);
+  expect(admission.admit(11, greedyClient)).toBeNull();
+  expect(stalled?.grow(60)).toBe(true);
+  expect(admission.admit(1, greedyClient)).toBeNull();
+  expect(admission.admit(40, otherClient)).not.toBeNull();
+  stalled?.release();
+  expect(admission.admit(50, greedyClient)).not.toBeNull();
 });
 
-describe('room for a body', () => {
+describe('memory for a request body', () => {
   const KiB = 1024;
-  const asked = async (chunks: readonly Uint8Array[], how: Asked = {}): Promise<number[]> => {
+  const recordReservations = async (chunks: readonly Uint8Array[], options: ReadOptions = {}): Promise<number[]> => {
     const reserved: number[] = [];
-    const body = await read(chunks, { ...how, reserve: (total) => reserved.push(total) > 0 });
+    const body = await read(chunks, { ...options, reserve: (total) => reserved.push(total) > 0 });
     expect(body.bytes.length).toBe(chunks.reduce((sum, { length }) => sum + length, 0));
     return reserved;
   };
 
-  test('grows with what comes, and is asked for before that is kept', async () => {
-    expect(await asked(zeros(10, 10, 10))).toEqual([64 * KiB]);
-    expect(await asked(zeros(60 * KiB, 60 * KiB, 60 * KiB))).toEqual([60 * KiB, 240 * KiB]);
+  test('grows as data arrives, and is reserved before the data is buffered', async () => {
+    expect(await recordReservations(zeros(10, 10, 10))).toEqual([64 * KiB]);
+    expect(await recordReservations(zeros(60 * KiB, 60 * KiB, 60 * KiB))).toEqual([60 * KiB, 240 * KiB]);
     const reserve = (total: number): boolean => total <= 100 * KiB;
     await expect(read(zeros(60 * KiB, 60 * KiB), { reserve })).rejects.toMatchObject({ code: 'overloaded' });
   });
 
-  test('is what was announced, when that is enough', async () => {
-    expect(await asked(zeros(10, 10), { declaredBytes: 20 })).toEqual([20]);
-    expect(await asked(zeros(20), { declaredBytes: 20 })).toEqual([20]);
-    expect(await asked(zeros(10, 20), { declaredBytes: 20 })).toEqual([20, 64 * KiB]);
+  test('equals the declared length if that is sufficient', async () => {
+    expect(await recordReservations(zeros(10, 10), { declaredBytes: 20 })).toEqual([20]);
+    expect(await recordReservations(zeros(20), { declaredBytes: 20 })).toEqual([20]);
+    expect(await recordReservations(zeros(10, 20), { declaredBytes: 20 })).toEqual([20, 64 * KiB]);
   });
 
-  test('is never more than a request may have', async () => {
-    expect(await asked(zeros(60 * KiB, 30 * KiB), { requestBytesMax: 100 * KiB })).toEqual([60 * KiB, 100 * KiB]);
+  test('never exceeds the maximum request size', async () => {
+    expect(await recordReservations(zeros(60 * KiB, 30 * KiB), { requestBytesMax: 100 * KiB })).toEqual([
+      60 * KiB,
+      100 * KiB,
+    ]);
     await expect(read(zeros(10, 10, 10), { requestBytesMax: 20 })).rejects.toMatchObject({
       code: 'too-large',
       limit: 'requestBytesMax',
     });
   });
 
-  test('bytes that come one by one are together what was sent', async () => {
-    const bytes = Buffer.from(Array.from({ length: 70_000 }, (_, at) => at % 251));
+  test('holds the original bytes when they arrive one at a time', async () => {
+    const bytes = Buffer.from(Array.from({ length: 70_000 }, (_, index) => index % 251));
     const body = await read([...bytes].map((byte) => Buffer.of(byte)));
     expect(Buffer.compare(body.bytes, bytes)).toBe(0);
   });
@@ -96,8 +99,8 @@ describe.each([
   ['deflate', deflateSync],
   ['zstd', zstdCompressSync],
 ] as const)('%s', (coding, compress) => {
-  test('is inflated as it comes, however it is cut', async () => {
-    const raw = Buffer.from(Array.from({ length: 100_000 }, (_, at) => (at * 7919) >>> 5));
+  test('decompresses a stream regardless of chunk boundaries', async () => {
+    const raw = Buffer.from(Array.from({ length: 100_000 }, (_, index) => (index * 7919) >>> 5));
     const body = compress(raw);
     const { bytes, receivedBytes } = await read(
       [...body].map((byte) => Buffer.of(byte)),
@@ -107,22 +110,22 @@ describe.each([
     expect(receivedBytes).toBe(body.length);
   });
 
-  test('every inflated byte is reserved before it is kept (invariant R10)', async () => {
+  test('reserves every decompressed byte before buffering it (invariant R10)', async () => {
     const reserved: number[] = [];
     const reserve = (total: number): boolean => reserved.push(total) > 0 && total <= MiB;
     await expect(read([compress(Buffer.alloc(8 * MiB))], { coding, reserve })).rejects.toMatchObject({
       code: 'overloaded',
     });
-    // It stopped there, and did not inflate the rest.
+    // Decompression stopped at the failed reservation.
     expect(Math.max(...reserved)).toBeLessThanOrEqual(4 * MiB);
   });
 
-  test('what inflates to more than a request may have', async () => {
+  test('rejects a body that exceeds the maximum request size after decompression', async () => {
     const bomb = read([compress(Buffer.alloc(3 * MiB))], { coding, requestBytesMax: 2 * MiB });
     await expect(bomb).rejects.toMatchObject({ code: 'too-large', limit: 'requestBytesMax' });
   });
 
-  test('the ratio counts from the first MiB on', async () => {
+  test('applies the compression ratio limit only beyond the first MiB', async () => {
     const limit = { coding, inflationRatioMax: 100 } as const;
     expect((await read([compress(Buffer.alloc(MiB))], limit)).bytes.length).toBe(MiB);
     await expect(read([compress(Buffer.alloc(2 * MiB))], limit)).rejects.toMatchObject({
@@ -131,33 +134,33 @@ describe.each([
     });
   });
 
-  test('cut short, or something else', async () => {
+  test('rejects truncated data, uncompressed data and trailing garbage', async () => {
     const body = compress(Buffer.from('some spans'));
-    const behind = [
+    const withTrailingData = [
       Buffer.from('x'),
       Buffer.alloc(40, 'y'),
       Buffer.alloc(3),
       Buffer.concat([Buffer.alloc(1), body]),
-    ].map((more) => Buffer.concat([body, more]));
-    for (const bad of [body.subarray(0, -3), Buffer.from('plain text'), ...behind]) {
+    ].map((trailing) => Buffer.concat([body, trailing]));
+    for (const bad of [body.subarray(0, -3), Buffer.from('plain text'), ...withTrailingData]) {
       await expect(read([bad], { coding })).rejects.toMatchObject({ code: 'bad-request' });
       const bytewise = [...bad].map((byte) => Buffer.of(byte));
       await expect(read(bytewise, { coding })).rejects.toMatchObject({ code: 'bad-request' });
     }
   });
 
-  test('a second stream behind the first is read, or refused: never acknowledged unread', async () => {
-    const two = Buffer.concat([compress(Buffer.alloc(500, 'a')), compress(Buffer.alloc(30, 'b'))]);
-    const outcome = await read([two], { coding }).then(
+  test('either reads or rejects a second concatenated stream, but never ignores it', async () => {
+    const concatenated = Buffer.concat([compress(Buffer.alloc(500, 'a')), compress(Buffer.alloc(30, 'b'))]);
+    const outcome = await read([concatenated], { coding }).then(
       ({ bytes }) => bytes.length,
       (error: unknown) => (error as { readonly code: string }).code,
     );
-    // An older Node.js 24 reads only the first frame of zstd, so the node refuses the rest.
+    // Older releases of Node.js 24 read only the first zstd frame, so the node rejects the request.
     expect(coding === 'gzip' ? [530] : [530, 'bad-request']).toContain(outcome);
   });
 });
 
-test('several members of gzip are one body', async () => {
+test('reads several gzip members as one body', async () => {
   const members = zeros(50_000, 10).map((raw) => gzipSync(raw));
   expect((await read(members, { coding: 'gzip' })).bytes.length).toBe(50_010);
   const bytewise = [...Buffer.concat(members)].map((byte) => Buffer.of(byte));

@@ -1,11 +1,11 @@
-/** The log stays readable, whatever clients do. */
+/** Warnings about clients are rate-limited, so that clients cannot flood the log. */
 import { expect, test } from 'vitest';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
-test('one client with ever new mistakes leaves room for others; a thousand fill it, and the log says so', () => {
+test('limits warnings per client and in total, and logs that further ones are suppressed', () => {
   const lines: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => lines.push(message) };
   let nowMs = 0;

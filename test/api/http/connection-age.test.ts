@@ -1,4 +1,4 @@
-/** Clients are asked to connect again after a time, and lose no request by it. */
+/** The node closes connections gracefully at their maximum age, so clients reconnect without losing a request. */
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Session } from 'node:http2';
@@ -18,12 +18,14 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-test('HTTP', async () => {
+test('HTTP clients reconnect without a failed request', async () => {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   const sockets = new Set<Socket>();
   while (sockets.size < 3) {
     const status = await new Promise((resolve, reject) => {
-      request(`${node.url}/livez`, { agent }, (answer) => answer.resume().once('end', () => resolve(answer.statusCode)))
+      request(`${node.url}/livez`, { agent }, (response) =>
+        response.resume().once('end', () => resolve(response.statusCode)),
+      )
         .once('socket', (socket) => sockets.add(socket))
         .once('error', reject)
         .end();
@@ -33,31 +35,31 @@ test('HTTP', async () => {
   agent.destroy();
 });
 
-test('gRPC', async () => {
+test('gRPC clients reconnect without a failed call', async () => {
   let connections = 0;
-  const between = createServer((socket) => {
+  const proxy = createServer((socket) => {
     connections += 1;
-    const onward = connect(Number(node.grpcAddress.split(':').at(-1)), '127.0.0.1');
-    socket.pipe(onward).pipe(socket);
-    for (const one of [socket, onward]) one.on('error', () => undefined);
+    const upstream = connect(Number(node.grpcAddress.split(':').at(-1)), '127.0.0.1');
+    socket.pipe(upstream).pipe(socket);
+    for (const endpoint of [socket, upstream]) endpoint.on('error', () => undefined);
   });
-  await new Promise<void>((resolve) => between.listen(0, '127.0.0.1', resolve));
-  const client = new GrpcClient(`127.0.0.1:${(between.address() as AddressInfo).port}`);
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  const client = new GrpcClient(`127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   while (connections < 3) {
     const calls = Array.from({ length: 10 }, async () => client.export(smallExport(random, { spans: 1 }).body));
-    for (const answer of await Promise.all(calls)) expect(answer).toMatchObject({ code: 0, message: '' });
+    for (const response of await Promise.all(calls)) expect(response).toMatchObject({ code: 0, message: '' });
   }
   client.close();
-  between.close();
+  proxy.close();
 });
 
-test('a gRPC connection that breaks in the same moment ends nothing else', async () => {
+test('draining a gRPC session that has just been destroyed does not throw', async () => {
   const server = createHttp2Server().listen(0, '127.0.0.1');
-  const begun = once(server, 'session') as Promise<[ServerHttp2Session]>;
+  const sessionStarted = once(server, 'session') as Promise<[ServerHttp2Session]>;
   await once(server, 'listening');
   const client = connectHttp2(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
   client.on('error', () => undefined);
-  const [session] = await begun;
+  const [session] = await sessionStarted;
   session.destroy();
   expect(() => drainSession(session, new ManualClock())).not.toThrow();
   client.destroy();

@@ -1,30 +1,30 @@
-/** What exporters are told when an export is refused. */
+/** The status codes and retry hints that exporters receive when an export is rejected. */
 import { expect, test } from 'vitest';
 import { toExportRejection } from '../../../src/api/http/error-responses.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../../src/common/errors.ts';
 
-const refusalOf = (code: ErrorCode, facts: ConstructorParameters<typeof QuorateError>[2] = {}) =>
-  toExportRejection(new QuorateError(code, 'a sentence', facts));
+const createRejection = (code: ErrorCode, details: ConstructorParameters<typeof QuorateError>[2] = {}) =>
+  toExportRejection(new QuorateError(code, 'a message', details));
 
-test('what can be sent again has a status after which every exporter that retries at all does so', () => {
+test('maps exactly the retryable errors to 503 and UNAVAILABLE, which every exporter with retries honors', () => {
   for (const [code, { retryable }] of Object.entries(errorCodes)) {
-    const { http, status } = refusalOf(code as ErrorCode);
+    const { http, status } = createRejection(code as ErrorCode);
     expect([code, http === 503, status.code === 14]).toEqual([code, retryable, retryable]);
-    // Without a time, exporters back off by themselves, and try for longer.
+    // Without a retry delay, exporters use their own backoff and keep retrying for longer.
     expect(status.retryAfterSeconds).toBeNull();
   }
 });
 
 test.each([
-  // Told to come back after 1 s, exporters use up their tries in 5 s.
+  // With a delay of 1 s, exporters would exhaust their attempts within 5 s.
   [1, '3'],
   [5, '5'],
   [8, '8'],
-  // JavaScript gives up at once if the time is longer than what is left of its 10 s.
+  // The JavaScript exporter gives up immediately if the delay exceeds the remainder of its 10 s timeout.
   [9, undefined],
   [600, undefined],
-])('a limit that allows more after %i s: Retry-After %s', (retryAfterSeconds, told) => {
-  const { headers, status } = refusalOf('overloaded', { client: 'shop', retryAfterSeconds });
-  expect(headers).toEqual({ 'quorate-busy': 'client', ...(told && { 'retry-after': told }) });
-  expect(status.retryAfterSeconds).toBe(told === undefined ? null : Number(told));
+])('a quota that refills after %i s results in Retry-After %s', (retryAfterSeconds, retryAfterHeader) => {
+  const { headers, status } = createRejection('overloaded', { client: 'shop', retryAfterSeconds });
+  expect(headers).toEqual({ 'quorate-busy': 'client', ...(retryAfterHeader && { 'retry-after': retryAfterHeader }) });
+  expect(status.retryAfterSeconds).toBe(retryAfterHeader === undefined ? null : Number(retryAfterHeader));
 });

@@ -1,4 +1,4 @@
-/** gRPC and other HTTP/2 at the HTTP port: the client gets a sentence, and not an error of the protocol. */
+/** gRPC and other HTTP/2 requests to the HTTP port get an explanatory message instead of a protocol error. */
 import { connect } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../one-node.ts';
@@ -26,7 +26,7 @@ async function call(url: string, path: string, type: string): Promise<readonly u
   }
 }
 
-test('Grafana learns what to switch off, at both ports', async () => {
+test('advises Grafana to disable streaming, on both ports', async () => {
   for (const url of [node.url, `http://127.0.0.1:${node.node.grpc.port}`])
     expect(await call(url, '/tempopb.StreamingQuerier/Search', 'application/grpc')).toEqual([
       200,
@@ -35,12 +35,12 @@ test('Grafana learns what to switch off, at both ports', async () => {
     ]);
 });
 
-test('an exporter learns the right port, and may try again', async () => {
+test('returns a retryable error with the correct port to a gRPC exporter', async () => {
   const path = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
   const advice = expect.stringContaining(`gRPC goes to port ${node.node.grpc.port}`);
   expect(await call(node.url, path, 'application/grpc+proto')).toEqual([200, '14', advice]);
 });
 
-test('other HTTP/2 is refused', async () => {
+test('rejects HTTP/2 requests that are not gRPC', async () => {
   expect(await call(node.url, '/v1/traces', 'application/json')).toEqual([400, undefined, 'undefined']);
 });

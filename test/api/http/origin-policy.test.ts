@@ -1,4 +1,4 @@
-/** What pages may do where no origin is named, and where any is. */
+/** The CORS policy with no allowed origins, a wildcard, or a specific origin. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -16,10 +16,10 @@ test.each([
   [[], { '/v1/traces': [null, null], '/api/v1/cluster': [null, null] }],
   [['*'], { '/v1/traces': [origin, 'true'], '/api/v1/cluster': [origin, null] }],
   [[origin], { '/v1/traces': [origin, 'true'], '/api/v1/cluster': [origin, 'true'] }],
-])('with %j the page reads answers, and where it sends its cookies', async (corsOrigins, expected) => {
-  const pages = new OriginPolicy({ corsOrigins, warnings });
+])('with the origins %j, sets the expected CORS origin and credentials headers', async (corsOrigins, expected) => {
+  const policy = new OriginPolicy({ corsOrigins, warnings });
   const server = createServer((request, response) => {
-    if (!pages.applyCors(request, response)) response.end();
+    if (!policy.applyCors(request, response)) response.end();
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   for (const [path, allowed] of Object.entries(expected)) {
@@ -31,21 +31,21 @@ test.each([
   server.close();
 });
 
-test('a page of any origin may not change the cluster, unless it is named', () => {
-  const change = changeOf(origin);
-  expect(() => new OriginPolicy({ corsOrigins: ['*'], warnings }).checkOrigin(change)).toThrow(
+test('the wildcard does not allow cluster changes: the origin must be listed explicitly', () => {
+  const request = createAdminRequest(origin);
+  expect(() => new OriginPolicy({ corsOrigins: ['*'], warnings }).checkOrigin(request)).toThrow(
     'tried to change this cluster',
   );
-  expect(() => new OriginPolicy({ corsOrigins: ['*', origin], warnings }).checkOrigin(change)).not.toThrow();
+  expect(() => new OriginPolicy({ corsOrigins: ['*', origin], warnings }).checkOrigin(request)).not.toThrow();
 });
 
-test('a page that was opened from a file is not told to name its origin: it has none', () => {
-  const pages = new OriginPolicy({ corsOrigins: [], warnings });
-  expect(() => pages.checkOrigin(changeOf('null'))).toThrow('open it from a web server');
+test('advises serving a page from a web server if it was opened from a file and has no origin', () => {
+  const policy = new OriginPolicy({ corsOrigins: [], warnings });
+  expect(() => policy.checkOrigin(createAdminRequest('null'))).toThrow('open it from a web server');
 });
 
-function changeOf(page: string): FastifyRequest {
-  const headers = { origin: page };
+function createAdminRequest(pageOrigin: string): FastifyRequest {
+  const headers = { origin: pageOrigin };
   const routeOptions = { url: '/api/v1/cluster/leader' };
   return { method: 'POST', headers, raw: { socket: {}, headers }, routeOptions } as FastifyRequest;
 }

@@ -1,4 +1,4 @@
-/** Which protocol the first bytes of a connection belong to. */
+/** Protocol detection from the first bytes of a connection. */
 import { expect, test } from 'vitest';
 import { detectProtocol } from '../../../src/api/http/protocol-detection.ts';
 
@@ -10,6 +10,6 @@ test.each([
   ['\u0000\u0001\u0002', 'unknown'],
   ['PR', 'unknown'],
   ['', 'unknown'],
-] as const)('%j is %s', (first, spoken) => {
-  expect(detectProtocol(Buffer.from(first, 'latin1'))).toBe(spoken);
+] as const)('detects %j as %s', (firstBytes, protocol) => {
+  expect(detectProtocol(Buffer.from(firstBytes, 'latin1'))).toBe(protocol);
 });

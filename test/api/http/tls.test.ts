@@ -14,15 +14,16 @@ import { SdkSender, senderKinds } from '../../support/sdk-sender.ts';
 import { OneNode } from '../one-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-tls-'));
-const good = join(directory, 'good');
+const validDirectory = join(directory, 'good');
 const authority = await TestAuthority.create();
 const lines: string[] = [];
-const note = (_fields: object, message: string): void => void lines.push(message);
-const logger: Logger = { debug: note, info: note, warn: note, error: note };
+const record = (_fields: object, message: string): void => void lines.push(message);
+const logger: Logger = { debug: record, info: record, warn: record, error: record };
 
 let node: OneNode;
 beforeAll(async () => {
-  for (const path of [directory, good]) writeCertificates(path, await authority.node('n1'), authority.certificate);
+  for (const path of [directory, validDirectory])
+    writeCertificates(path, await authority.node('n1'), authority.certificate);
   trustForTests(authority);
   vi.stubEnv('OTEL_EXPORTER_OTLP_CERTIFICATE', join(directory, 'ca.crt'));
   node = await OneNode.start({ tls: { directory, mode: 'require', clientCertificates: 'none' } }, undefined, logger);
@@ -33,28 +34,31 @@ afterAll(async () => {
 });
 
 /** Node.js warns if the TLS server name is an IP address. */
-const byName = (address: string): string => address.replace('127.0.0.1', 'localhost');
+const useHostname = (address: string): string => address.replace('127.0.0.1', 'localhost');
 
-test.each(senderKinds)('an exporter that knows the authority sends spans by %s', async (kind) => {
-  const sender = new SdkSender({ kind, http: node.url, grpc: byName(node.grpcAddress) });
+test.each(senderKinds)('an exporter that trusts the CA sends spans over %s', async (kind) => {
+  const sender = new SdkSender({ kind, http: node.url, grpc: useHostname(node.grpcAddress) });
   expect(await sender.exportBatch()).toBe('success');
   const [traceId = ''] = sender.acked.keys();
   expect((await fetch(`${node.url}/api/v1/traces/${traceId}`)).status).toBe(200);
   await sender.stop();
 });
 
-test.each(['http', 'grpc'] as const)('a client without TLS is told so by the %s port', async (protocol) => {
-  const socket = connect(node.node[protocol].port, '127.0.0.1');
-  socket.write('POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-length: 100000\r\n\r\n');
-  const [answer] = (await once(socket, 'data')) as [Buffer];
-  expect(answer.toString()).toMatch(/^HTTP\/1.1 400 .*\r\n\r\nthis port takes only TLS: use https:/s);
-  socket.destroy();
-  expect(lines.join('\n')).toContain(
-    `a client connected to the ${protocol === 'http' ? 'HTTP' : 'gRPC'} port without TLS and was refused: use https:// in its endpoint`,
-  );
-});
+test.each(['http', 'grpc'] as const)(
+  'the %s port explains to a plaintext client that TLS is required',
+  async (protocol) => {
+    const socket = connect(node.node[protocol].port, '127.0.0.1');
+    socket.write('POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-length: 100000\r\n\r\n');
+    const [response] = (await once(socket, 'data')) as [Buffer];
+    expect(response.toString()).toMatch(/^HTTP\/1.1 400 .*\r\n\r\nthis port takes only TLS: use https:/s);
+    socket.destroy();
+    expect(lines.join('\n')).toContain(
+      `a client connected to the ${protocol === 'http' ? 'HTTP' : 'gRPC'} port without TLS and was refused: use https:// in its endpoint`,
+    );
+  },
+);
 
-test('a gRPC client without TLS learns the reason', async () => {
+test('a plaintext gRPC client receives the reason as a gRPC status', async () => {
   const client = new GrpcClient(node.grpcAddress);
   expect(await client.export(Buffer.alloc(0))).toMatchObject({
     code: 9,
@@ -63,29 +67,29 @@ test('a gRPC client without TLS learns the reason', async () => {
   client.close();
 });
 
-test('the log says why a handshake failed', async () => {
+test('logs why a handshake failed', async () => {
   const socket = connectTls({ port: node.node.http.port, host: '127.0.0.1', ALPNProtocols: ['h2'] });
   await once(socket, 'error');
   expect(lines).toContain('the HTTP port refused a client: it speaks only HTTP/2, and this port takes HTTP/1.1');
 });
 
-test('new files are used for new connections, and open ones go on', async () => {
+test('uses reloaded certificates for new connections, and keeps existing connections open', async () => {
   const { port } = node.node.http;
-  const open = connectTls({ port, host: '127.0.0.1' });
-  await once(open, 'secureConnect');
+  const existing = connectTls({ port, host: '127.0.0.1' });
+  await once(existing, 'secureConnect');
   const renewed = await authority.node('n1', { names: ['renewed', '127.0.0.1'] });
   writeCertificates(directory, renewed, authority.certificate);
   await node.node.reloadFiles();
   const fresh = connectTls({ port, host: '127.0.0.1' });
   await once(fresh, 'secureConnect');
   expect(fresh.getPeerX509Certificate()?.subject).toBe('CN=renewed');
-  open.write('GET /readyz HTTP/1.1\r\nhost: n1\r\n\r\n');
-  const [answer] = (await once(open, 'data')) as [Buffer];
-  expect(answer.toString()).toContain('200 OK');
-  for (const socket of [open, fresh]) socket.destroy();
+  existing.write('GET /readyz HTTP/1.1\r\nhost: n1\r\n\r\n');
+  const [response] = (await once(existing, 'data')) as [Buffer];
+  expect(response.toString()).toContain('200 OK');
+  for (const socket of [existing, fresh]) socket.destroy();
 });
 
-test('wrong files change nothing, and are counted', async () => {
+test('ignores invalid certificate files, and counts the failure', async () => {
   const failures = 'quorate_tls_reload_failures_total{use="clients"}';
   expect(await node.metric(failures)).toBe(0);
   const { certificate } = await authority.node('n1');
@@ -99,27 +103,29 @@ test('wrong files change nothing, and are counted', async () => {
   expect(expiry).toBeGreaterThan(Date.now() / 1_000);
 });
 
-test('all connections are counted, and forgotten', async () => {
+test('the connection gauge returns to zero after all clients disconnect', async () => {
   await eventually('no connection', async () => (await node.metric('quorate_connections{protocol="grpc"}')) === 0);
 });
 
-test('with --tls-mode prefer, clients with and without TLS get in', async () => {
-  const both = await OneNode.start({ tls: { directory: good, mode: 'prefer', clientCertificates: 'none' } });
-  for (const url of [both.url, both.url.replace('https:', 'http:')]) {
-    const grpc = new SdkSender({ kind: 'grpc', http: url, grpc: byName(both.grpcAddress) });
+test('with --tls-mode prefer, accepts both TLS and plaintext clients', async () => {
+  const mixedNode = await OneNode.start({
+    tls: { directory: validDirectory, mode: 'prefer', clientCertificates: 'none' },
+  });
+  for (const url of [mixedNode.url, mixedNode.url.replace('https:', 'http:')]) {
+    const grpc = new SdkSender({ kind: 'grpc', http: url, grpc: useHostname(mixedNode.grpcAddress) });
     expect(await grpc.exportBatch()).toBe('success');
     await grpc.stop();
     expect((await fetch(`${url}/readyz`)).status).toBe(200);
   }
-  await both.stop();
+  await mixedNode.stop();
 });
 
 test.each(['http', 'grpc'] as const)(
-  'slow clients are closed by the %s port, however far they got',
+  'the %s port closes clients that stall before, during or after the handshake',
   async (protocol) => {
-    const tls = { directory: good, mode: 'require', clientCertificates: 'none' } as const;
-    const impatient = await OneNode.start({ tls, headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
-    const { port } = impatient.node[protocol];
+    const tls = { directory: validDirectory, mode: 'require', clientCertificates: 'none' } as const;
+    const limitedNode = await OneNode.start({ tls, headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
+    const { port } = limitedNode.node[protocol];
     const silent = connect(port, '127.0.0.1');
     const halfHandshake = connect(port, '127.0.0.1');
     halfHandshake.write(Buffer.from([0x16, 3, 1, 2, 0, 1]));
@@ -130,6 +136,6 @@ test.each(['http', 'grpc'] as const)(
       slow.push(halfRequest);
     }
     await Promise.all(slow.map((socket) => once(socket.resume(), 'close')));
-    await impatient.stop();
+    await limitedNode.stop();
   },
 );

@@ -9,7 +9,7 @@ import { RandomLog } from '../../query/random-log.ts';
 import { spanConditionOf } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
-import { nameOfExport } from '../export-names.ts';
+import { computeExportFingerprint } from '../export-fingerprint.ts';
 import { OneNode } from '../one-node.ts';
 
 const random = new SeededRandom(freshSeed);
@@ -22,7 +22,7 @@ const starts = spans.map(startOf).filter((ns) => ns > 1_749_990_000_000_000_000n
 /** An export that was sent twice would count twice. */
 const exports = [...new Set(log.exports)];
 /** Some look as if they came again, because their spans have the same ids. */
-const isClear = new Set(exports.map(nameOfExport)).size === exports.length;
+const isClear = new Set(exports.map(computeExportFingerprint)).size === exports.length;
 
 let node: OneNode;
 beforeAll(async () => {

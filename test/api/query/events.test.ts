@@ -170,7 +170,7 @@ test('a node that stops ends its streams, and does not break them', async () => 
   const stream = listen(`${node.url}/api/v1/events`);
   const { place } = (await stream.next()).value as Heard;
   const ended = stream.next();
-  await node.end();
+  await node.stopAndKeepData();
   expect(await ended).toEqual({ done: true, value: undefined });
 
   // It comes back without the events up to there but one.

@@ -36,7 +36,7 @@ beforeAll(async () => {
   };
   for (let n = 0; n < 3; n += 1) await store(cut);
   whole = await store();
-  await node.end();
+  await node.stopAndKeepData();
   trimmed = { index, timeMs: await trimLog(node.data, index) };
   node = await OneNode.start({ lookupBlocksMax: 2 }, node.data);
 });
@@ -94,7 +94,7 @@ test('operators are told what is kept, what has expired, and of the clock', asyn
 });
 
 test('what a node is told to keep is in its status and metrics', async () => {
-  await node.end();
+  await node.stopAndKeepData();
   node = await OneNode.start({ lookupBlocksMax: 2 }, node.data, undefined, { ageMs: 604_800_000, bytes: 50e9 });
   const { retention } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { retention: object };
   expect(retention).toMatchObject({ ageMs: 604_800_000, bytes: 50e9 });

@@ -11,11 +11,11 @@ import { OneNode } from '../one-node.ts';
 const directory = directoryForTest('archive-responses', afterAll);
 const data = join(directory, 'data');
 let node: OneNode | undefined;
-afterAll(() => node?.end());
+afterAll(() => node?.stopAndKeepData());
 
 /** Restarts the node with an archive in the subdirectory `location`, or without an archive. */
 async function restart(location: string | null): Promise<OneNode> {
-  await node?.end();
+  await node?.stopAndKeepData();
   const settings = { everyMs: 1_000, keep: [], proofs: true, duckdb: null };
   node = await OneNode.start(
     { archive: location === null ? null : { ...settings, location: join(directory, location) } },

@@ -6,7 +6,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { OneNode } from '../../api/one-node.ts';
 import { naiveSpans } from '../../query/naive-search.ts';
-import { nameOfExport } from '../../api/export-names.ts';
+import { computeExportFingerprint } from '../../api/export-fingerprint.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { traceConditionOf } from '../../query/random-query.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
@@ -50,8 +50,8 @@ beforeAll(async () => {
   [cells, one] = await Promise.all([JoinedCells.start(3), OneNode.start()]);
   const first: Uint8Array[] = [];
   for (const body of log.exports) {
-    const name = nameOfExport(body);
-    const known = first.find((other) => nameOfExport(other) === name);
+    const name = computeExportFingerprint(body);
+    const known = first.find((other) => computeExportFingerprint(other) === name);
     if (known === undefined) {
       cellOf.set(name, random.pick(cells.nodes).url);
       first.push(body);
@@ -62,7 +62,7 @@ beforeAll(async () => {
     await Promise.all(
       first
         .splice(0, 8)
-        .flatMap((body) => [one.url, cellOf.get(nameOfExport(body)) ?? ''].map((url) => send(url, body))),
+        .flatMap((body) => [one.url, cellOf.get(computeExportFingerprint(body)) ?? ''].map((url) => send(url, body))),
     );
 });
 afterAll(async () => {
@@ -163,7 +163,8 @@ test('exports that come again, perhaps to another cell: the true number is betwe
   for (const body of again) {
     const { url } = random.pick(cells.nodes);
     // As a gateway tries a second cell.
-    const headers: Record<string, string> = cellOf.get(nameOfExport(body)) === url ? {} : { [failoverHeader]: '1' };
+    const headers: Record<string, string> =
+      cellOf.get(computeExportFingerprint(body)) === url ? {} : { [failoverHeader]: '1' };
     await Promise.all([send(one.url, body), send(url, body, 'application/x-protobuf', headers)]);
   }
   for (const [at, answer] of (await answers()).entries()) {

@@ -1,4 +1,4 @@
-/** What an operator changes in the files of --auth and --oidc, or in files that they name, counts at once. */
+/** Changes to the `--auth` and `--oidc` files, and to the files that they reference, take effect without a restart. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -25,7 +25,7 @@ beforeEach(async () => {
   });
 });
 
-async function enter(token: string, role: Role): Promise<string> {
+async function authorize(token: string, role: Role): Promise<string> {
   const authorization = `Bearer ${token}`;
   const head = { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
   try {
@@ -35,44 +35,47 @@ async function enter(token: string, role: Role): Promise<string> {
   }
 }
 
-/** Changes a file, and lets the node look at all of them. */
-async function change(path: string, text: string): Promise<void> {
+/** Writes one file, and then reloads all of them. */
+async function writeAndReload(path: string, text: string): Promise<void> {
   writeFileSync(path, text);
-  for (const one of auth.files) await one.reload();
+  for (const file of auth.files) await file.reload();
 }
-const edited = (path: string, edit: (file: { people: object[] }) => object): string =>
+const editJson = (path: string, edit: (file: { people: object[] }) => object): string =>
   JSON.stringify(edit(JSON.parse(readFileSync(path, 'utf8')) as { people: object[] }));
 
-const sessionOfAda = (): Promise<string> =>
+const createAdaSession = (): Promise<string> =>
   new Sealer(readFileSync(join(files.directory, 'session.key'), 'utf8')).seal('session', clock.nowMs() + 3_600_000, {
     iss: provider.url,
     ...{ name: 'ada@example.com', groupsClaim: 'groups', groups: ['sre'], claims: {} },
   });
 
-test('an entry without roles ends the access of one person, whatever others allow', async () => {
-  const session = await sessionOfAda();
-  expect(await enter(session, 'admin')).toBe('ada@example.com');
-  const ended = { person: 'ada@example.com', roles: [] };
-  await change(
+test("an entry without roles revokes a user's access, regardless of other grants", async () => {
+  const session = await createAdaSession();
+  expect(await authorize(session, 'admin')).toBe('ada@example.com');
+  const revocation = { person: 'ada@example.com', roles: [] };
+  await writeAndReload(
     files.auth,
-    edited(files.auth, (file) => ({ ...file, people: [...file.people, ended] })),
+    editJson(files.auth, (file) => ({ ...file, people: [...file.people, revocation] })),
   );
-  expect(await enter(session, 'admin')).toContain('has ended the access of ada@example.com');
+  expect(await authorize(session, 'admin')).toContain('has ended the access of ada@example.com');
 });
 
-test('another key ends all sessions, and the issuer keeps its keys while it is away', async () => {
-  const [session, program] = [await sessionOfAda(), await provider.programToken()];
-  expect([await enter(session, 'admin'), await enter(program, 'write')]).toEqual(['ada@example.com', 'collector']);
+test('a new session key invalidates all sessions, and cached issuer keys survive reloads while the provider is down', async () => {
+  const [session, accessToken] = [await createAdaSession(), await provider.programToken()];
+  expect([await authorize(session, 'admin'), await authorize(accessToken, 'write')]).toEqual([
+    'ada@example.com',
+    'collector',
+  ]);
   provider.isAway = true;
-  await change(join(files.directory, 'session.key'), 'abcd'.repeat(16));
-  expect([await enter(session, 'admin'), await enter(program, 'write')]).toEqual([
+  await writeAndReload(join(files.directory, 'session.key'), 'abcd'.repeat(16));
+  expect([await authorize(session, 'admin'), await authorize(accessToken, 'write')]).toEqual([
     expect.stringContaining('the session has ended'),
     'collector',
   ]);
-  expect(await enter(await sessionOfAda(), 'admin')).toBe('ada@example.com');
-  await change(
+  expect(await authorize(await createAdaSession(), 'admin')).toBe('ada@example.com');
+  await writeAndReload(
     files.oidc,
-    edited(files.oidc, (file) => ({ ...file, session: '8h' })),
+    editJson(files.oidc, (file) => ({ ...file, session: '8h' })),
   );
-  expect(await enter(program, 'write')).toBe('collector');
+  expect(await authorize(accessToken, 'write')).toBe('collector');
 });

@@ -1,4 +1,4 @@
-/** The keys of an issuer: it replaces them, and it may be away. */
+/** Token verification against an issuer's signing keys, across key rotation and provider outages. */
 import { importJWK, type JWTPayload, SignJWT } from 'jose';
 import type { JWK } from 'oidc-provider';
 import { expect, onTestFinished, test } from 'vitest';
@@ -8,93 +8,96 @@ import { silentLogger as logger } from '../../../../src/common/logger.ts';
 import { realClock } from '../../../../src/platform/real/clock.ts';
 import { audience, IdentityProvider, newKey } from '../../../support/identity-provider.ts';
 
-/** An issuer as a node knows it, and a clock that tests can set. */
-async function known(
+/** Starts a provider and an `Issuer` with an adjustable clock. `verify` returns the user name or the error. */
+async function startIssuer(
   key: JWK,
-  more: object = {},
+  overrides: object = {},
 ): Promise<{
   readonly provider: IdentityProvider;
-  readonly outcome: (token: string) => Promise<string>;
-  readonly later: (ms: number) => void;
-  readonly tokenBy: (key: JWK, claims?: JWTPayload, typ?: string) => Promise<string>;
+  readonly verify: (token: string) => Promise<string>;
+  readonly advanceClock: (ms: number) => void;
+  readonly signToken: (key: JWK, claims?: JWTPayload, typ?: string) => Promise<string>;
 }> {
   const provider = await IdentityProvider.start({ keys: [key] });
   onTestFinished(() => provider.stop());
-  let laterMs = 0;
-  const clock = { ...realClock, monotonicMs: () => realClock.monotonicMs() + laterMs };
+  let offsetMs = 0;
+  const clock = { ...realClock, monotonicMs: () => realClock.monotonicMs() + offsetMs };
   const claims = { nameClaim: 'email', groupsClaim: 'groups', caFile: null, tokenFile: null, idTokens: false };
   const issuer = new Issuer(
-    { issuer: provider.url, audience: [audience], ...claims, ...more },
+    { issuer: provider.url, audience: [audience], ...claims, ...overrides },
     { clock, logger, isFirst: true, signIn: null, clientSecret: null, ca: null, readToken: () => null },
   );
   return {
     provider,
-    later: (ms) => (laterMs += ms),
-    outcome: (token) =>
+    advanceClock: (ms) => (offsetMs += ms),
+    verify: (token) =>
       issuer.verify(token).then(
         ({ name }) => name,
         (error: unknown) => (error instanceof QuorateError ? `${error.code}: ${error.message}` : String(error)),
       ),
-    tokenBy: async (one, wanted = {}, typ = 'JWT') =>
-      new SignJWT({ iss: provider.url, aud: audience, sub: 'collector', ...wanted })
-        .setProtectedHeader({ alg: 'ES256', kid: String(one.kid), typ })
+    signToken: async (signingKey, extraClaims = {}, typ = 'JWT') =>
+      new SignJWT({ iss: provider.url, aud: audience, sub: 'collector', ...extraClaims })
+        .setProtectedHeader({ alg: 'ES256', kid: String(signingKey.kid), typ })
         .setExpirationTime('1h')
-        .sign(await importJWK(one as never, 'ES256')),
+        .sign(await importJWK(signingKey as never, 'ES256')),
   };
 }
 
-test('a key that the issuer has withdrawn ends after a silence, and one that nobody can ask for goes on', async () => {
+test('keeps accepting a cached key while the provider is down, and rejects it once the provider has withdrawn it', async () => {
   const [old, next] = [newKey(), newKey()];
-  const { provider, later, outcome, tokenBy } = await known(old);
-  const token = await tokenBy(old);
-  expect(await outcome(token)).toBe('collector');
+  const { provider, advanceClock, verify, signToken } = await startIssuer(old);
+  const token = await signToken(old);
+  expect(await verify(token)).toBe('collector');
 
   provider.isAway = true;
-  later(3_600_000);
-  expect([await outcome(token), await outcome(token)]).toEqual(['collector', 'collector']);
+  advanceClock(3_600_000);
+  expect([await verify(token), await verify(token)]).toEqual(['collector', 'collector']);
 
   provider.isAway = false;
   provider.replaceKeys([next]);
-  later(3_600_000);
-  expect(await outcome(token)).toContain('unauthenticated');
-  expect(await outcome(await tokenBy(next))).toBe('collector');
+  advanceClock(3_600_000);
+  expect(await verify(token)).toContain('unauthenticated');
+  expect(await verify(await signToken(next))).toBe('collector');
 });
 
-test('a token with a new key is to be sent again, and then counts', async () => {
+test('a token signed with a new key fails with a retryable error until the keys are refreshed', async () => {
   const [old, next] = [newKey(), newKey()];
-  const { provider, later, outcome, tokenBy } = await known(old);
-  expect(await outcome(await tokenBy(old))).toBe('collector');
+  const { provider, advanceClock, verify, signToken } = await startIssuer(old);
+  expect(await verify(await signToken(old))).toBe('collector');
   provider.replaceKeys([next]);
-  const token = await tokenBy(next);
-  expect(await outcome(token)).toContain('unavailable');
-  later(10_000);
-  expect(await outcome(token)).toBe('collector');
-  later(10_000);
-  expect(await outcome(await tokenBy(newKey()))).toContain('unauthenticated');
+  const token = await signToken(next);
+  expect(await verify(token)).toContain('unavailable');
+  advanceClock(10_000);
+  expect(await verify(token)).toBe('collector');
+  advanceClock(10_000);
+  expect(await verify(await signToken(newKey()))).toContain('unauthenticated');
 });
 
-test('while the issuer does not answer, all who ask hear it', async () => {
+test('reports an unreachable provider to all concurrent callers', async () => {
   const key = newKey();
-  const { provider, outcome, tokenBy } = await known(key);
+  const { provider, verify, signToken } = await startIssuer(key);
   provider.isAway = true;
-  const token = await tokenBy(key);
-  const outcomes = await Promise.all([outcome(token), outcome(token), outcome(token)]);
+  const token = await signToken(key);
+  const outcomes = await Promise.all([verify(token), verify(token), verify(token)]);
   expect(new Set(outcomes)).toEqual(new Set([expect.stringContaining('unavailable: the identity provider')]));
 });
 
-test('only access tokens count, unless the issuer makes them like ID tokens', async () => {
+test('accepts only access tokens, unless idTokens is set for the issuer', async () => {
   const key = newKey();
-  const [strict, free] = [await known(key), await known(key, { idTokens: true })];
+  const [strict, lenient] = [await startIssuer(key), await startIssuer(key, { idTokens: true })];
   const events = { 'http://schemas.openid.net/event/backchannel-logout': {} };
-  const outcomes = async ({ outcome, tokenBy }: typeof strict): Promise<string[]> => [
-    await outcome(await tokenBy(key, { nonce: 'n' })),
-    await outcome(await tokenBy(key, { typ: 'ID' })),
-    await outcome(await tokenBy(key, { nonce: 'n' }, 'at+jwt')),
-    await outcome(await tokenBy(key, { events }, 'logout+jwt')),
+  const outcomes = async ({ verify, signToken }: typeof strict): Promise<string[]> => [
+    await verify(await signToken(key, { nonce: 'n' })),
+    await verify(await signToken(key, { typ: 'ID' })),
+    await verify(await signToken(key, { nonce: 'n' }, 'at+jwt')),
+    await verify(await signToken(key, { events }, 'logout+jwt')),
   ];
-  const [isId, isLogout] = [expect.stringContaining('an ID token'), expect.stringContaining('a logout token')];
-  expect(await outcomes(strict)).toEqual([isId, isId, 'collector', isLogout]);
-  expect(await outcomes(free)).toEqual(['collector', 'collector', 'collector', isLogout]);
-  const { outcome, tokenBy } = await known(key, { audience: [] });
-  expect(await outcome(await tokenBy(key))).toContain('has no "audience" for this issuer');
+  const [idTokenError, logoutTokenError] = [
+    expect.stringContaining('an ID token'),
+    expect.stringContaining('a logout token'),
+  ];
+  expect(await outcomes(strict)).toEqual([idTokenError, idTokenError, 'collector', logoutTokenError]);
+  expect(await outcomes(lenient)).toEqual(['collector', 'collector', 'collector', logoutTokenError]);
+  const { verify, signToken } = await startIssuer(key, { audience: [] });
+  expect(await verify(await signToken(key))).toContain('has no "audience" for this issuer');
 });

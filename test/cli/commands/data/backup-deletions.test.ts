@@ -86,7 +86,7 @@ deepTest('a list of deletions that cannot be written is refused with the name of
 test('a backup that cannot go on, because the deletion has expired, loses the trace all the same', async () => {
   await store(node, '3'.repeat(32), 'later');
   const { appliedIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { appliedIndex: number };
-  await node.end();
+  await node.stopAndKeepData();
   await trimLog(data, appliedIndex);
   node = await OneNode.start({}, data);
   const backup = oldBackup('behind');

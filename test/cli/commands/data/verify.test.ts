@@ -47,7 +47,7 @@ beforeAll(async () => {
   for (const count of [60, 40]) {
     const node = await OneNode.start({}, whole);
     await fill(node, count, random);
-    await node.end();
+    await node.stopAndKeepData();
   }
 });
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -136,10 +136,10 @@ describe('verify --data', () => {
       expect(stderr).toMatch(/^A node runs on .*`quorate verify --url http:\/\/HOST:4318`/);
       expect(code).toBe(1);
     } finally {
-      await node.end();
+      await node.stopAndKeepData();
     }
     expect(await findings()).toEqual([]);
-    await (await OneNode.start({}, data)).end();
+    await (await OneNode.start({}, data)).stopAndKeepData();
   });
 
   it('refuses what is no data directory', async () => {
@@ -277,7 +277,7 @@ describe('reindex', () => {
     for (const { traceId, spanIds } of traces)
       expect((await client.spanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
     client.close();
-    await node.end();
+    await node.stopAndKeepData();
     expect(lines.filter((line) => line.includes('rebuilt'))).toEqual([]);
   }
 

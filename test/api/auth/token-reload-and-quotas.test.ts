@@ -1,4 +1,4 @@
-/** A node with --auth while its file changes, and what a client above its limit is told. */
+/** A node with `--auth`: reloading the token file, and enforcing per-client ingest quotas. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,12 +26,12 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-const statusFor = async (name: string): Promise<number> =>
+const fetchStatus = async (name: string): Promise<number> =>
   (await fetch(`${node.url}/api/v1/cluster`, { headers: { authorization: `Bearer ${testToken(name)}` } })).status;
-const statuses = (): Promise<number[]> => Promise.all(['old', 'next'].map(statusFor));
+const fetchStatuses = (): Promise<number[]> => Promise.all(['old', 'next'].map(fetchStatus));
 
-test('a token is replaced without a moment at which none holds', async () => {
-  expect(await statuses()).toEqual([200, 401]);
+test('rotates a token without an interval in which neither token is valid', async () => {
+  expect(await fetchStatuses()).toEqual([200, 401]);
   for (const [tokens, expected] of [
     [
       [old, next, limited],
@@ -44,42 +44,45 @@ test('a token is replaced without a moment at which none holds', async () => {
   ] as const) {
     writeAuthFile(path, { tokens, anonymous: ['metrics'] });
     await node.node.reloadFiles();
-    expect(await statuses()).toEqual(expected);
+    expect(await fetchStatuses()).toEqual(expected);
   }
 });
 
 test.each([
-  ['a file that is only half written', () => writeFileSync(path, '{"tokens": [{"name": "ol')],
-  ['an empty one', () => writeFileSync(path, '')],
-  ['a mistake in one entry', () => writeAuthFile(path, { tokens: [next, { ...old, roles: ['reed'] }] })],
-  ['none', () => rmSync(path)],
-])('%s opens and closes nothing', async (_, spoil) => {
-  spoil();
+  ['a partially written file', () => writeFileSync(path, '{"tokens": [{"name": "ol')],
+  ['an empty file', () => writeFileSync(path, '')],
+  ['a file with an invalid entry', () => writeAuthFile(path, { tokens: [next, { ...old, roles: ['reed'] }] })],
+  ['a missing file', () => rmSync(path)],
+])('keeps the previous tokens after reloading %s', async (_, breakFile) => {
+  breakFile();
   await node.node.reloadFiles();
-  expect(await statuses()).toEqual([401, 200]);
+  expect(await fetchStatuses()).toEqual([401, 200]);
   expect(await node.metric('quorate_auth_file_refused')).toBe(1);
 });
 
-test('the right file is in force again', async () => {
+test('applies the file again once it is valid', async () => {
   writeAuthFile(path, { tokens: [old, limited, bomber], anonymous: ['metrics'] });
   await node.node.reloadFiles();
-  expect(await statuses()).toEqual([200, 401]);
+  expect(await fetchStatuses()).toEqual([200, 401]);
   expect(await node.metric('quorate_auth_file_refused')).toBe(0);
 });
 
-test.each(senderKinds)('an SDK sends the token of its environment, as docs/security.md says: %s', async (kind) => {
-  const exported = async (name: string): Promise<string> => {
-    vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', `authorization=Bearer%20${testToken(name)}`);
-    const sender = new SdkSender({ kind, http: node.url, grpc: node.grpcAddress });
-    vi.unstubAllEnvs();
-    const outcome = await sender.exportBatch();
-    await sender.stop();
-    return outcome;
-  };
-  expect([await exported('limited'), await exported('old')]).toEqual(['success', 'failure']);
-});
+test.each(senderKinds)(
+  'an SDK sends the token from its environment, as described in docs/security.md: %s',
+  async (kind) => {
+    const exportAs = async (name: string): Promise<string> => {
+      vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', `authorization=Bearer%20${testToken(name)}`);
+      const sender = new SdkSender({ kind, http: node.url, grpc: node.grpcAddress });
+      vi.unstubAllEnvs();
+      const outcome = await sender.exportBatch();
+      await sender.stop();
+      return outcome;
+    };
+    expect([await exportAs('limited'), await exportAs('old')]).toEqual(['success', 'failure']);
+  },
+);
 
-test('a client above its limit is told when to come back, over HTTP and gRPC', async () => {
+test('returns a retry delay to a client that exceeds its quota, over HTTP and gRPC', async () => {
   const attributes = [{ key: 'filling', value: { stringValue: 'x'.repeat(900_000) } }];
   const span = { traceId: Buffer.alloc(16, 1), spanId: Buffer.alloc(8, 1), attributes };
   const body = Buffer.from(
@@ -92,33 +95,33 @@ test('a client above its limit is told when to come back, over HTTP and gRPC', a
       headers: { ...headers, 'content-type': 'application/x-protobuf' },
       body,
     });
-  const sent = 'quorate_client_received_bytes_total{name="limited"}';
-  const before = await node.metric(sent);
+  const receivedBytesSeries = 'quorate_client_received_bytes_total{name="limited"}';
+  const before = await node.metric(receivedBytesSeries);
   expect((await post()).status).toBe(200);
-  const refused = await post();
-  expect([refused.status, refused.headers.get('quorate-busy')]).toEqual([503, 'client']);
-  expect(Number(refused.headers.get('retry-after'))).toBeGreaterThan(0);
+  const rejected = await post();
+  expect([rejected.status, rejected.headers.get('quorate-busy')]).toEqual([503, 'client']);
+  expect(Number(rejected.headers.get('retry-after'))).toBeGreaterThan(0);
   const client = new GrpcClient(node.grpcAddress);
-  const answer = await client.export(body, { headers });
-  expect(answer).toMatchObject({
+  const response = await client.export(body, { headers });
+  expect(response).toMatchObject({
     code: 14,
     message: expect.stringContaining('limited has sent more than its 1000000'),
   });
-  expect(answer.details.includes('google.rpc.RetryInfo')).toBe(true);
+  expect(response.details.includes('google.rpc.RetryInfo')).toBe(true);
   client.close();
   expect(await node.metric('quorate_client_limited_total{name="limited"}')).toBe(2);
-  expect((await node.metric(sent)) - before).toBe(body.length);
+  expect((await node.metric(receivedBytesSeries)) - before).toBe(body.length);
 });
 
-test('a client pays for bombs, although they are refused', async () => {
+test("charges rejected decompression bombs to the client's quota", async () => {
   const headers = {
     authorization: `Bearer ${testToken('bomber')}`,
     'content-type': 'application/x-protobuf',
     'content-encoding': 'gzip',
   };
   const body = gzipSync(Buffer.alloc(50 << 20));
-  const answers: number[] = [];
+  const statuses: number[] = [];
   for (let n = 0; n < 4; n += 1)
-    answers.push((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status);
-  expect(answers).toEqual([413, 503, 503, 503]);
+    statuses.push((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status);
+  expect(statuses).toEqual([413, 503, 503, 503]);
 });

@@ -1,4 +1,4 @@
-/** What a node tells of its cluster to people who watch: see docs/http.md. */
+/** The cluster status and history that a node reports for monitoring. See docs/http.md. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { smallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
@@ -12,14 +12,14 @@ afterAll(() => node.stop());
 const get = async (path: string): Promise<Record<string, unknown>> =>
   (await (await fetch(node.url + path)).json()) as Record<string, unknown>;
 
-test('an export is seen in the acknowledgements, on its way to the disk, and in the history', async () => {
+test('an export appears in the acknowledgment statistics, the timing of the last write, and the history', async () => {
   expect(await get('/api/v1/cluster')).toMatchObject({ acks: null, lastWrite: null, stalledMs: null });
   const { body } = smallExport(new SeededRandom(1), { spans: 3 });
   const headers = { 'content-type': 'application/x-protobuf' };
   expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 
   let cluster: Record<string, unknown> = {};
-  await eventually('the write to be followed to its end', async () => {
+  await eventually('the timing of the last write', async () => {
     cluster = await get('/api/v1/cluster');
     return cluster['lastWrite'] !== null;
   });

@@ -2,8 +2,11 @@ import { limits } from '../../src/common/limits.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
 import { listExports } from '../../src/store/blocks/export-list.ts';
 
-/** Equal if a node takes an export for one that comes again. Two clients can use the same ids. */
-export function nameOfExport(body: Uint8Array): number {
+/**
+ * Returns the fingerprint by which a node recognizes a resent export. Exports from different clients can have the same
+ * IDs.
+ */
+export function computeExportFingerprint(body: Uint8Array): number {
   const walked = walkExportSync(body, limits);
   return listExports(body, walked, { from: 0, to: walked.spanCount }).next().value?.fingerprint ?? 0;
 }
