@@ -119,12 +119,12 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
   /** Resolves once GET /readyz returns 200. Rejects on timeout, or if the process exits first. */
   async waitUntilReady(timeoutMs = this.options.readyTimeoutMs ?? 60_000): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
-    let exited: string | undefined;
-    void this.#exited.then((exitStatus) => (exited = exitStatus));
+    let earlyExitStatus: string | undefined;
+    void this.#exited.then((exitStatus) => (earlyExitStatus = exitStatus));
     for (;;) {
       if (await this.isReady(Math.min(2_000, timeoutMs))) return;
-      if (exited !== undefined)
-        throw new Error(this.#appendLastLines(`${this.id} stopped before it was ready (${exited})`));
+      if (earlyExitStatus !== undefined)
+        throw new Error(this.#appendLastLines(`${this.id} stopped before it was ready (${earlyExitStatus})`));
       if (performance.now() > deadlineMs) {
         throw new Error(this.#appendLastLines(`${this.id} was not ready after ${timeoutMs / 1_000} s`));
       }

@@ -179,15 +179,17 @@ export function assertParsed<Value>(value: Value | InvalidValue, name = '', text
 
 function rejectUnknownSettings(
   names: readonly string[],
-  known: readonly string[],
+  knownNames: readonly string[],
   format: (name: string) => string,
   origin: string,
 ): void {
   for (const name of names) {
-    if (known.includes(name)) continue;
-    const nearest = findNearestName(name, known);
+    if (knownNames.includes(name)) continue;
+    const nearest = findNearestName(name, knownNames);
     const hint =
-      nearest === undefined ? `The settings are ${known.map(format).join(', ')}.` : `Did you mean ${format(nearest)}?`;
+      nearest === undefined
+        ? `The settings are ${knownNames.map(format).join(', ')}.`
+        : `Did you mean ${format(nearest)}?`;
     throw new ConfigError(`${format(name)}${origin} is not a setting of this command. ${hint}`);
   }
 }
@@ -200,12 +202,12 @@ const kubernetesVariablePattern = /^QUORATE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+
 
 /** Returns a warning for each variable that starts with `QUORATE_` but matches none of `settings`. */
 export function describeUnknownVariables(variables: readonly string[], settings: readonly string[]): string[] {
-  const known = settings.map(toVariableName);
+  const knownNames = settings.map(toVariableName);
   const unknownNames = variables.filter(
-    (name) => name.startsWith('QUORATE_') && !known.includes(name) && !kubernetesVariablePattern.test(name),
+    (name) => name.startsWith('QUORATE_') && !knownNames.includes(name) && !kubernetesVariablePattern.test(name),
   );
   return unknownNames.map((name) => {
-    const nearest = findNearestName(name, known);
+    const nearest = findNearestName(name, knownNames);
     return `${name} is not a setting and has no effect.${nearest === undefined ? '' : ` Did you mean ${nearest}?`}`;
   });
 }
@@ -234,11 +236,11 @@ const normalizeVariable = (raw: string): string => normalizeValue(raw.trim().rep
  * type does not fit `placeholder`.
  */
 function jsonToSettingText(value: unknown, placeholder: string): string | null | undefined {
-  const isSwitch = placeholder === '';
+  const isBoolean = placeholder === '';
   if (typeof value === 'string') return normalizeValue(value);
   if (typeof value === 'number') return String(value);
-  if (value === null || (value === false && !isSwitch)) return null;
-  if (typeof value === 'boolean') return isSwitch ? String(value) : undefined;
+  if (value === null || (value === false && !isBoolean)) return null;
+  if (typeof value === 'boolean') return isBoolean ? String(value) : undefined;
   const parts = Array.isArray(value)
     ? (value as unknown[])
     : Object.entries(value as object).flatMap(([name, nested]) =>

@@ -187,8 +187,11 @@ function createApiRequestError(
     );
   if (response.status === 503) {
     const retryAfter = response.headers.get('retry-after');
-    const when = retryAfter === null ? 'later' : `in ${retryAfter} s`;
-    return new ApiRequestError(`The node at ${url} cannot answer now (503: ${message}). Try again ${when}.`, details);
+    const retryTime = retryAfter === null ? 'later' : `in ${retryAfter} s`;
+    return new ApiRequestError(
+      `The node at ${url} cannot answer now (503: ${message}). Try again ${retryTime}.`,
+      details,
+    );
   }
   const advice =
     code === 'unauthenticated' || code === 'forbidden'

@@ -75,10 +75,10 @@ export class ImportRun {
     this.#sender = new SpanSender({ url, maxOutageMs, onWait: (reason) => this.#reportWait(reason) });
   }
 
-  async importFiles(importFiles: readonly InputFile[]): Promise<void> {
-    const total = importFiles.reduce((sum, { bytes }) => sum + bytes, 0);
+  async importFiles(files: readonly InputFile[]): Promise<void> {
+    const total = files.reduce((sum, { bytes }) => sum + bytes, 0);
     let done = 0;
-    for (const file of importFiles) {
+    for (const file of files) {
       await this.#importFile(file, (bytes) => this.#showProgress(file.path, done + bytes, total));
       done += file.bytes;
     }
@@ -116,12 +116,15 @@ export class ImportRun {
           if (position.pieces >= saved.pieces) reportProblem(record.location, record.problem);
           continue;
         }
-        const reached: FilePosition = { pieces: position.pieces + 1, checksum: crc32(record.bytes, position.checksum) };
-        position = reached;
-        if (reached.pieces > saved.pieces)
-          await batcher.add(record, () => checkpointFile.advance(this.#createCheckpoint(reached)));
-        else if (reached.pieces === saved.pieces) {
-          if (reached.checksum !== saved.checksum) break;
+        const nextPosition: FilePosition = {
+          pieces: position.pieces + 1,
+          checksum: crc32(record.bytes, position.checksum),
+        };
+        position = nextPosition;
+        if (nextPosition.pieces > saved.pieces)
+          await batcher.add(record, () => checkpointFile.advance(this.#createCheckpoint(nextPosition)));
+        else if (nextPosition.pieces === saved.pieces) {
+          if (nextPosition.checksum !== saved.checksum) break;
           this.#resume(saved);
         }
       }
@@ -146,8 +149,8 @@ export class ImportRun {
     });
   }
 
-  async importStore(importStore: StoreReader, from: string, lastMs: number): Promise<void> {
-    const { name } = importStore;
+  async importStore(store: StoreReader, from: string, lastMs: number): Promise<void> {
+    const { name } = store;
     const checkpointFile = this.#openCheckpointFile<Checkpoint<Period>>(from);
     const saved = checkpointFile.read();
     const nowMs = Date.now();
@@ -155,7 +158,7 @@ export class ImportRun {
     const fullPeriod = { fromMs: nowMs - lastMs, toMs: nowMs + hourMs };
     // Newer traces may still receive spans, so a resumed import fetches them again.
     const completeBeforeMs = nowMs - hourMs;
-    this.#source = importStore;
+    this.#source = store;
     if (saved !== null) this.#resume(saved);
     const reportProblem = this.#createProblemReporter(name);
     const batcher = new RecordBatcher(async (records, onAcknowledged) =>
@@ -172,13 +175,13 @@ export class ImportRun {
           fullPeriod.toMs - downToMs,
           fullPeriod.toMs - fullPeriod.fromMs,
         );
-        for (const gap of [...importStore.gaps].slice(reportedGaps)) reportProblem('', gap);
-        reportedGaps = importStore.gaps.size;
+        for (const gap of [...store.gaps].slice(reportedGaps)) reportProblem('', gap);
+        reportedGaps = store.gaps.size;
         if (!isNewer) checkpointFile.advance(this.#createCheckpoint({ fromMs: downToMs, toMs: completeBeforeMs }));
         else if (downToMs === period.fromMs)
           checkpointFile.advance(this.#createCheckpoint({ fromMs: saved.fromMs, toMs: completeBeforeMs }));
       };
-      for await (const record of importStore.readTraces(period, onProgress)) await batcher.add(record, () => undefined);
+      for await (const record of store.readTraces(period, onProgress)) await batcher.add(record, () => undefined);
     }
   }
 

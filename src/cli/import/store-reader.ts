@@ -91,10 +91,10 @@ export class StoreReader {
     const { fromMs, toMs } = period;
     const { minPeriodMs, hasPages } = this.#store;
     const isShortest = toMs - fromMs <= minPeriodMs;
-    const { found, limit } = await this.#search(service, period, isShortest);
-    const ids = new Set(found?.map(({ id }) => id));
-    const count = found?.length ?? Infinity;
-    const mayBeTruncated = found === null || (!hasPages && (count >= limit || count > this.#trustedCount));
+    const { traces, limit } = await this.#search(service, period, isShortest);
+    const ids = new Set(traces?.map(({ id }) => id));
+    const count = traces?.length ?? Infinity;
+    const mayBeTruncated = traces === null || (!hasPages && (count >= limit || count > this.#trustedCount));
     if (mayBeTruncated && !isShortest) {
       const middleMs = toMs - Math.max(minPeriodMs, Math.floor((toMs - fromMs) / 2 / minPeriodMs) * minPeriodMs);
       const newer = yield* this.#readPeriod(service, { fromMs: middleMs, toMs });
@@ -109,19 +109,19 @@ export class StoreReader {
         `returns only ${limit} traces${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`,
       );
     }
-    yield* this.#readUnseen(found ?? []);
+    yield* this.#readUnseen(traces ?? []);
     return { count, ids };
   }
 
-  /** `found` is null if the store rejected the search, and a shorter period may succeed. */
+  /** `traces` is null if the store rejected the search, and a shorter period may succeed. */
   async #search(
     service: string | null,
     period: Period,
     isShortest: boolean,
-  ): Promise<{ readonly found: readonly ListedTrace[] | null; readonly limit: number }> {
+  ): Promise<{ readonly traces: readonly ListedTrace[] | null; readonly limit: number }> {
     const limit = Math.min(isShortest ? shortestPeriodLimit : defaultLimit, this.#maxLimit);
     try {
-      return { found: await this.#store.search(service, period, limit), limit };
+      return { traces: await this.#store.search(service, period, limit), limit };
     } catch (error) {
       if (!(error instanceof RequestRejectedError)) throw error;
       const allowed = Number(/exceeds max limit (\d+)/.exec(error.message)?.[1]);
@@ -132,12 +132,12 @@ export class StoreReader {
       if (isShortest) throw error;
       if (error.message.includes('range specified by start and end exceeds'))
         this.#maxStepMs = Math.min(this.#maxStepMs, (period.toMs - period.fromMs) / 2);
-      return { found: null, limit };
+      return { traces: null, limit };
     }
   }
 
-  async *#readUnseen(found: readonly ListedTrace[]): AsyncGenerator<InputRecord, void, undefined> {
-    const unseen = found.filter(({ id }) => !this.#seen.has(id) && !this.#seenBefore.has(id));
+  async *#readUnseen(traces: readonly ListedTrace[]): AsyncGenerator<InputRecord, void, undefined> {
+    const unseen = traces.filter(({ id }) => !this.#seen.has(id) && !this.#seenBefore.has(id));
     for (let offset = 0; offset < unseen.length; offset += readConcurrency) {
       const batch = unseen.slice(offset, offset + readConcurrency);
       const records = await Promise.all(batch.map((trace) => this.#read(trace)));

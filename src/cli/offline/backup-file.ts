@@ -1,5 +1,5 @@
 /**
- * The files of a backup. Each holds a contiguous range of the log (src/store/log/log-piece.ts). Its name gives that
+ * The files of a backup. Each holds a contiguous range of the log (src/store/log/log-segment.ts). Its name gives that
  * range and the hash of the last entry: `000000000001-000000004711.3f2a....log`. The names alone therefore show that no
  * file is missing, and where the next one starts.
  */

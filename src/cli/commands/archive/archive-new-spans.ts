@@ -124,8 +124,8 @@ async function addArchiveFile(url: string, store: ObjectStore, after: LogIndex |
 async function fetchLog(url: string, after: LogIndex | null): Promise<LogSegment & { readonly headers: Headers }> {
   let headers = new Headers();
   const path = `/api/v1/log${after === null ? '' : `?after=${after}`}`;
-  const piece = await readSegment(
+  const segment = await readSegment(
     fetchChunks(url, path, 'application/octet-stream', (received) => (headers = received)),
   );
-  return { ...piece, headers };
+  return { ...segment, headers };
 }

@@ -115,7 +115,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const leader = status.leader === null ? 'no leader' : `leader ${status.leader}`;
   const level = status.formatLevel === null ? '' : `, format level ${status.formatLevel}`;
   const head = `mode ${status.mode}, ${leader}, term ${status.term}, commit ${status.commitIndex}${level}`;
-  const view = `as ${status.id} sees it${status.waiting === null ? '' : `; ${status.id} is not ready: ${status.waiting}`}`;
+  const perspective = `as ${status.id} sees it${status.waiting === null ? '' : `; ${status.id} is not ready: ${status.waiting}`}`;
   const rows = status.members.map((member) => [
     member.id,
     member.role ?? '-',
@@ -143,7 +143,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const archived =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
   const details = `${unreplicated}${formatVersions(status.members)}${retention}${archived}${transfer}${applicants.join('')}`;
-  return `${head}, ${view}${joint}\n\n${table}\n\n${health}${details}`;
+  return `${head}, ${perspective}${joint}\n\n${table}\n\n${health}${details}`;
 }
 
 const healthHeader = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];

@@ -70,11 +70,13 @@ export const traceDelete = defineCommand({
 
 async function deleteWhere(where: string, settings: DeleteSettings): Promise<void> {
   const traceIds = new TraceIdList();
-  const found = await findMatches(where, settings, traceIds).catch((error: unknown) => reportQueryError(where, error));
-  if (found === undefined) return;
-  const { traces, spans, unfinished } = found;
+  const preview = await findMatches(where, settings, traceIds).catch((error: unknown) =>
+    reportQueryError(where, error),
+  );
+  if (preview === undefined) return;
+  const { traces, spans, unfinished } = preview;
   const { url, ticket, confirm } = settings;
-  const searchGaps = readGaps(found);
+  const searchGaps = readGaps(preview);
   const isEmpty = traces === 0 && unfinished === undefined;
   if (confirm !== null && confirm !== traces && confirm !== unfinished?.confirm) {
     printGaps(searchGaps);
@@ -82,7 +84,7 @@ async function deleteWhere(where: string, settings: DeleteSettings): Promise<voi
       `${formatTraceCount(traces)} match, not ${confirm}, so nothing was deleted. Look at them, then confirm their number.`,
     );
   }
-  process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(found)}\n`);
+  process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(preview)}\n`);
   printGaps(searchGaps);
   if (isEmpty || (confirm === null && !(await isConfirmed(traces === 0 ? (unfinished?.confirm ?? 0) : traces)))) {
     requireComplete(searchGaps);

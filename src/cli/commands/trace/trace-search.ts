@@ -132,7 +132,7 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
   const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
   const options = { width, color: shouldUseColor(process.stdout), isCompact: isInteractive };
   const table = new SearchTable(options);
-  const found: TraceOverview[] = [];
+  const traces: TraceOverview[] = [];
   const controller = new AbortController();
   const histogram = settings.archive
     ? null
@@ -143,23 +143,23 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
     for await (const trace of fetchWithProgress(pages, limit, progress)) {
       if (isFirst) {
         const timer = setTimeout(() => controller.abort(), histogramTimeoutMs);
-        const line = found.length === 0 ? await histogram : null;
+        const line = traces.length === 0 ? await histogram : null;
         clearTimeout(timer);
         yield `${line === null ? '' : `${line}\n\n`}${table.renderHeader()}\n`;
       }
       isFirst = false;
-      found.push(trace);
-      yield `${table.renderRow(found.length, trace)}\n`;
+      traces.push(trace);
+      yield `${table.renderRow(traces.length, trace)}\n`;
     }
     const result =
-      found.length === 0 && pages.skippedFiles.length === 0
+      traces.length === 0 && pages.skippedFiles.length === 0
         ? describeEmptyResult(parameters)
-        : `\n${formatNonzeroCount(found.length, 'trace')}.`;
+        : `\n${formatNonzeroCount(traces.length, 'trace')}.`;
     yield `${result} ${describeCoverage(pages)}${pages.hasMore && !isInteractive ? moreHint : ''}\n`;
   };
 
   const isPrinted = await printAll(renderPage()).finally(() => controller.abort());
-  if (!isPrinted || !isInteractive || found.length === 0) return;
+  if (!isPrinted || !isInteractive || traces.length === 0) return;
   for (;;) {
     const input = await promptUser(
       pages.hasMore ? 'Number: open the trace. Enter: more traces. q: end. ' : 'Number: open the trace. Enter: end. ',
@@ -171,10 +171,10 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
       continue;
     }
     const chosen =
-      found[Number(input) - 1] ??
-      found.find(({ traceId }) => abbreviateTraceId(traceId) === `…${input.replace('…', '')}`);
+      traces[Number(input) - 1] ??
+      traces.find(({ traceId }) => abbreviateTraceId(traceId) === `…${input.replace('…', '')}`);
     try {
-      if (chosen === undefined) throw new CommandError(`Type a number from 1 to ${found.length}.`);
+      if (chosen === undefined) throw new CommandError(`Type a number from 1 to ${traces.length}.`);
       await showTrace(url, { traceId: chosen.traceId, consistency, format: 'tree' });
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
