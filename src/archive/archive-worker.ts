@@ -31,7 +31,7 @@ export interface WriteTask {
   /**
    * True if the archive is lagging, so the worker runs at the node's CPU priority. By default it runs at a lower one.
    */
-  readonly isLowOnSpace?: boolean;
+  readonly isUrgent?: boolean;
   /**
    * Streams the block entries in [from, last] in batches. May be called repeatedly, for example after the process has
    * crashed.

@@ -515,7 +515,7 @@ export class Archiver {
     return !hasEverListedFiles(this.#node.context.journal.entries);
   }
 
-  #write(range: Omit<ArchiveRange, 'dueMs'>, isLowOnSpace: boolean): Promise<readonly ArchivedFile[]> {
+  #write(range: Omit<ArchiveRange, 'dueMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
     const { first, last, settings } = range;
     const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
@@ -531,7 +531,7 @@ export class Archiver {
       cleanTo: snapshot.newest,
       keep,
       proofs,
-      isLowOnSpace,
+      isUrgent,
       blocks,
       adjacentBlocks: () => this.#readAdjacentBlocks(range, snapshot),
     });

@@ -343,7 +343,7 @@ export const limits = {
   /** Capacity of the send queue per peer on the bulk channel, which carries spans. */
   bulkQueueBytesMax: 48 * MiB,
   /** Maximum size of a peer message. */
-  maxFrameBytes: 32 * MiB,
+  frameBytesMax: 32 * MiB,
   /** Maximum size of the header of a peer message. */
   frameHeaderBytesMax: 16 * KiB,
   /** Maximum number of inbound peer connections that have not completed the handshake. Above it, the oldest is closed. */
@@ -632,8 +632,8 @@ assertOrdered(
   2 * limits.spanBytesMax < limits.blockBytesMax,
   'the largest span must fit into a block together with the largest resource and scope',
 );
-assertOrdered(limits.blockBytesMax < limits.maxFrameBytes, 'a block must fit into a message');
-assertOrdered(limits.maxFrameBytes < limits.bulkQueueBytesMax, 'a message must fit into a queue');
+assertOrdered(limits.blockBytesMax < limits.frameBytesMax, 'a block must fit into a message');
+assertOrdered(limits.frameBytesMax < limits.bulkQueueBytesMax, 'a message must fit into a queue');
 assertOrdered(limits.pingMs * 2 < limits.controlSilenceMs, 'one lost ping must not close a connection');
 assertOrdered(
   limits.writeDeadlineMs < limits.stopPatienceMs,

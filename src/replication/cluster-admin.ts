@@ -74,7 +74,7 @@ export class ClusterAdmin {
     this.#exports = exports;
   }
 
-  /** Null until the cluster is bootstrapped. Unlike `status`, this and the getters up to it are cheap. */
+  /** Null until the cluster is bootstrapped. */
   get replicaStatus(): ReplicaStatus | null {
     return this.#node.group?.replica.status ?? null;
   }
@@ -127,6 +127,7 @@ export class ClusterAdmin {
     return this.#node.group?.localWrites.unreplicated ?? noUnreplicatedSpans;
   }
 
+  /** The full cluster status. The getters above are cheaper if only one part is needed. */
   get status(): StoreStatus {
     const { group, context, notReadyReason, hello, lastReport } = this.#node;
     const { platform, log, addresses, peers, retention } = context;

@@ -79,7 +79,7 @@ export class LogGroupStarter {
     this.#exports = exports;
     await this.#resumeBootstrap();
     const { base } = this.#context.log;
-    // If the hard state and the log name the same cluster, this incarnation is an initial member or was added later.
+    // This incarnation belongs to a cluster only if its hard state and its log name the same one.
     if (base === null || base.clusterId !== this.#state.clusterId) {
       this.#bootstrapper = this.#createBootstrapper();
       return null;
@@ -112,7 +112,7 @@ export class LogGroupStarter {
 
   /**
    * Completes a bootstrap that a crash interrupted after the record was written but before the hard state named the
-   * cluster. The record lists this exact incarnation, so this node does not need its peers, none of which may have the
+   * cluster. The record lists this exact incarnation, so this node proceeds without its peers, which may not have the
    * record yet.
    */
   async #resumeBootstrap(): Promise<void> {

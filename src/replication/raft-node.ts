@@ -319,7 +319,7 @@ export class RaftNode {
       ready: this.notReadyReason === null,
       recovering: (replica?.lostTail ?? null) !== null,
       hardStateCounter: hardState.counter,
-      ...(this.group?.health.report ?? { writeMicros: null, space: space.level, transferAsLeader: null }),
+      ...(this.group?.health.report ?? { writeMicros: null, space: space.level, handOver: null }),
       clockMs: Math.max(0, Math.round(platform.clock.nowMs())),
       // Until the local log is open, a later epoch with no backlog would make peers consider this node drained (rule
       // H7).

@@ -111,8 +111,8 @@ export class ReadViews {
    * free before the deadline, and with `not-ready` while an index is rebuilt or if the node has not applied `upTo`.
    */
   async open(context: ReadContext, { kind, workMs = Infinity, upTo }: ViewRequest): Promise<OpenView> {
-    const { context: parts } = this.node;
-    const { platform, filteredLog } = parts;
+    const { context: nodeContext } = this.node;
+    const { platform, filteredLog } = nodeContext;
     const { resources, visibility } = this;
     const isAggregation = kind === 'aggregation';
     const releases: (() => void)[] = [];
@@ -127,7 +127,7 @@ export class ReadViews {
       const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).limiter(context.deadlineMs);
       // List these before pinning. Otherwise a purge in between would make a stale window appear to be purged.
       const unpurged = isAggregation ? await listUnpurged(context.group) : null;
-      const { local, raftLog } = pinLogs(parts, context, { limiter, unpurged, releases });
+      const { local, raftLog } = pinLogs(nodeContext, context, { limiter, unpurged, releases });
       if (upTo !== undefined && upTo > raftLog.upTo) throw createNodeBehindError();
       const covered = { ...raftLog, upTo: upTo ?? raftLog.upTo };
       const view = createReadView({
@@ -174,12 +174,12 @@ interface PinOptions {
  * once.
  */
 function pinLogs(
-  parts: NodeContext,
+  nodeContext: NodeContext,
   context: ReadContext,
   options: PinOptions,
 ): { readonly local: readonly PinnedLog[]; readonly raftLog: PinnedLog } {
-  const local = context.consistency === 'linearizable' ? [] : pinLocalLog(parts, context, options);
-  return { local, raftLog: pinRaftLog(parts, context, options) };
+  const local = context.consistency === 'linearizable' ? [] : pinLocalLog(nodeContext, context, options);
+  return { local, raftLog: pinRaftLog(nodeContext, context, options) };
 }
 
 function pinRaftLog(

@@ -136,7 +136,7 @@ export class TraceStore {
     this.statistics = statistics;
     this.events = events;
     this.changes = new ChangeService({
-      parts: node.context,
+      nodeContext: node.context,
       events,
       throttle,
       createReads: (visibility) => this.#createReads(visibility),

@@ -53,8 +53,8 @@ export class TraceTail {
    * expired.
    */
   async next(after: LogIndex): Promise<TailPage> {
-    const { context: parts } = this.#views.node;
-    const { clock } = parts.platform;
+    const { context: nodeContext } = this.#views.node;
+    const { clock } = nodeContext.platform;
     const group = this.#views.node.requireGroup();
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
     // Exclude the local log. In mode ap, local blocks are reported once they reach the Raft log.
@@ -67,11 +67,11 @@ export class TraceTail {
       while (lastIndex < covered.upTo && clock.monotonicMs() < workDeadlineMs) {
         const first = asIndex(lastIndex + 1);
         const entries = await limiter(() =>
-          parts.filteredLog.readRange(first, covered.upTo, limits.appendBytesMax, deadlineMs),
+          nodeContext.filteredLog.readRange(first, covered.upTo, limits.appendBytesMax, deadlineMs),
         );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')
-            await view.executor.run(this.#collectCandidates(new BlockReader(payload, parts.platform.codec), ids));
+            await view.executor.run(this.#collectCandidates(new BlockReader(payload, nodeContext.platform.codec), ids));
           lastIndex = index;
           if (clock.monotonicMs() >= workDeadlineMs) break;
         }

@@ -139,7 +139,7 @@ export class MessageLinks implements SimLinks {
     this.#random.flipBit(bytes);
     const read: PeerMessage[] = [];
     const reader = new FrameReader({
-      maxFrameBytes: limits.maxFrameBytes,
+      maxFrameBytes: limits.frameBytesMax,
       onFrame: (frame) => read.push(decodeMessage(frame)),
     });
     try {

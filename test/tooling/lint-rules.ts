@@ -109,8 +109,9 @@ const pureCore = {
   },
 };
 
-/** Matches `context` and `anything.context`. */
-const isNodeContext = (node?: Node | null): boolean => (node?.property ?? node)?.name === 'context';
+/** Matches a variable or property named `context` or `nodeContext`. */
+const isNodeContext = (node?: Node | null): boolean =>
+  ['context', 'nodeContext'].includes((node?.property ?? node)?.name ?? '');
 
 /** The stored log is reached through `NodeContext.entries` without an import, so `import-direction` cannot enforce this. */
 const noRawLog = {

@@ -73,11 +73,11 @@ class WritingProcess implements ArchiveWorker {
   }
 
   async write(source: WriteTask): Promise<readonly ArchivedFile[]> {
-    const { blocks: _, adjacentBlocks: __, isLowOnSpace = false, ...task } = source;
+    const { blocks: _, adjacentBlocks: __, isUrgent = false, ...task } = source;
     // Only root may raise the priority of a running process, so a change of priority requires a restart.
-    if (this.#isUrgent !== isLowOnSpace && this.#worker.isIdle) {
+    if (this.#isUrgent !== isUrgent && this.#worker.isIdle) {
       void this.#worker.stop();
-      this.#isUrgent = isLowOnSpace;
+      this.#isUrgent = isUrgent;
     }
     let batches: AsyncIterator<readonly Entry[]> | undefined;
     const readBlocks: BlockBatchReader = async (stream) => {

@@ -109,8 +109,8 @@ export class Expiry {
   }
 
   /**
-   * False while age-based retention is enabled and this node lacks the clocks of a majority, which can take a new
-   * leader a quarter of a second. Until then it accepts no spans, because its clock may be wrong.
+   * False while age-based retention is enabled and a majority of the voters have not reported their clocks. A new
+   * leader may wait a quarter of a second for them, and accepts no spans meanwhile, because its clock may be wrong.
    */
   get hasTrustedClock(): boolean {
     return this.#options.retention.ageMs === null || this.#guard.hasQuorumOfReadings(this.#now);

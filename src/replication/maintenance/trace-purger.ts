@@ -151,7 +151,7 @@ export class TracePurger {
       record = await this.#saveRecord({ ...record, blocks: [...failed.keys(), ...blocks] });
       await this.#purge(blocks, failed);
       if (this.#stopped) return;
-      // Reset the purged index, because previously purged traces may have reappeared.
+      // Reset `cleanTo`, because previously purged traces may have reappeared.
       record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failed.keys()] });
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
       if (tombstones.newest === newestBefore)

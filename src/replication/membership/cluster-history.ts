@@ -48,6 +48,7 @@ export interface Observation {
 /** A change in an observation. `from` is null if it is new, and `to` is null if it has disappeared. */
 export interface ObservationChange {
   readonly atMs: number;
+  /** The observation's subject. This object is serialized into API responses. */
   readonly about: Observation['subject'];
   readonly node: NodeId;
   readonly from: string | null;
@@ -131,8 +132,8 @@ export class ClusterHistory implements LogConsumer {
     if (this.#knownLeader === null) return;
     const { leader, term } = this.#knownLeader;
     const last = this.#leaders.at(-1);
-    const hasCommitted = last === undefined || last.term === term || this.#appliedTerm >= term;
-    if (leader === null || !hasCommitted) return;
+    const isResumed = last === undefined || last.term === term || this.#appliedTerm >= term;
+    if (leader === null || !isResumed) return;
     const nowMs = this.#clock.monotonicMs();
     const gapMs = last === undefined ? null : Math.round(nowMs - this.#lastProgressMs);
     const atMs = Math.round(this.#clock.nowMs());

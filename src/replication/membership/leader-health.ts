@@ -57,14 +57,14 @@ export class LeaderHealth {
   }
 
   /** The fields of this node's peer report that describe its disk and its last leadership transfer. */
-  get report(): Pick<Report, 'writeMicros' | 'space' | 'transferAsLeader'> {
+  get report(): Pick<Report, 'writeMicros' | 'space' | 'handOver'> {
     const { clock, leadership } = this.#options;
     const { writeMs, space } = this.#localDisk;
     const last = leadership.lastLocalTransfer;
     return {
       writeMicros: writeMs === null ? null : Math.round(writeMs * 1_000),
       space,
-      transferAsLeader: last && {
+      handOver: last && {
         term: last.term,
         to: last.to,
         why: last.why,
@@ -109,7 +109,7 @@ export class LeaderHealth {
       `the disk of this leader has a problem (${reason}), so it hands over to ${toNodeId(to)}`,
     );
     try {
-      await leadership.transferAsLeader(toNodeId(to), reason);
+      await leadership.executeTransfer(toNodeId(to), reason);
       this.#tried.clear();
     } catch (error) {
       this.#tried.add(to);

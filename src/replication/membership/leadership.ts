@@ -103,13 +103,13 @@ export class Leadership {
         'this node knows of no leader at the moment: retry in a few seconds, or ask another node',
       );
     const elected = await (this.#isLeader
-      ? this.transferAsLeader(to, 'asked')
+      ? this.executeTransfer(to, 'asked')
       : this.#forwardTransfer({ leader, term }, to));
     return { leader: toNodeId(elected.leader), term: elected.term };
   }
 
   /** Like `transfer`, but this node must be the leader. */
-  async transferAsLeader(to: NodeId | null, reason: TransferReason): Promise<NewLeader> {
+  async executeTransfer(to: NodeId | null, reason: TransferReason): Promise<NewLeader> {
     const { replica, logger, clock, self } = this.#options;
     const { term } = replica.status;
     const target = to === null ? this.#chooseSuccessor(new Set()) : this.#resolveTarget(to);
@@ -223,7 +223,7 @@ export class Leadership {
       tried.add(target);
       const sleeper = new Sleeper(clock);
       const timeout = sleeper.sleep(remainingMs).then(() => Promise.reject(new Error('it took too long')));
-      await Promise.race([this.transferAsLeader(toNodeId(target), 'stopping'), timeout]).catch((error: unknown) =>
+      await Promise.race([this.executeTransfer(toNodeId(target), 'stopping'), timeout]).catch((error: unknown) =>
         logger.warn(
           { to: toNodeId(target), error: toError(error).message },
           'a node did not become the leader in time, while this leader stops. If no other one does, the nodes elect a leader by themselves',

@@ -73,22 +73,22 @@ export class MemberAddresses {
   get #addresses(): AddressCache {
     const logged = this.#configuration?.addresses ?? noAddresses;
     const advertised = this.#advertised;
-    const recordHello = this.#reported;
+    const reported = this.#reported;
     const seenNodes = this.#seenNodes;
     const cache = this.#cache;
     if (
       cache?.logged === logged &&
       cache.advertised === advertised &&
-      cache.reported === recordHello &&
+      cache.reported === reported &&
       cache.seenNodes === seenNodes
     )
       return cache;
     const { node, address, members: configured } = this.#options;
     // The bootstrap record contains no addresses. Until the log has some, rely on what other nodes report.
-    const members = Object.keys(Object.keys(logged).length > 0 ? logged : recordHello) as NodeId[];
+    const members = Object.keys(Object.keys(logged).length > 0 ? logged : reported) as NodeId[];
     const routes = new Map<NodeId, readonly string[]>();
     for (const id of new Set([...members, ...seenNodes, ...configured.keys()])) {
-      const candidates = [advertised[id], configured.get(id), logged[id], recordHello[id]];
+      const candidates = [advertised[id], configured.get(id), logged[id], reported[id]];
       routes.set(id, [...new Set(candidates.filter((candidate) => candidate !== undefined))]);
     }
     routes.set(node, [address]);
@@ -96,7 +96,7 @@ export class MemberAddresses {
     return (this.#cache = {
       logged,
       advertised,
-      reported: recordHello,
+      reported,
       seenNodes,
       routes,
       best,
@@ -155,9 +155,9 @@ export class MemberAddresses {
     this.recordAdvertised(hello);
     const { node, clusterId, founded, members } = hello;
     if (clusterId === null) return;
-    const recordHello = this.#reported;
-    const isNew = Object.entries(members).some(([member, address]) => recordHello[member as NodeId] !== address);
-    if (isNew) this.#reported = { ...recordHello, ...members };
+    const reported = this.#reported;
+    const isNew = Object.entries(members).some(([member, address]) => reported[member as NodeId] !== address);
+    if (isNew) this.#reported = { ...reported, ...members };
     if (founded && !this.#seenNodes.has(node)) this.#seenNodes = new Set([...this.#seenNodes, node]);
   }
 

@@ -175,7 +175,7 @@ export class Peers {
     return reading?.replica === replica ? reading : null;
   }
 
-  #recordTransfer(from: NodeId, { transferAsLeader: transfer }: Report): void {
+  #recordTransfer(from: NodeId, { handOver: transfer }: Report): void {
     if (transfer === null) return;
     const { term, to, why, agoMs } = transfer;
     const atMs = this.#options.clock.monotonicMs() - agoMs;

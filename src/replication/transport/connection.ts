@@ -54,7 +54,7 @@ export class Connection {
   /** Marks the peer as admitted, which allows large frames and starts the idle timer. */
   admit(options: { readonly idleTimeoutMs: number; readonly sendsPings: boolean }): void {
     this.#admitted = true;
-    this.#reader.setMaxFrameBytes(limits.maxFrameBytes);
+    this.#reader.setMaxFrameBytes(limits.frameBytesMax);
     this.#cancelTimer();
     this.#lastActivityMs = this.#lastCheckMs = this.#clock.monotonicMs();
     this.#scheduleIdleCheck(options.idleTimeoutMs, options.sendsPings);

@@ -28,7 +28,7 @@ export function getHeaderFields(frame: Frame): HeaderFields {
 /** Returns the chunks to write for one frame. `body` is not copied, and must not be modified afterward. */
 export function encodeFrame(header: Uint8Array, body: readonly Uint8Array[] = []): Uint8Array[] {
   const bodyBytes = body.reduce((sum, chunk) => sum + chunk.length, 0);
-  if (header.length > limits.frameHeaderBytesMax || prefixBytes + header.length + bodyBytes > limits.maxFrameBytes) {
+  if (header.length > limits.frameHeaderBytesMax || prefixBytes + header.length + bodyBytes > limits.frameBytesMax) {
     throw new RangeError(`a message of ${header.length} + ${bodyBytes} bytes is larger than any node takes`);
   }
   const head = new Uint8Array(prefixBytes + header.length);

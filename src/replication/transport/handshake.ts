@@ -12,7 +12,7 @@ import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
 import { oneOf, nodeId, nullable, type Read, shortString, variants } from '../../store/shape.ts';
 import { packFields, FrameError, readHeader } from './frame-header.ts';
 import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
-import { hello, type Hello, type PeerRejection, rejectionCodes, longText } from './transport.ts';
+import { hello, type Hello, type PeerRejection, rejectionCodes, longString } from './transport.ts';
 import { manualPage } from '../../common/program-files.ts';
 
 export type Signal = Read<typeof anySignal>;
@@ -23,7 +23,7 @@ const anySignal = variants('signal', {
    */
   hello: { to: nullable(nodeId), channel: oneOf(['control', 'bulk']), hello: readValidHello },
   welcome: { hello: readValidHello },
-  refuse: { code: readRejectionCode, sentence: longText },
+  refuse: { code: readRejectionCode, sentence: longString },
   ping: {},
   pong: {},
 });

@@ -33,7 +33,7 @@ export interface OutboundConnectionOptions {
   /** Called when the peer is unreachable at all of its addresses. */
   readonly onFailed: (reasons: string) => void;
   /** Called when one side rejected the other, and the peer is unreachable at all of its other addresses. */
-  readonly onRejected: (checkHello: PeerRejection, byPeer: boolean) => void;
+  readonly onRejected: (rejection: PeerRejection, byPeer: boolean) => void;
 }
 
 const maxQueueBytes = { control: limits.controlQueueBytesMax, bulk: limits.bulkQueueBytesMax } as const;
@@ -55,7 +55,7 @@ export class OutboundConnection {
    * The first rejection in this round. A rejection from the peer replaces one from a node that has taken over the
    * peer's old address.
    */
-  #rejection: { readonly refusal: PeerRejection; readonly byPeer: boolean } | null = null;
+  #rejection: { readonly reason: PeerRejection; readonly byPeer: boolean } | null = null;
   #closed = false;
 
   constructor(options: OutboundConnectionOptions) {
@@ -111,7 +111,7 @@ export class OutboundConnection {
     if (rejection !== null) this.#backoff.saturate();
     this.#scheduleRedial();
     if (rejection === null) this.#options.onFailed(reasons);
-    else this.#options.onRejected(rejection.refusal, rejection.byPeer);
+    else this.#options.onRejected(rejection.reason, rejection.byPeer);
   }
 
   /** Dials immediately and retries all addresses. Call it when the peer is known to be up. */
@@ -202,8 +202,8 @@ export class OutboundConnection {
   }
 
   #recordRejection(rejection: PeerRejection, byPeer: boolean): void {
-    if (this.#rejection === null || isWrongNode(this.#rejection.refusal))
-      this.#rejection = { refusal: rejection, byPeer };
+    if (this.#rejection === null || isWrongNode(this.#rejection.reason))
+      this.#rejection = { reason: rejection, byPeer };
   }
 
   #onClosed(reason: string): void {

@@ -39,7 +39,7 @@ import {
 /** The version of the handshake. Later messages are versioned by the format level, so this number does not change. */
 export const protocolVersion = 1;
 
-export const longText = boundedString(1024);
+export const longString = boundedString(1024);
 
 /** How a node identifies itself when a connection opens (rule B3). */
 export type Hello = Read<typeof hello>;
@@ -62,9 +62,9 @@ export const hello = shape({
    */
   hardStateCounter: wholeNumber,
   /** Base URL of the node's HTTP API, for status pages. */
-  http: longText,
+  http: longString,
   /** The node's peer address, as `host:port`. */
-  peer: longText,
+  peer: longString,
   /** The known members and their peer addresses, from which a joining node discovers the cluster. */
   members: dictionary(nodeId, shortString),
   /** The release that the node runs. */
@@ -101,13 +101,13 @@ const memberChange = shape({
   force: optional(boolean),
 });
 
-const rejectionFields = { code: oneOf(Object.keys(errorCodes) as ErrorCode[]), sentence: longText };
+const rejectionFields = { code: oneOf(Object.keys(errorCodes) as ErrorCode[]), sentence: longString };
 
 export type MemberChangeResult = Read<typeof memberChangeResult>;
 const memberChangeResult = variants('outcome', {
   begun: { index: logIndex },
   /** The departing node is still replicating spans that no other node has. Retry shortly. */
-  waits: { sentence: longText },
+  waits: { sentence: longString },
   refused: rejectionFields,
 });
 
@@ -133,10 +133,10 @@ export type ArchiveChange = Read<typeof archiveChange>;
 const archiveChange = variants('what', {
   skip: { expected: logIndex },
   stop: { expected: logIndex },
-  hold: { traceId: shortString, ticket: longText, by: longText, seen: logIndex },
-  release: { traceId: shortString, ticket: nullable(longText) },
+  hold: { traceId: shortString, ticket: longString, by: longString, seen: logIndex },
+  release: { traceId: shortString, ticket: nullable(longString) },
   /** See the `take-over` record in src/store/log/archive-record.ts. */
-  'take-over': { from: nullable(shortString), inPlace: boolean, by: longText },
+  'take-over': { from: nullable(shortString), inPlace: boolean, by: longString },
 });
 
 /**
@@ -146,7 +146,7 @@ const archiveChange = variants('what', {
 export type ArchiveChangeResult = Read<typeof archiveChangeResult>;
 const archiveChangeResult = variants('outcome', {
   begun: { index: logIndex },
-  waits: { sentence: longText },
+  waits: { sentence: longString },
   refused: rejectionFields,
 });
 
@@ -162,7 +162,7 @@ const tombstoneResult = variants('outcome', { begun: {}, busy: {}, refused: reje
  * wait. `reason` is a clause to display after a colon.
  */
 export type StopResponse = Read<typeof stopResponse>;
-const stopResponse = shape({ term: nullable(term), reason: longText });
+const stopResponse = shape({ term: nullable(term), reason: longString });
 
 /** Acknowledged spans that exist only on one node's disk, according to that node. */
 export type UnreplicatedSpans = Read<typeof unreplicatedSpans>;
@@ -324,7 +324,7 @@ export const peerMessage = variants('kind', {
   /** Forwards an operator's request to transfer leadership to `to`, or to any node if null (thesis 3.10). */
   'hand-over': { id: shortString, to: nullable(nodeId) },
   /** The leadership transfer failed. Success needs no response, because every node observes the new leader. */
-  'not-handed-over': { id: shortString, code: oneOf(transferErrorCodes), reason: longText },
+  'not-handed-over': { id: shortString, code: oneOf(transferErrorCodes), reason: longString },
   /** A node's status, broadcast a few times per second. Quorate 0.2 omits the last seven fields. */
   report: {
     applied: logIndex,
@@ -336,7 +336,7 @@ export const peerMessage = variants('kind', {
     writeMicros: nullable(wholeNumber),
     space: oneOf(spaceLevels),
     /** The node's most recent leadership transfer since it started, made as the leader of `term`. */
-    transferAsLeader: nullable(shape({ term, to: nodeId, why: oneOf(transferReasons), agoMs: wholeNumber })),
+    handOver: nullable(shape({ term, to: nodeId, why: oneOf(transferReasons), agoMs: wholeNumber })),
     /** The node's wall clock (rule E3). */
     clockMs: wholeNumber,
     /** The mode epoch in the node's hard state. `acksEarly` is whether it currently acknowledges locally (rule H6). */

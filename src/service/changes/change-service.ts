@@ -28,7 +28,7 @@ import { type ChangeGroup, groupChangesByCause } from './change-groups.ts';
 import { type WatchState, type WatchedLog, ChangeWatcher } from './watcher.ts';
 
 export interface ChangeServiceOptions {
-  readonly parts: NodeContext;
+  readonly nodeContext: NodeContext;
   readonly events: Pick<Events, 'appliedIndex' | 'logTimeMs' | 'findIndexBefore'>;
   readonly throttle: QueryThrottle;
   /** Returns the reads for a client with this visibility. */
@@ -61,9 +61,9 @@ export class ChangeService {
 
   constructor(options: ChangeServiceOptions) {
     this.#options = options;
-    const { parts, events, throttle } = options;
-    const { clock, codec } = parts.platform;
-    this.#cache = parts.filteredLog.memoizeUntilDeletion(
+    const { nodeContext, events, throttle } = options;
+    const { clock, codec } = nodeContext.platform;
+    this.#cache = nodeContext.filteredLog.memoizeUntilDeletion(
       () => new BoundedCache<string, CachedResult>(maxCachedResults),
     );
     this.#log = {
@@ -74,17 +74,17 @@ export class ChangeService {
         return events.logTimeMs;
       },
       get lastDeletionIndex() {
-        return parts.filteredLog.tombstoneIndex;
+        return nodeContext.filteredLog.tombstoneIndex;
       },
       findIndexBefore: (timeMs) => events.findIndexBefore(timeMs),
       readAfter: async (index) => {
         const { appliedIndex } = events;
         if (appliedIndex <= index) return [];
         const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-        return parts.filteredLog.readRange(asIndex(index + 1), appliedIndex, limits.appendBytesMax, deadlineMs);
+        return nodeContext.filteredLog.readRange(asIndex(index + 1), appliedIndex, limits.appendBytesMax, deadlineMs);
       },
     };
-    this.#watcher = new ChangeWatcher({ clock, codec, throttle, logger: parts.logger, log: this.#log });
+    this.#watcher = new ChangeWatcher({ clock, codec, throttle, logger: nodeContext.logger, log: this.#log });
   }
 
   /**
@@ -93,7 +93,7 @@ export class ChangeService {
    */
   async read(services: Services): Promise<ChangesResponse> {
     const visibility = Visibility.forServices(services);
-    const { clock } = this.#options.parts.platform;
+    const { clock } = this.#options.nodeContext.platform;
     // The watcher was idle, so the cached changes may have ended long ago.
     if (this.#watcher.state === null) this.#cache().clear();
     this.#watcher.wake();
@@ -144,7 +144,7 @@ export class ChangeService {
   }
 
   async #refresh(cached: CachedResult, state: WatchState, visibility: Visibility): Promise<void> {
-    const { parts, throttle } = this.#options;
+    const { nodeContext, throttle } = this.#options;
     const { table, callees } = state.counter;
     const end = state.endMinute;
     const start = Math.min(table.findFirstMinute(visibility), end);
@@ -160,7 +160,10 @@ export class ChangeService {
       changes.sort(compareOngoingFirst);
       cached.response = { changes, looked: analyzedRange, isReading: false, share: state.samplingFraction };
     } catch (error) {
-      parts.logger.warn({ error: toError(error).message }, 'what changed could not be counted: it is tried again');
+      nodeContext.logger.warn(
+        { error: toError(error).message },
+        'what changed could not be counted: it is tried again',
+      );
     }
   }
 

@@ -33,7 +33,7 @@ export interface LogSegment {
 export async function readSegment(chunks: AsyncIterable<Uint8Array>): Promise<LogSegment> {
   const bytes = new ByteQueue(chunks);
   const length = toDataView(await bytes.take(lengthBytes, 'its beginning')).getUint32(0);
-  if (length > limits.maxFrameBytes) throw new CorruptionError('its beginning', `it says that it has ${length} bytes`);
+  if (length > limits.frameBytesMax) throw new CorruptionError('its beginning', `it says that it has ${length} bytes`);
   const base = decodeBaseRecord(await bytes.take(length, 'its beginning'));
   return { base, entries: readEntries(bytes, base.position) };
 }
@@ -54,7 +54,7 @@ async function readEntry(bytes: ByteQueue, previous: LogPosition): Promise<Entry
   const index = asIndex(previous.index + 1);
   const location = `entry ${index}`;
   const length = readEntryLength(await bytes.peek(entryHeadBytes, location));
-  if (length > limits.maxFrameBytes) throw new CorruptionError(location, `it says that it has ${length} bytes`);
+  if (length > limits.frameBytesMax) throw new CorruptionError(location, `it says that it has ${length} bytes`);
   const record = await bytes.take(length, location);
   try {
     const entry = decodeEntry(record, index);

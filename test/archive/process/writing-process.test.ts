@@ -157,7 +157,7 @@ if (process.platform === 'linux')
       yield entries;
     };
     try {
-      for (const isLowOnSpace of [false, true]) await worker.write({ ...task, isLowOnSpace, blocks });
+      for (const isUrgent of [false, true]) await worker.write({ ...task, isUrgent, blocks });
       expect(new Set(found)).toEqual(new Set([10 - getPriority(), 0]));
     } finally {
       await worker.close();

@@ -25,7 +25,7 @@ const join = (pieces: readonly Uint8Array[]): Uint8Array => new Uint8Array(Buffe
 function read(
   stream: Uint8Array,
   sizes: readonly number[] = [Infinity],
-  maxFrameBytes: number = limits.maxFrameBytes,
+  maxFrameBytes: number = limits.frameBytesMax,
 ): Frame[] {
   const frames: Frame[] = [];
   const reader = new FrameReader({
@@ -86,7 +86,7 @@ describe('messages', () => {
   });
 
   it('a message larger than any node takes is not encoded', () => {
-    const payload = new Uint8Array(limits.maxFrameBytes);
+    const payload = new Uint8Array(limits.frameBytesMax);
     expect(() => encodeMessage({ kind: 'forward', term: asTerm(1), payload })).toThrow(RangeError);
   });
 

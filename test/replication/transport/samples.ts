@@ -63,7 +63,7 @@ export const reportOf = (change: Partial<Report> = {}): Report => ({
   hardStateCounter: 1,
   writeMicros: null,
   space: 'ample',
-  transferAsLeader: null,
+  handOver: null,
   clockMs: 0,
   modeEpoch: 0,
   acksEarly: false,
@@ -292,7 +292,7 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     hardStateCounter: number,
     writeMicros: fc.option(number),
     space: fc.constantFrom(...spaceLevels),
-    transferAsLeader: fc.option(
+    handOver: fc.option(
       fc.record({ term, to: fc.constantFrom(n1, n2), why: fc.constantFrom(...transferReasons), agoMs: number }),
     ),
     clockMs: number,

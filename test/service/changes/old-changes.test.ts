@@ -20,7 +20,7 @@ test('after a time without questions, nothing old is said while the log is read 
     getTombstones: () => null,
   });
   const changes = new ChangeService({
-    parts: { platform, filteredLog, logger: silentLogger } as unknown as NodeContext,
+    nodeContext: { platform, filteredLog, logger: silentLogger } as unknown as NodeContext,
     events: { appliedIndex: place, logTimeMs: 1e12, findIndexBefore: () => placeBefore() },
     throttle: { run: async () => [] } as never,
     createReads: () => {
