@@ -14,7 +14,7 @@ import type { SpanCondition } from '../../src/query/language/query.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { naiveMatches, type NaiveSpan } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
-import { spanConditionOf } from '../query/random-query.ts';
+import { generateSpanCondition } from '../query/random-query.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { installDuckDbCli } from './duckdb.ts';
@@ -34,7 +34,7 @@ function generateQuery(random: SeededRandom, spans: readonly NaiveSpan[]): Query
   const pickTimeNs = (): bigint => getStartNs(random.pick(spans)) + BigInt(random.below(2));
   const bounds = [random.below(3) === 0 ? pickTimeNs() : 0n, random.below(3) === 0 ? pickTimeNs() : (1n << 64n) - 1n];
   const [fromNs = 0n, toNs = 0n] = bounds.toSorted((a, b) => (a < b ? -1 : 1));
-  return { condition: spanConditionOf(random, random.pick(spans), 2), time: { fromNs, toNs } };
+  return { condition: generateSpanCondition(random, random.pick(spans), 2), time: { fromNs, toNs } };
 }
 
 test.for(['bundled', 'installed'])(
@@ -46,7 +46,7 @@ test.for(['bundled', 'installed'])(
     try {
       for (let seed = 0; seed < seeds; seed += 1) {
         const random = new SeededRandom(seed);
-        const log = new RandomLog(random, { entries: 20, isWild: seed % 2 === 0 });
+        const log = new RandomLog(random, { entries: 20, includesEdgeCases: seed % 2 === 0 });
         const file = join(directory, `${seed}.parquet`);
         const blocks = async function* (): AsyncGenerator<Uint8Array> {
           for (const { kind, payload } of log.entries) if (kind === 'block') yield payload;

@@ -1,4 +1,4 @@
-/** The order in which a search returns traces, worked out by hand. */
+/** Checks the result order of the reference search against manually derived examples. */
 import { expect, test } from 'vitest';
 import type { SpanCondition, TraceCondition } from '../../src/query/language/query.ts';
 import { naiveSearch, type NaiveSpan } from './naive-search.ts';
@@ -20,22 +20,26 @@ const spans = [
   span('c', 'cart', 50),
   span('d', 'cart', 50),
 ];
-const named = (name: string): SpanCondition => ({ kind: 'operation', test: { kind: 'equals', text: name } });
-const cart: TraceCondition = { kind: 'some', spans: named('cart') };
-const pay: TraceCondition = { kind: 'some', spans: named('pay') };
-const noPay: TraceCondition = { kind: 'none', spans: named('pay') };
-const long: TraceCondition = { kind: 'duration', compare: '>=', ns: 60n };
+const operationIs = (name: string): SpanCondition => ({ kind: 'operation', test: { kind: 'equals', text: name } });
+const cart: TraceCondition = { kind: 'some', spans: operationIs('cart') };
+const pay: TraceCondition = { kind: 'some', spans: operationIs('pay') };
+const noPay: TraceCondition = { kind: 'none', spans: operationIs('pay') };
+const isLong: TraceCondition = { kind: 'duration', compare: '>=', ns: 60n };
 
 test.each<[string, TraceCondition, string]>([
-  ['the newest span that matches counts', pay, 'a20 b15'],
-  ['the trace id decides between equals', cart, 'c50 d50 a10 b10'],
-  ['of several conditions the oldest one counts', { kind: 'and', of: [cart, pay] }, 'a10 b10'],
-  ['of alternatives the newest one counts', { kind: 'or', of: [cart, pay] }, 'c50 d50 a20 b15'],
-  ['without a span that matches, all spans count', long, 'a90 b15'],
-  ['but not beside one that does', { kind: 'and', of: [long, pay] }, 'a20 b15'],
-  ['no span may match', noPay, 'c50 d50'],
-  ['everything', { kind: 'and', of: [] }, 'a90 c50 d50 b15'],
-  ['nothing', { kind: 'or', of: [] }, ''],
+  ['ranks a trace by its newest matching span', pay, 'a20 b15'],
+  ['breaks ties by trace ID', cart, 'c50 d50 a10 b10'],
+  ['ranks a conjunction by its oldest operand', { kind: 'and', of: [cart, pay] }, 'a10 b10'],
+  ['ranks a disjunction by its newest operand', { kind: 'or', of: [cart, pay] }, 'c50 d50 a20 b15'],
+  ['ranks by all spans if there is no span condition', isLong, 'a90 b15'],
+  [
+    'ranks by the span condition if it is combined with a trace condition',
+    { kind: 'and', of: [isLong, pay] },
+    'a20 b15',
+  ],
+  ['excludes traces with a span that matches a negated group', noPay, 'c50 d50'],
+  ['matches all traces with an empty conjunction', { kind: 'and', of: [] }, 'a90 c50 d50 b15'],
+  ['matches no trace with an empty disjunction', { kind: 'or', of: [] }, ''],
 ])('%s', (_title, traces, expected) => {
   expect(
     naiveSearch(spans, { traces })

@@ -1,6 +1,6 @@
 /**
- * What a search must find, in the simplest words: every span as OTLP JSON, every condition read as src/query/language/query.ts
- * has it. Slow, and with nothing in common with the search that it judges.
+ * Reference implementation of search. It evaluates conditions on spans in OTLP JSON, as specified in
+ * src/query/language/query.ts. It is slow, and shares no code with the search that it verifies.
  */
 import { isIP } from 'node:net';
 import { RE2JS } from 're2js';
@@ -15,21 +15,21 @@ import type {
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 
-/** A span with what stands around it, as OTLP JSON has it: defaults are left out. */
-export interface NaiveSpan extends Attributed {
+/** A span with its resource and scope, in OTLP JSON. Fields with default values are omitted. */
+export interface NaiveSpan extends AttributeOwner {
   readonly spanId?: string;
   readonly traceId: string;
   readonly parentSpanId?: string;
   readonly kind?: number;
   readonly startTimeUnixNano?: string;
   readonly endTimeUnixNano?: string;
-  readonly events?: readonly Attributed[];
-  readonly links?: readonly Attributed[];
+  readonly events?: readonly AttributeOwner[];
+  readonly links?: readonly AttributeOwner[];
   readonly status?: { readonly code?: number; readonly message?: string };
-  readonly resource: Attributed;
-  readonly scope: Attributed;
+  readonly resource: AttributeOwner;
+  readonly scope: AttributeOwner;
 }
-interface Attributed {
+interface AttributeOwner {
   readonly name?: string;
   readonly version?: string;
   readonly traceState?: string;
@@ -42,24 +42,24 @@ interface KeyValue {
 export interface AnyValue {
   readonly stringValue?: string;
   readonly boolValue?: boolean;
-  /** In decimal. */
+  /** A decimal string. */
   readonly intValue?: string;
-  /** A string if JSON has no such number. */
+  /** A string for values that JSON cannot represent, such as NaN. */
   readonly doubleValue?: number | string;
   readonly arrayValue?: { readonly values?: readonly AnyValue[] };
   readonly kvlistValue?: { readonly values?: readonly KeyValue[] };
 }
 interface TracesJson {
   readonly resourceSpans?: readonly {
-    readonly resource?: Attributed;
+    readonly resource?: AttributeOwner;
     readonly scopeSpans?: readonly {
-      readonly scope?: Attributed;
+      readonly scope?: AttributeOwner;
       readonly spans?: readonly Omit<NaiveSpan, 'resource' | 'scope'>[];
     }[];
   }[];
 }
 
-/** The spans of TracesData in OTLP JSON, which is how Quorate answers lookups. */
+/** Parses TracesData in OTLP JSON, the format of a lookup response. */
 export function naiveSpans(json: string): NaiveSpan[] {
   const { resourceSpans = [] } = JSON.parse(json) as TracesJson;
   return resourceSpans.flatMap(({ resource = {}, scopeSpans = [] }) =>
@@ -73,61 +73,63 @@ export interface NaiveResult {
   readonly rank: bigint;
 }
 
-const always: TimeRangeNs = { fromNs: 0n, toNs: 1n << 64n };
+const allTime: TimeRangeNs = { fromNs: 0n, toNs: 1n << 64n };
 
-/** The traces that match, in order. Only spans that started in `time` make a trace match, and none may start later. */
+/** Returns the matching traces in result order. Only spans that started in `time` can make a trace match. */
 export function naiveSearch(
   spans: readonly NaiveSpan[],
   { traces }: Pick<Query, 'traces'>,
-  time: TimeRangeNs = always,
+  time: TimeRangeNs = allTime,
 ): NaiveResult[] {
-  const found = [...Map.groupBy(spans, ({ traceId }) => traceId)].flatMap(([traceId, trace]) => {
+  const results = [...Map.groupBy(spans, ({ traceId }) => traceId)].flatMap(([traceId, trace]) => {
     const rank = naiveRank(trace, traces, time);
     return rank === null ? [] : [{ traceId, rank }];
   });
-  return found.sort((a, b) => compare(b.rank, a.rank) || compare(a.traceId, b.traceId));
+  return results.sort((a, b) => compare(b.rank, a.rank) || compare(a.traceId, b.traceId));
 }
 
-/** The highest start time of the spans that make the trace match; null if it does not match. */
+/** Returns the latest start time of the spans that make the trace match, or null if it does not match. */
 function naiveRank(trace: readonly NaiveSpan[], condition: TraceCondition, time: TimeRangeNs): bigint | null {
-  const inTime = trace.filter((span) => startOf(span) >= time.fromNs && startOf(span) <= time.toNs);
+  const spansInRange = trace.filter((span) => getStartNs(span) >= time.fromNs && getStartNs(span) <= time.toNs);
   switch (condition.kind) {
     case 'some':
-      return newest(inTime.filter((span) => naiveMatches(span, condition.spans)));
-    // These two are about the whole trace.
+      return getLatestStartNs(spansInRange.filter((span) => naiveMatches(span, condition.spans)));
+    // The conditions `none` and `duration` apply to the whole trace, regardless of the time range.
     case 'none':
-      return trace.some((span) => naiveMatches(span, condition.spans)) ? null : newest(inTime);
+      return trace.some((span) => naiveMatches(span, condition.spans)) ? null : getLatestStartNs(spansInRange);
     case 'duration':
-      return holds(naiveTraceDuration(trace), condition.compare, condition.ns) ? newest(inTime) : null;
+      return evaluateComparison(naiveTraceDuration(trace), condition.compare, condition.ns)
+        ? getLatestStartNs(spansInRange)
+        : null;
     case 'and': {
-      const ranks = condition.of.map((part) => naiveRank(trace, part, time));
-      // No rank is higher than that of the newest span, which parts without a rank of their own have.
-      return ranks.reduce((a, b) => (a === null || b === null ? null : a < b ? a : b), newest(inTime));
+      const ranks = condition.of.map((operand) => naiveRank(trace, operand, time));
+      // The newest span is an upper bound on every rank, and is the rank of operands without a span condition.
+      return ranks.reduce((a, b) => (a === null || b === null ? null : a < b ? a : b), getLatestStartNs(spansInRange));
     }
     default: {
-      const ranks = condition.of.map((part) => naiveRank(trace, part, time));
+      const ranks = condition.of.map((operand) => naiveRank(trace, operand, time));
       return ranks.reduce((a, b) => (a === null ? b : b === null || a > b ? a : b), null);
     }
   }
 }
 
-/** From the first start to the last end. */
+/** The time from the earliest start to the latest end. */
 export function naiveTraceDuration(trace: readonly NaiveSpan[]): bigint {
-  return trace.map(endOf).reduce((a, b) => (a > b ? a : b)) - traceStartOf(trace);
+  return trace.map(getEndNs).reduce((a, b) => (a > b ? a : b)) - getTraceStartNs(trace);
 }
 
-/** What a search answers about a trace. A search may name any of `roots`, and lists services in the order of their starts. */
+/** The expected summary of a trace. A search may return any of `roots`, and orders services by start time. */
 export interface NaiveSummary extends Omit<TraceSummary, 'root'> {
   readonly roots: readonly TraceSummary['root'][];
 }
 
 export function naiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
-  const byStart = trace.toSorted((a, b) => compare(startOf(a), startOf(b)));
+  const byStart = trace.toSorted((a, b) => compare(getStartNs(a), getStartNs(b)));
   const allRoots = byStart.filter(isRoot);
-  const firstRoots = allRoots.filter((span) => startOf(span) === startOf(allRoots[0] as NaiveSpan));
+  const firstRoots = allRoots.filter((span) => getStartNs(span) === getStartNs(allRoots[0] as NaiveSpan));
   return {
     traceId: trace[0]?.traceId ?? '',
-    startNs: traceStartOf(trace),
+    startNs: getTraceStartNs(trace),
     durationNs: naiveTraceDuration(trace),
     roots:
       allRoots.length === 0
@@ -135,14 +137,14 @@ export function naiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
         : firstRoots.map((span) => ({
             service: naiveService(span),
             name: span.name ?? '',
-            durationNs: startOf(span) === 0n ? 0n : naiveDuration(span),
+            durationNs: getStartNs(span) === 0n ? 0n : naiveDuration(span),
           })),
     spans: trace.length,
     errors: trace.filter(({ status }) => status?.code === 2).length,
     services: [...Map.groupBy(byStart, naiveService)]
       .map(([name, spans]) => ({
         name,
-        startNs: traceStartOf(spans),
+        startNs: getTraceStartNs(spans),
         durationNs: naiveTraceDuration(spans),
         spans: spans.length,
         errors: spans.filter(({ status }) => status?.code === 2).length,
@@ -151,18 +153,18 @@ export function naiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
   };
 }
 
-const startOf = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
-const endOf = (span: NaiveSpan): bigint => startOf(span) + naiveDuration(span);
+const getStartNs = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
+const getEndNs = (span: NaiveSpan): bigint => getStartNs(span) + naiveDuration(span);
 
-/** A span without a start time counts at its end, if it has one. */
-const traceStartOf = (spans: readonly NaiveSpan[]): bigint =>
+/** A span without a start time is treated as starting at its end time, if it has one. */
+const getTraceStartNs = (spans: readonly NaiveSpan[]): bigint =>
   spans
-    .map((span) => startOf(span) || endOf(span))
+    .map((span) => getStartNs(span) || getEndNs(span))
     .filter((ns) => ns > 0n)
     .toSorted(compare)[0] ?? 0n;
 
-function newest(spans: readonly NaiveSpan[]): bigint | null {
-  return spans.map(startOf).sort(compare).at(-1) ?? null;
+function getLatestStartNs(spans: readonly NaiveSpan[]): bigint | null {
+  return spans.map(getStartNs).sort(compare).at(-1) ?? null;
 }
 
 function compare<Value extends bigint | string>(a: Value, b: Value): number {
@@ -172,19 +174,19 @@ function compare<Value extends bigint | string>(a: Value, b: Value): number {
 export function naiveMatches(span: NaiveSpan, condition: SpanCondition): boolean {
   switch (condition.kind) {
     case 'and':
-      return condition.of.every((part) => naiveMatches(span, part));
+      return condition.of.every((operand) => naiveMatches(span, operand));
     case 'or':
-      return condition.of.some((part) => naiveMatches(span, part));
+      return condition.of.some((operand) => naiveMatches(span, operand));
     case 'not':
       return !naiveMatches(span, condition.of);
     case 'service':
-      return textPasses(naiveService(span), condition.test);
+      return matchesString(naiveService(span), condition.test);
     case 'operation':
-      return textPasses(span.name ?? '', condition.test);
+      return matchesString(span.name ?? '', condition.test);
     case 'version':
-      return textPasses(naiveVersion(span), condition.test);
+      return matchesString(naiveVersion(span), condition.test);
     case 'to':
-      return textPasses(naiveAddress(span), condition.test);
+      return matchesString(naiveAddress(span), condition.test);
     case 'span-kind':
       return (span.kind ?? 0) === condition.value;
     case 'status':
@@ -192,17 +194,17 @@ export function naiveMatches(span: NaiveSpan, condition: SpanCondition): boolean
     case 'trace-id':
       return span.traceId === condition.id;
     case 'text':
-      return naiveTexts(span).some((text) => writtenForms(condition.text).some((form) => text.includes(form)));
+      return naiveStrings(span).some((text) => listEscapedForms(condition.text).some((form) => text.includes(form)));
     case 'root':
       return isRoot(span);
     case 'duration':
-      return holds(naiveDuration(span), condition.compare, condition.ns);
+      return evaluateComparison(naiveDuration(span), condition.compare, condition.ns);
     case 'checked':
       throw new Error('this condition belongs to another language');
     default:
       return naiveAttributes(span).some(
         ({ key = '', value = {} }) =>
-          (condition.key === null || key === condition.key) && valuePasses(value, condition.test),
+          (condition.key === null || key === condition.key) && matchesValue(value, condition.test),
       );
   }
 }
@@ -217,63 +219,72 @@ export function naiveVersion({ resource }: NaiveSpan): string {
   return resource.attributes?.findLast(({ key }) => key === 'service.version')?.value?.stringValue ?? '';
 }
 
-/** The first of the nine that is there. */
+/** Returns the address that a span calls: the first candidate attribute that is set, in order of priority. */
 export function naiveAddress({ kind = 0, attributes = [] }: NaiveSpan): string {
-  const textOf = (wanted: string, counts = (text: string): boolean => text !== ''): string =>
-    attributes.findLast(({ key, value }) => key === wanted && counts(value?.stringValue ?? ''))?.value?.stringValue ??
-    '';
-  if (kind === 5) return textOf('messaging.destination.name');
+  const findString = (targetKey: string, isUsable = (text: string): boolean => text !== ''): string =>
+    attributes.findLast(({ key, value }) => key === targetKey && isUsable(value?.stringValue ?? ''))?.value
+      ?.stringValue ?? '';
+  if (kind === 5) return findString('messaging.destination.name');
   if (kind !== 3 && kind !== 4) return '';
-  const named = [
-    ...['server.service.name', 'service.peer.name', 'peer.service'].map((key) => textOf(key)),
-    textOf('server.address', (text) => text !== '' && isIP(text) === 0),
+  const candidates = [
+    ...['server.service.name', 'service.peer.name', 'peer.service'].map((key) => findString(key)),
+    findString('server.address', (text) => text !== '' && isIP(text) === 0),
     ...['messaging.destination.name', 'rpc.service', 'net.peer.name', 'http.host', 'server.address'].map((key) =>
-      textOf(key),
+      findString(key),
     ),
   ];
-  return named.find((text) => text !== '') ?? '';
+  return candidates.find((text) => text !== '') ?? '';
 }
 
-/** A span that ends before it starts has no duration. */
+/** Returns 0 if the span ends before it starts. */
 export function naiveDuration(span: NaiveSpan): bigint {
-  const duration = BigInt(span.endTimeUnixNano ?? 0) - startOf(span);
+  const duration = BigInt(span.endTimeUnixNano ?? 0) - getStartNs(span);
   return duration > 0n ? duration : 0n;
 }
 
-/** All attributes that a search looks at. */
+/** Returns all searchable attributes, including those of events, links, the scope and the resource. */
 export function naiveAttributes(span: NaiveSpan): KeyValue[] {
-  const holders = [span, ...(span.events ?? []), ...(span.links ?? []), span.scope, span.resource];
-  return holders.flatMap(({ attributes = [] }) => attributes);
+  const owners = [span, ...(span.events ?? []), ...(span.links ?? []), span.scope, span.resource];
+  return owners.flatMap(({ attributes = [] }) => attributes);
 }
 
-/** All texts and names in a span, in what stands around it, and in its values. */
-export function naiveTexts(span: NaiveSpan): string[] {
+/** Returns all strings that a full-text search covers, including attribute keys and nested values. */
+export function naiveStrings(span: NaiveSpan): string[] {
   const { name = '', traceState = '', status, events = [], scope } = span;
   return [
     ...[name, traceState, status?.message ?? '', scope.name ?? '', scope.version ?? ''],
     ...events.map((event) => event.name ?? ''),
     ...(span.links ?? []).map((link) => link.traceState ?? ''),
-    ...naiveAttributes(span).flatMap(textsOf),
+    ...naiveAttributes(span).flatMap(collectStrings),
   ];
 }
 
-function textsOf({ key = '', value = {} }: KeyValue): string[] {
+function collectStrings({ key = '', value = {} }: KeyValue): string[] {
   const elements = (value.arrayValue?.values ?? []).map((element) => ({ value: element }));
-  return [key, value.stringValue ?? '', ...[...elements, ...(value.kvlistValue?.values ?? [])].flatMap(textsOf)];
+  return [key, value.stringValue ?? '', ...[...elements, ...(value.kvlistValue?.values ?? [])].flatMap(collectStrings)];
 }
 
-/** As it is, in JSON, and in JSON inside JSON, each also with escapes for what is not ASCII. */
-function writtenForms(text: string): string[] {
-  const json = (one: string): string => JSON.stringify(one).slice(1, -1);
-  const ascii = (one: string): string =>
-    Array.from({ length: one.length }, (_, at) => {
-      const code = one.charCodeAt(at);
-      return code < 128 ? one.charAt(at) : `\\u${(code + 0x1_0000).toString(16).slice(1)}`;
+/**
+ * Returns the text verbatim, JSON-escaped and doubly JSON-escaped, with and without escapes for non-ASCII characters.
+ */
+function listEscapedForms(text: string): string[] {
+  const escapeJson = (input: string): string => JSON.stringify(input).slice(1, -1);
+  const escapeNonAscii = (input: string): string =>
+    Array.from({ length: input.length }, (_, index) => {
+      const code = input.charCodeAt(index);
+      return code < 128 ? input.charAt(index) : `\\u${(code + 0x1_0000).toString(16).slice(1)}`;
     }).join('');
-  return [text, json(text), ascii(json(text)), json(json(text)), json(ascii(json(text))), ascii(json(json(text)))];
+  return [
+    text,
+    escapeJson(text),
+    escapeNonAscii(escapeJson(text)),
+    escapeJson(escapeJson(text)),
+    escapeJson(escapeNonAscii(escapeJson(text))),
+    escapeNonAscii(escapeJson(escapeJson(text))),
+  ];
 }
 
-function textPasses(text: string, test: StringTest): boolean {
+function matchesString(text: string, test: StringTest): boolean {
   switch (test.kind) {
     case 'equals':
       return text === test.text;
@@ -284,36 +295,37 @@ function textPasses(text: string, test: StringTest): boolean {
   }
 }
 
-function valuePasses(value: AnyValue, test: ValueTest): boolean {
+function matchesValue(value: AnyValue, test: ValueTest): boolean {
   if (test.kind === 'exists') return true;
-  if (value.arrayValue) return (value.arrayValue.values ?? []).some((element) => valuePasses(element, test));
-  if (value.kvlistValue) return (value.kvlistValue.values ?? []).some(({ value: one = {} }) => valuePasses(one, test));
+  if (value.arrayValue) return (value.arrayValue.values ?? []).some((element) => matchesValue(element, test));
+  if (value.kvlistValue)
+    return (value.kvlistValue.values ?? []).some(({ value: entryValue = {} }) => matchesValue(entryValue, test));
   const { stringValue, boolValue, intValue, doubleValue } = value;
   switch (test.kind) {
     case 'equals': {
       if (stringValue !== undefined) return stringValue === test.text;
       if (test.isString) return false;
-      if (doubleValue !== undefined) return Number(doubleValue) === numberIn(test.text);
+      if (doubleValue !== undefined) return Number(doubleValue) === parseDecimal(test.text);
       return (intValue ?? String(boolValue)) === test.text && (intValue ?? boolValue) !== undefined;
     }
     case 'compare': {
-      if (intValue !== undefined) return holds(BigInt(intValue), test.compare, test.value);
-      const number = doubleValue === undefined ? numberIn(stringValue ?? '') : Number(doubleValue);
-      return holds(number, test.compare, test.value);
+      if (intValue !== undefined) return evaluateComparison(BigInt(intValue), test.compare, test.value);
+      const number = doubleValue === undefined ? parseDecimal(stringValue ?? '') : Number(doubleValue);
+      return evaluateComparison(number, test.compare, test.value);
     }
     default:
       if (intValue !== undefined && test.kind === 'prefix' && /^-?\d+$/.test(test.text))
         return intValue.startsWith(test.text);
-      return stringValue !== undefined && textPasses(stringValue, test);
+      return stringValue !== undefined && matchesString(stringValue, test);
   }
 }
 
-/** NaN, which equals nothing, if the text is no decimal number. */
-function numberIn(text: string): number {
+/** Returns NaN, which equals nothing, if the text is not a decimal number. */
+function parseDecimal(text: string): number {
   return /^[-+.\d][-+.\de]*$/i.test(text) ? Number(text) : Number.NaN;
 }
 
-function holds(left: number | bigint, comparison: ComparisonOperator, right: number | bigint): boolean {
+function evaluateComparison(left: number | bigint, comparison: ComparisonOperator, right: number | bigint): boolean {
   const results = { '<': left < right, '<=': left <= right, '>': left > right, '>=': left >= right };
   return comparison === '=' ? results['<='] && results['>='] : results[comparison];
 }

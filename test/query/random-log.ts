@@ -1,6 +1,6 @@
 /**
- * A random log of real blocks, for searches: few services and values, so that queries find something; equal start times,
- * clocks that are wrong, and spans that were sent twice.
+ * Generates a random log of real blocks for search tests. It has few distinct services and values, so that queries
+ * often match. It includes equal start times, skewed clocks and resent spans.
  */
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
@@ -17,50 +17,52 @@ import type { SeededRandom } from '../support/seeded-random.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
 import { naiveSpans, type NaiveSpan } from './naive-search.ts';
 
-const beginMs = 1_750_000_000_000;
+const logStartMs = 1_750_000_000_000;
 const nsPerMs = 1_000_000n;
 const yearNs = 365n * 86_400_000n * nsPerMs;
 const services = ['cart', 'checkout', 'payment'];
-const notUtf8 = Buffer.from([0xff, 0xfe]);
+const invalidUtf8 = Buffer.from([0xff, 0xfe]);
 const longName = 'GET /'.padEnd(140, 'long/');
 const operations = ['GET /cart', 'GET /orders', 'POST /orders', longName];
 
 export interface RandomLogOptions {
   readonly entries: number;
-  /** Spans can start long after they were stored, and in any form that the wire allows. */
-  readonly isWild: boolean;
+  /** Includes spans that start long after they were stored, and exports in any valid wire encoding. */
+  readonly includesEdgeCases: boolean;
 }
 
 export class RandomLog {
   readonly #random: SeededRandom;
-  readonly #isWild: boolean;
+  readonly #includesEdgeCases: boolean;
   readonly #traceIds: readonly Buffer[];
-  readonly #sent: Uint8Array[] = [];
-  /** What is in the blocks, also exports that were sent twice. */
+  readonly #distinctExports: Uint8Array[] = [];
+  /** All exports in the blocks, including resent ones. */
   readonly exports: Uint8Array[] = [];
   readonly entries: Entry[] = [];
-  /** By entry: its spans as TracesData. */
+  /** The spans of each entry, as TracesData. */
   readonly #spans: Uint8Array[] = [];
-  #nowMs = beginMs;
+  #nowMs = logStartMs;
 
-  constructor(random: SeededRandom, { entries, isWild }: RandomLogOptions) {
+  constructor(random: SeededRandom, { entries, includesEdgeCases }: RandomLogOptions) {
     this.#random = random;
-    this.#isWild = isWild;
+    this.#includesEdgeCases = includesEdgeCases;
     this.#traceIds = Array.from({ length: 1 + random.below(20) }, () => random.bytes(16));
     while (this.entries.length < entries) this.#append();
   }
 
-  /** The spans of the entries (above, upTo], as TracesData. */
-  stored(above: number, upTo: number): readonly Uint8Array[] {
+  /** Returns the spans of the entries in (above, upTo], as TracesData. */
+  getStoredSpans(above: number, upTo: number): readonly Uint8Array[] {
     return this.#spans.slice(above, upTo);
   }
 
-  /** The spans of each trace in the entries (above, upTo], as a lookup answers them. */
+  /** Returns the spans of each trace in the entries (above, upTo], as a lookup would. */
   traces(above: number, upTo: number): readonly (readonly NaiveSpan[])[] {
-    const stored = this.#spans.slice(above, upTo);
-    const traceIds = new Set(stored.flatMap((spans) => naiveSpans(tracesToJson(spans))).map(({ traceId }) => traceId));
+    const getStoredSpans = this.#spans.slice(above, upTo);
+    const traceIds = new Set(
+      getStoredSpans.flatMap((spans) => naiveSpans(tracesToJson(spans))).map(({ traceId }) => traceId),
+    );
     return [...traceIds].map((traceId) =>
-      naiveSpans(tracesToJson(mergeTraceSync(stored, Buffer.from(traceId, 'hex')))),
+      naiveSpans(tracesToJson(mergeTraceSync(getStoredSpans, Buffer.from(traceId, 'hex')))),
     );
   }
 
@@ -68,7 +70,7 @@ export class RandomLog {
     const random = this.#random;
     this.#nowMs += random.below(3) === 0 ? random.below(1_000_000) : random.below(2_000);
     const isBlock = random.below(8) > 0;
-    const { payload, spans } = isBlock ? this.#block() : { payload: new Uint8Array(0), spans: new Uint8Array(0) };
+    const { payload, spans } = isBlock ? this.#createBlock() : { payload: new Uint8Array(0), spans: new Uint8Array(0) };
     const index = asIndex(this.entries.length + 1);
     this.#spans.push(spans);
     this.entries.push({
@@ -76,61 +78,62 @@ export class RandomLog {
       term: asTerm(1),
       kind: isBlock ? 'block' : 'noop',
       timeMs: this.#nowMs,
-      previousHash: hashAt(index - 1),
-      payloadHash: hashAt(0),
-      hash: hashAt(index),
+      previousHash: createFakeHash(index - 1),
+      payloadHash: createFakeHash(0),
+      hash: createFakeHash(index),
       payload,
     });
   }
 
-  #block(): { readonly payload: Uint8Array; readonly spans: Uint8Array } {
+  #createBlock(): { readonly payload: Uint8Array; readonly spans: Uint8Array } {
     const random = this.#random;
     const builder = new BlockBuilder({
       codec: simCodec,
       bootId: '0'.repeat(32),
-      // From a frame for every other span to one for the whole block, which then has no summary.
+      // Ranges from a frame per two spans to a single frame, in which case the block has no summary.
       frameRawBytesTarget: random.pick([200, 1_000, 100_000]),
     });
     const spans: Uint8Array[] = [];
-    for (let left = 1 + random.below(3); left > 0 || builder.isEmpty; left -= 1) {
-      const request = this.#export();
+    for (let remaining = 1 + random.below(3); remaining > 0 || builder.isEmpty; remaining -= 1) {
+      const request = this.#nextExport();
       this.exports.push(request);
       const walked = walkExportSync(request, limits);
       builder.add(request, walked);
       spans.push(encodeStoredSpans(request, walked));
     }
-    // Searches see no difference.
+    // The block format must not affect search results.
     const format = this.entries.length % 2 === 0 ? 1 : 2;
     return { payload: builder.seal(this.entries.length, this.#nowMs, format).payload, spans: Buffer.concat(spans) };
   }
 
-  #export(): Uint8Array {
+  #nextExport(): Uint8Array {
     const random = this.#random;
-    if (random.below(12) === 0 && this.#sent.length > 0) return random.pick(this.#sent);
-    const request = this.#isWild && random.below(6) === 0 ? acceptedExport(random) : this.#usualExport();
-    this.#sent.push(request);
+    if (random.below(12) === 0 && this.#distinctExports.length > 0) return random.pick(this.#distinctExports);
+    const request =
+      this.#includesEdgeCases && random.below(6) === 0 ? generateValidExport(random) : this.#createTypicalExport();
+    this.#distinctExports.push(request);
     return request;
   }
 
-  #usualExport(): Encoded {
+  #createTypicalExport(): Encoded {
     const random = this.#random;
-    const name = random.pick([...services, notUtf8]);
-    const service = random.below(12) === 0 ? [] : [keyValue(1, 'service.name', bytesField(1, name))];
+    const name = random.pick([...services, invalidUtf8]);
+    const service = random.below(12) === 0 ? [] : [encodeKeyValue(1, 'service.name', bytesField(1, name))];
     const version = random.below(3) === 0 ? [] : [encodeAttribute(1, 'service.version', `7.${random.below(3)}`)];
     const resource = messageField(1, [...service, ...version, encodeAttribute(1, 'host', `host ${random.below(3)}`)]);
     const scope = messageField(1, [bytesField(1, 'http'), encodeAttribute(3, 'scoped', random.below(2) === 0)]);
     const count = random.below(30) === 0 ? 90 : 1 + random.below(4);
-    const spans = Array.from({ length: count }, () => this.#span());
+    const spans = Array.from({ length: count }, () => this.#createSpan());
     return messageField(1, [resource, messageField(2, [scope, ...spans])]);
   }
 
-  #span(): Encoded {
+  #createSpan(): Encoded {
     const random = this.#random;
-    const startNs = this.#startNs();
+    const startNs = this.#pickStartNs();
     const optional = (...fields: Encoded[]): Encoded[] => (random.below(3) === 0 ? fields : []);
     return messageField(2, [
       bytesField(1, random.pickSkewed(this.#traceIds)),
-      // Some clients use one id for both ends of a call.
+      // Some clients use the same span ID for both sides of a call.
       bytesField(2, random.below(20) === 0 ? Buffer.alloc(8, 1) : random.bytes(8)),
       ...(random.below(3) === 0 ? [] : [bytesField(4, random.bytes(8))]),
       bytesField(5, random.pick(operations)),
@@ -139,11 +142,17 @@ export class RandomLog {
       fixed64Field(8, startNs + BigInt(random.pick([0, 1, 999, 1_000, 1_001, 5_000_000, 2 ** 33]))),
       ...optional(encodeAttribute(9, 'user', random.below(4))),
       ...optional(encodeAttribute(9, 'user', `${random.below(4)}`)),
-      // Decoded, both keys are the same.
+      // The two keys differ as bytes, but are equal after decoding.
       ...optional(
-        keyValue(9, random.pick([notUtf8, '\ufffd\ufffd']), random.pick([bytesField(1, 'a'), varintField(3, 1)])),
+        encodeKeyValue(
+          9,
+          random.pick([invalidUtf8, '\ufffd\ufffd']),
+          random.pick([bytesField(1, 'a'), varintField(3, 1)]),
+        ),
       ),
-      ...optional(keyValue(9, 'user', messageField(6, [keyValue(1, 'id', bytesField(1, `${random.below(4)}`))]))),
+      ...optional(
+        encodeKeyValue(9, 'user', messageField(6, [encodeKeyValue(1, 'id', bytesField(1, `${random.below(4)}`))])),
+      ),
       ...optional(
         encodeAttribute(9, random.pick(['server.address', 'peer.service']), random.pick(['db.svc', '10.0.0.1'])),
       ),
@@ -157,23 +166,23 @@ export class RandomLog {
     ]);
   }
 
-  #startNs(): bigint {
+  #pickStartNs(): bigint {
     const random = this.#random;
-    // Few different ones, up to a minute after the block was built.
+    // Start times are coarse, so that many of them are equal.
     const nowNs = BigInt(this.#nowMs) * nsPerMs;
     if (random.below(20) === 0) return random.pick([0n, 1n, nowNs - yearNs]);
-    if (this.#isWild && random.below(20) === 0) return nowNs + random.pick([yearNs, 120_000n * nsPerMs]);
+    if (this.#includesEdgeCases && random.below(20) === 0) return nowNs + random.pick([yearNs, 120_000n * nsPerMs]);
     return (
       BigInt(Math.floor(this.#nowMs / 4_000) * 4_000 - random.below(5) * 4_000) * nsPerMs + BigInt(random.below(2))
     );
   }
 }
 
-function keyValue(field: number, key: string | Uint8Array, value: Encoded): Encoded {
+function encodeKeyValue(field: number, key: string | Uint8Array, value: Encoded): Encoded {
   return messageField(field, [bytesField(1, key), bytesField(2, value)]);
 }
 
-function acceptedExport(random: SeededRandom): Uint8Array {
+function generateValidExport(random: SeededRandom): Uint8Array {
   for (;;) {
     const request = generateExport(random);
     try {
@@ -184,6 +193,6 @@ function acceptedExport(random: SeededRandom): Uint8Array {
   }
 }
 
-function hashAt(index: number): EntryHash {
+function createFakeHash(index: number): EntryHash {
   return asHash(index.toString(16).padStart(32, '0'));
 }

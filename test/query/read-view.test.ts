@@ -8,22 +8,24 @@ import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.ts';
 
-test('each span counts once while a window of an hour with rollups awaits its purge', async () => {
+test('counts each span once while a window of an hour with hourly rollups awaits its purge', async () => {
   const node = new CountedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
   node.everyMs = 600_000;
   await node.start();
-  for (let at = 0; at < 48; at += 1) await node.take();
+  for (let offset = 0; offset < 48; offset += 1) await node.take();
   const { machine, indexer, log, base } = node;
   for (let poll = 0; poll < 5; poll += 1) {
     void indexer.maybeFlush();
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000, afterEvent: () => false });
   }
   const windows = indexer.searchableAbove(base);
-  const shared = windows.filter(({ hour }, at) => hour !== null && hour.ref === windows[at - 1]?.hour?.ref);
-  expect(shared).not.toEqual([]);
+  const windowsSharingHour = windows.filter(
+    ({ hour }, offset) => hour !== null && hour.ref === windows[offset - 1]?.hour?.ref,
+  );
+  expect(windowsSharingHour).not.toEqual([]);
   const fromMs = Math.floor(nowMs / hourMs) * hourMs - 4 * hourMs;
   const steps = createStepsBetween(fromMs, fromMs + 14 * hourMs, hourMs);
-  const count = async (unpurged: readonly LogIndex[]): Promise<readonly number[]> => {
+  const countSpans = async (unpurged: readonly LogIndex[]): Promise<readonly number[]> => {
     const pinned: PinnedLog = {
       name: '',
       windows,
@@ -41,5 +43,5 @@ test('each span counts once while a window of an hour with rollups awaits its pu
     });
     return (await machine.wait(computeSpanHistogram(view, parseQuery('').traces, steps))).counts;
   };
-  expect(await count(shared.slice(0, 1).map(({ first }) => first))).toEqual(await count([]));
+  expect(await countSpans(windowsSharingHour.slice(0, 1).map(({ first }) => first))).toEqual(await countSpans([]));
 });

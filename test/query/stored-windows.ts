@@ -1,4 +1,4 @@
-/** Blocks of a realistic workload, as the windows of an index hold them, and the same spans in plain words. */
+/** Builds index windows from a realistic workload, and returns the same spans in decoded form for comparison. */
 import { limits } from '../../src/common/limits.ts';
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
@@ -13,13 +13,13 @@ import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { entryAfter } from '../store/support.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { naiveRows } from './naive-rows.ts';
+import { naiveRollups } from './naive-rollups.ts';
 import { type NaiveSpan, naiveSpans } from './naive-search.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
 type ViewPlatform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;
 
-/** Its clock stands still, so no sample ends early. */
+/** The clock is frozen, so no sample is cut short by a deadline. */
 export const platform: ViewPlatform = {
   clock: { monotonicMs: () => 0 },
   codec: realCodec,
@@ -37,7 +37,7 @@ export const createTestView = (
 });
 
 export interface StoredExport {
-  /** When its block entered the log. */
+  /** When the export's block was appended to the log. */
   readonly timeMs: number;
   readonly spans: readonly NaiveSpan[];
 }
@@ -48,51 +48,51 @@ export interface StoredWindows {
   readonly exports: readonly StoredExport[];
 }
 
-export interface StoredOptions {
+export interface StoredWindowsOptions {
   readonly seed: number;
   readonly blocks: number;
-  readonly perWindow: number;
+  readonly blocksPerWindow: number;
   readonly spansPerBlock?: number;
   readonly startMs: number;
-  /** Between two blocks, at most. */
-  readonly pauseMs: number;
-  /** So long before its block a span can have started; absent: it has just started. */
-  readonly lateMs?: number;
+  /** Maximum interval between two blocks. */
+  readonly maxIntervalMs: number;
+  /** Maximum time by which a span can start before its block is appended. By default, spans are not late. */
+  readonly maxLatenessMs?: number;
 }
 
-export function storedWindows(options: StoredOptions): StoredWindows {
-  const { seed, blocks, perWindow, spansPerBlock = 60, startMs, pauseMs, lateMs = 1 } = options;
+export function createStoredWindows(options: StoredWindowsOptions): StoredWindows {
+  const { seed, blocks, blocksPerWindow, spansPerBlock = 60, startMs, maxIntervalMs, maxLatenessMs = 1 } = options;
   const random = new SeededRandom(seed);
   const entries: Entry[] = [];
   const exports: StoredExport[] = [];
   let timeMs = startMs;
-  for (let at = 0; at < blocks; at += 1) {
-    timeMs += random.below(pauseMs);
-    const startedMs = timeMs - random.below(lateMs);
+  for (let blockIndex = 0; blockIndex < blocks; blockIndex += 1) {
+    timeMs += random.below(maxIntervalMs);
+    const startedMs = timeMs - random.below(maxLatenessMs);
     const request = new OtlpWorkload({
       ...{ seed: random.uint32(), batches: 1, spansPerBatch: spansPerBlock, startMs: startedMs },
     }).body(0);
     const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
     builder.add(request, walkExportSync(request, limits));
-    entries.push(entryAfter(entries.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(at, timeMs).payload }));
+    entries.push(entryAfter(entries.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(blockIndex, timeMs).payload }));
     exports.push({ timeMs, spans: naiveSpans(tracesToJson(request)) });
   }
   const windows: RollupWindow[] = [];
-  for (let at = 0; at < blocks; at += perWindow) {
-    const end = at + perWindow;
-    const spans = exports.slice(at, end).flatMap((one) => one.spans);
-    windows.unshift(windowOf(entries.slice(at, end), spans));
+  for (let blockIndex = 0; blockIndex < blocks; blockIndex += blocksPerWindow) {
+    const end = blockIndex + blocksPerWindow;
+    const spans = exports.slice(blockIndex, end).flatMap((stored) => stored.spans);
+    windows.unshift(createWindow(entries.slice(blockIndex, end), spans));
   }
   return { windows, exports };
 }
 
-function windowOf(entries: readonly Entry[], spans: readonly NaiveSpan[]): RollupWindow {
+function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[]): RollupWindow {
   const [first, last] = [entries[0], entries.at(-1)];
   if (first === undefined || last === undefined) throw new Error('a window has entries');
   const summary = new WindowSummary();
-  const summariser = new Summarizer();
+  const summarizer = new Summarizer();
   for (const { index, payload, timeMs } of entries)
-    summary.add(index, new BlockReader(payload, realCodec).summary(summariser, timeMs));
+    summary.add(index, new BlockReader(payload, realCodec).summary(summarizer, timeMs));
   return {
     log: '',
     first: first.index,
@@ -100,10 +100,10 @@ function windowOf(entries: readonly Entry[], spans: readonly NaiveSpan[]): Rollu
     bytes: entries.reduce((sum, { payload }) => sum + payload.length, 0),
     timeMs: last.timeMs,
     times: { near: summary.near, far: summary.far },
-    readRollups: async () => naiveRows(spans),
+    readRollups: async () => naiveRollups(spans),
     resentSpans: [],
     hour: null,
-    // As it comes back from the disk.
+    // Round-trips the summary through its on-disk encoding.
     summary: async () => WindowSummary.decode(summary.encode(realCodec), realCodec),
     filterShard: async (shard) => summary.filterShard(shard),
     read: async (index) => entries[index - first.index] ?? null,

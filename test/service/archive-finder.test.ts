@@ -7,7 +7,7 @@ import { createArchiveFinder } from '../../src/service/archive-finder.ts';
 import { ArchivedRanges, type FileRange } from '../archive/archived-files.ts';
 import { naiveSearch, naiveService } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
-import { traceConditionOf } from '../query/random-query.ts';
+import { generateTraceCondition } from '../query/random-query.ts';
 import { Machine } from '../store/machine.ts';
 import { isDeep } from '../support/depth.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -21,7 +21,7 @@ function filesOf(log: RandomLog, random: SeededRandom): FileRange[] {
   for (let first = 1; first <= log.entries.length;) {
     const last = Math.min(log.entries.length, first + random.below(6));
     const [firstMs, lastMs] = [first, last].map((index) => log.entries[index - 1]?.timeMs ?? 0) as [number, number];
-    files.push({ first, last, firstMs, lastMs, stored: log.stored(first - 1, last) });
+    files.push({ first, last, firstMs, lastMs, stored: log.getStoredSpans(first - 1, last) });
     first = last + 1;
   }
   return files;
@@ -32,7 +32,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
   await fc.assert(
     fc.asyncProperty(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
-      const log = new RandomLog(random, { entries: 2 + random.below(20), isWild: random.below(2) === 0 });
+      const log = new RandomLog(random, { entries: 2 + random.below(20), includesEdgeCases: random.below(2) === 0 });
       const archive = new ArchivedRanges(filesOf(log, random));
       const stored = log.traces(0, log.entries.length);
       if (stored.length === 0) return;
@@ -40,7 +40,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
       const { codec, executor } = machine.platform;
       for (let query = 0; query < 5; query += 1) {
         const services = random.below(3) === 0 ? new Set([naiveService(random.pick(stored.flat()))]) : null;
-        const traces = traceConditionOf(random, random.pick(stored), 2);
+        const traces = generateTraceCondition(random, random.pick(stored), 2);
         const readable = stored.map((trace) =>
           trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))),
         );
@@ -51,7 +51,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
           1 + random.below(8),
         );
         const read = async (id: Uint8Array): Promise<Uint8Array[]> => [
-          mergeTraceSync(log.stored(0, log.entries.length), id),
+          mergeTraceSync(log.getStoredSpans(0, log.entries.length), id),
         ];
         const ranks: { readonly traceId: string; readonly rank: bigint }[] = [];
         let after: SearchPosition | null = null;

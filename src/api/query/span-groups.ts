@@ -84,7 +84,7 @@ async function groupSampledTraces(
   const { steps } = groupRequest;
   const {
     found: groupResult,
-    isAll,
+    isComplete,
     ...freshness
   } = await searches.withSearchView(limits.sampleMs, consistency, async (options) => {
     const sums = new GroupAggregator(groupRequest);
@@ -94,11 +94,11 @@ async function groupSampledTraces(
       { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
       options,
     );
-    return { found: sums.result(1), isAll: sample.isComplete };
+    return { found: sums.result(1), isComplete: sample.isComplete };
   });
   const { hasMore, ...groups } = groupResult;
   const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
-  if (isAll) return { result: { ...groups, counted: 'all', ...rest }, ...freshness };
+  if (isComplete) return { result: { ...groups, counted: 'all', ...rest }, ...freshness };
   // Ignoring the trace-level conditions gives an upper bound.
   const { result } = await statistics.histogram(consistency, steps, {
     kind: 'some',

@@ -6,14 +6,14 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
 import { naiveMatches, type NaiveSpan } from '../../query/naive-search.ts';
 import { RandomLog } from '../../query/random-log.ts';
-import { spanConditionOf } from '../../query/random-query.ts';
+import { generateSpanCondition } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { computeExportFingerprint } from '../export-fingerprint.ts';
 import { OneNode } from '../one-node.ts';
 
 const random = new SeededRandom(freshSeed);
-const log = new RandomLog(random, { entries: 60, isWild: true });
+const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
 const spans = log.traces(0, log.entries.length).flat();
 const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
 /** All but those of wrong clocks. */
@@ -39,7 +39,7 @@ afterAll(() => node.stop());
 /** One that people can write: durations are not negative there. */
 function randomQuery(): { readonly q: string; readonly condition: SpanCondition } {
   for (;;) {
-    const wanted = spanConditionOf(random, random.pick(spans), 2);
+    const wanted = generateSpanCondition(random, random.pick(spans), 2);
     const q = formatQuery({ traces: { kind: 'some', spans: wanted }, lastMs: null });
     if (/[<>=]-\d+\w*s\b/.test(q)) continue;
     // Not all that is in spans can be written: a kind without a name becomes another one.

@@ -20,14 +20,14 @@ import {
   type NaiveSpan,
 } from '../../query/naive-search.ts';
 import { RandomLog } from '../../query/random-log.ts';
-import { spanConditionOf } from '../../query/random-query.ts';
+import { generateSpanCondition } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
 const random = new SeededRandom(freshSeed);
-const log = new RandomLog(random, { entries: 60, isWild: true });
+const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
 const spans = log.traces(0, log.entries.length).flat();
 const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
 /** All but those of wrong clocks. */
@@ -105,7 +105,7 @@ async function groupsOf(parameters: Readonly<Record<string, string>>): Promise<G
 function randomQuery(): { readonly q: string; readonly condition: SpanCondition } {
   for (;;) {
     const q = formatQuery({
-      traces: { kind: 'some', spans: spanConditionOf(random, random.pick(spans), 2) },
+      traces: { kind: 'some', spans: generateSpanCondition(random, random.pick(spans), 2) },
       lastMs: null,
     });
     const condition = random.below(2) === 0 ? conditionIn('') : conditionIn(q);

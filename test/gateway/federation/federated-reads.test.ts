@@ -8,7 +8,7 @@ import { OneNode } from '../../api/one-node.ts';
 import { naiveSpans } from '../../query/naive-search.ts';
 import { computeExportFingerprint } from '../../api/export-fingerprint.ts';
 import { RandomLog } from '../../query/random-log.ts';
-import { traceConditionOf } from '../../query/random-query.ts';
+import { generateTraceCondition } from '../../query/random-query.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { eventually } from '../../support/quorate-client.ts';
@@ -21,7 +21,7 @@ const traces = log.traces(0, log.entries.length);
 function logOfMany(): RandomLog {
   for (;;) {
     // From 100 blocks on, some statistics would be samples.
-    const made = new RandomLog(random, { entries: 40, isWild: false });
+    const made = new RandomLog(random, { entries: 40, includesEdgeCases: false });
     if (made.exports.length < 80 && made.traces(0, made.entries.length).length >= 10) return made;
   }
 }
@@ -72,7 +72,7 @@ afterAll(async () => {
 /** One that people can write: durations are not negative there. */
 function randomQuery(): string {
   for (;;) {
-    const q = formatQuery({ traces: traceConditionOf(random, random.pick(traces), 2), lastMs: null });
+    const q = formatQuery({ traces: generateTraceCondition(random, random.pick(traces), 2), lastMs: null });
     if (!/[<>=]-\d+\w*s\b/.test(q)) return q;
   }
 }

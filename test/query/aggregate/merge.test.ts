@@ -1,4 +1,4 @@
-/** The answers of several cells, joined to one. */
+/** Merging the aggregation results of several cells. */
 import { expect, test } from 'vitest';
 import { mergeDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
@@ -6,7 +6,7 @@ import { mergeCountAccuracy } from '../../../src/query/aggregate/merge.ts';
 import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 
-test('the types of an attribute come in the order of one node, whichever cell has which', () => {
+test("orders an attribute's types as a single node does, regardless of the order of the cells", () => {
   const cells = [['integer'], ['bool', 'text'], ['integer', 'double']].map((types) => ({
     attributes: [{ name: 'size', types }],
     summarisedFrom: null,
@@ -17,8 +17,8 @@ test('the types of an attribute come in the order of one node, whichever cell ha
     ]);
 });
 
-test('durations of several cells are as if one had counted them all', () => {
-  const seriesOf = (...ns: readonly number[]): CallSeries => ({
+test('merges duration histograms as if one cell had counted all spans', () => {
+  const createSeries = (...ns: readonly number[]): CallSeries => ({
     name: 'cart',
     calls: [ns.length],
     errors: [0],
@@ -26,19 +26,19 @@ test('durations of several cells are as if one had counted them all', () => {
     fineDurations: [mergeDurations(ns.map(toSingleValueHistogram))],
   });
   const cell = (series: CallSeries) => ({ series: [series], counted: 'all' as const, summarisedFrom: null });
-  const [one, other] = [
+  const [firstDurations, secondDurations] = [
     [3e6, 120e6, 5],
     [300e6, 3e6],
   ] as const;
-  const { series } = mergeRates([cell(seriesOf(...one)), cell(seriesOf(...other))]);
-  expect(series).toEqual([seriesOf(...one, ...other)]);
-  // A node of an earlier version says less, and its limits still hold.
-  const { fineDurations: _, ...early } = { ...seriesOf(3), durations: [[0, 0, 1]] };
-  const [both] = mergeRates([cell(early as CallSeries), cell(seriesOf(2))]).series;
-  expect(both?.fineDurations).toEqual([{ longestNs: 4, buckets: [16, 47], counts: [1, 1] }]);
+  const { series } = mergeRates([cell(createSeries(...firstDurations)), cell(createSeries(...secondDurations))]);
+  expect(series).toEqual([createSeries(...firstDurations, ...secondDurations)]);
+  // An older node returns only the coarse histogram, whose bucket bounds must still hold.
+  const { fineDurations: _, ...legacySeries } = { ...createSeries(3), durations: [[0, 0, 1]] };
+  const [merged] = mergeRates([cell(legacySeries as CallSeries), cell(createSeries(2))]).series;
+  expect(merged?.fineDurations).toEqual([{ longestNs: 4, buckets: [16, 47], counts: [1, 1] }]);
 });
 
-test('an answer of several cells says how it was counted', () => {
+test('reports the combined accuracy of several cells', () => {
   const cell = (spans: number, counted?: CountAccuracy, sample?: { blocks: number; of: number }) => ({
     counts: [spans],
     ...(counted === undefined ? {} : { counted }),
@@ -46,7 +46,7 @@ test('an answer of several cells says how it was counted', () => {
   });
   expect(mergeCountAccuracy([cell(3, 'all'), cell(4)])).toBe('all');
   expect(mergeCountAccuracy([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
-  // 100 of 100 spans were looked at, and 50 of 200.
+  // One cell scanned 100 of 100 spans, and the other 50 of 200.
   expect(mergeCountAccuracy([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
   expect(mergeCountAccuracy([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
 });

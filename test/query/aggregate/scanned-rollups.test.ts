@@ -1,4 +1,4 @@
-/** Spans that are looked at one by one give the rows that a full scan gives, and so those of whole minutes. */
+/** Rollups built from scanned spans must equal the reference rollups, and thus those stored for whole minutes. */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -17,41 +17,41 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
-function rowsOf(request: Uint8Array): ScannedRollups {
+function scanRollups(request: Uint8Array): ScannedRollups {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_000 });
   builder.add(request, walkExportSync(request, limits));
-  const rows = new ScannedRollups();
+  const rollups = new ScannedRollups();
   const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
-  runSync(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
-  return rows;
+  runSync(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rollups.add(scope, bytes, fields)));
+  return rollups;
 }
 
-test('with versions and called addresses, from fields in any order', () => {
+test('matches the reference for random exports with versions, called addresses and fields in any order', () => {
   const random = new SeededRandom(11);
-  for (let left = isDeep ? 1_000 : 40; left > 0; left -= 1) {
+  for (let remaining = isDeep ? 1_000 : 40; remaining > 0; remaining -= 1) {
     const options = { nowMs: 1_750_000_000_000, services: 3, versions: 3, operations: 4, addresses: 40 };
     const request = randomExport(random, 60, options);
-    const { labels, rows } = rowsOf(request);
-    const found = Array.from(rows, ({ series, minute, buckets, counts }) => {
+    const { labels, rows } = scanRollups(request);
+    const actual = Array.from(rows, ({ series, minute, buckets, counts }) => {
       const { kind, status, isRoot, ...names } = labels[series] as RollupLabels;
       const name = nameOf({ ...names, minute, bits: bitsOf(kind, status, isRoot) });
-      return [name, Array.from(buckets, (bucket, at) => [bucket, counts[at]])] as const;
+      return [name, Array.from(buckets, (bucket, index) => [bucket, counts[index]])] as const;
     });
-    const due = [...scannedRows([request])].map(
-      ([name, { buckets }]) => [name, [...buckets].toSorted(([one], [other]) => one - other)] as const,
+    const expected = [...scannedRows([request])].map(
+      ([name, { buckets }]) => [name, [...buckets].toSorted(([a], [b]) => a - b)] as const,
     );
-    expect(new Map(found)).toEqual(new Map(due));
-    expect(found).toHaveLength(due.length);
+    expect(new Map(actual)).toEqual(new Map(expected));
+    expect(actual).toHaveLength(expected.length);
   }
 });
 
-test('what blocks do not keep is among the "others", as in whole minutes', () => {
+test('assigns a span with an overlong address to the overflow series, as stored rollups do', () => {
   const span = messageField(2, [
     ...[bytesField(1, Buffer.alloc(16, 1)), bytesField(2, Buffer.alloc(8, 1)), bytesField(5, 'GET'), varintField(6, 3)],
     encodeAttribute(9, 'server.address', 'a'.repeat(129)),
   ]);
   const resource = messageField(1, [encodeAttribute(1, 'service.name', 'shop')]);
-  expect(rowsOf(messageField(1, [resource, messageField(2, [span])])).labels).toEqual([
+  expect(scanRollups(messageField(1, [resource, messageField(2, [span])])).labels).toEqual([
     {
       ...{ service: 'shop', version: '', operation: '', to: '' },
       isTruncated: true,

@@ -1,4 +1,4 @@
-/** What the summary of a block must never deny (rule S1). The test of searches as a whole has all usual cases. */
+/** Edge cases in which a block summary must not prune a match (rule S1). search.test.ts covers the common cases. */
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
 import { compilePruner } from '../../../src/query/filter/pruning.ts';
@@ -17,7 +17,7 @@ import { spanFields } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 
-test('attribute names that look the same once they are decoded can be different ones', () => {
+test('distinguishes attribute names that are equal only after decoding', () => {
   const window = new WindowSummary();
   const one = Uint8Array.of(1);
   const strings = new StringColumn(Buffer.alloc(0), Uint32Array.of());
@@ -35,29 +35,29 @@ test('attribute names that look the same once they are decoded can be different 
     hasMoreNames: false,
   };
   window.add(asIndex(1), { columns, filter: { salt: 0, bytes: new Uint8Array(64).fill(0xff) } });
-  const isText = { kind: 'prefix', text: 'a' } as const;
-  const pruner = compilePruner({ kind: 'attribute', key: '\ufffd', test: isText });
+  const prefixTest = { kind: 'prefix', text: 'a' } as const;
+  const pruner = compilePruner({ kind: 'attribute', key: '\ufffd', test: prefixTest });
   expect(runSync(pruner.findCandidates(window, null))).toHaveLength(1);
 });
 
-test('"others" of a service can be of any operation, and of no other service', () => {
+test("keeps a service's overflow series as a candidate for any operation, but not for another service", () => {
   const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
   const resource = messageField(1, [encodeAttribute(1, 'service.name', 'cart')]);
-  const made = spans.map((span) => bytesField(2, span));
-  const request = messageField(1, [resource, messageField(2, made)]);
+  const spanMessages = spans.map((span) => bytesField(2, span));
+  const request = messageField(1, [resource, messageField(2, spanMessages)]);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   builder.add(request, walkExportSync(request, limits));
   const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0);
   const window = new WindowSummary();
   window.add(asIndex(1), block);
-  const others = block.rollups?.labels.findLast((labels) => labels?.isOverflow === true) ?? null;
-  expect(others).toMatchObject({ service: 'cart' });
-  const named = (kind: 'service' | 'operation', text: string): [verdict: boolean | null, candidates: number] => {
+  const overflowLabels = block.rollups?.labels.findLast((labels) => labels?.isOverflow === true) ?? null;
+  expect(overflowLabels).toMatchObject({ service: 'cart' });
+  const evaluate = (kind: 'service' | 'operation', text: string): [verdict: boolean | null, candidates: number] => {
     const pruner = compilePruner({ kind, test: { kind: 'equals', text } });
-    return [pruner.evaluate(others), runSync(pruner.findCandidates(window, null)).length];
+    return [pruner.evaluate(overflowLabels), runSync(pruner.findCandidates(window, null)).length];
   };
-  expect(named('operation', 'operation 1099')).toEqual([null, 1]);
-  expect(named('operation', 'none has it')).toEqual([null, 1]);
-  expect(named('service', 'cart')).toEqual([true, 1]);
-  expect(named('service', 'shop')).toEqual([false, 0]);
+  expect(evaluate('operation', 'operation 1099')).toEqual([null, 1]);
+  expect(evaluate('operation', 'none has it')).toEqual([null, 1]);
+  expect(evaluate('service', 'cart')).toEqual([true, 1]);
+  expect(evaluate('service', 'shop')).toEqual([false, 0]);
 });

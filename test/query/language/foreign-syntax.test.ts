@@ -1,19 +1,22 @@
-/** Queries of other tools, and with the quotes of phones and chats: each finds what it means, or gets the query that does. */
+/**
+ * Queries in the syntax of other tools, or with typographic punctuation. Each one either parses as intended or is
+ * rejected with a suggested equivalent.
+ */
 import { expect, test } from 'vitest';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery, QueryError } from '../../../src/query/language/parse-query.ts';
 
 const id = '4bf92f3577b34da6a3ce929d0e0e4736';
 
-/** The corrected query; null: there is none. */
-function suggested(text: string): string | null {
+/** Returns the suggested query, or null if there is none. Throws if the text parses. */
+function getSuggestion(text: string): string | null {
   try {
     parseQuery(text);
   } catch (error) {
     if (error instanceof QueryError) return error.suggestion;
     throw error;
   }
-  throw new Error(`${text} is a query`);
+  throw new Error(`${text} parsed without an error`);
 }
 
 test.each([
@@ -26,7 +29,9 @@ test.each([
   ['{ 400 <= span.code && .flag }', 'code>=400 flag=true'],
   [`{ trace:id = "${id}" }`, `trace:${id}`],
   ['{ name = "a" } | select(span.b)', 'operation:a'],
-])('TraceQL: %s', (text, own) => expect(suggested(text)).toBe(own));
+])('suggests an equivalent for the TraceQL query %s', (text, equivalent) =>
+  expect(getSuggestion(text)).toBe(equivalent),
+);
 
 test.each([
   [
@@ -46,20 +51,22 @@ test.each([
   ['service =~ "x.*" and error', 'service=/x.*/ error'],
   ['service:a&&error', 'service:a error'],
   ['a=x, error', 'a=x error'],
-])('Lucene, SQL, Jaeger: %s', (text, own) => expect(suggested(text)).toBe(own));
+])('suggests an equivalent for the Lucene, SQL or Jaeger query %s', (text, equivalent) =>
+  expect(getSuggestion(text)).toBe(equivalent),
+);
 
 test.each([
   '{ status = error } >> { kind = server }',
   '{ status = error } | count() > 2',
   'select service, count(*) from spans group by service',
   '{service_name="x"} |= "timeout"',
-])('what this search cannot ask gets no other query: %s', (text) => {
-  expect(suggested(text)).toBeNull();
+])('suggests nothing for a query that has no equivalent: %s', (text) => {
+  expect(getSuggestion(text)).toBeNull();
   expect(() => parseQuery(text)).toThrow('this search has no such condition');
 });
 
 test.each(['“x y”', '„x y“', '«x y»', '‘x y’', '”x y”', '“x y"', '`x y`', '「x y」', '＂x y＂'])(
-  'quotes: %s',
+  'accepts the quotation marks in %s',
   (value) => expect(parseQuery(`service:${value} error`)).toEqual(parseQuery('service:"x y" error')),
 );
 
@@ -69,10 +76,10 @@ test.each([
   ['&gt;200ms', '>200ms'],
   ['`service:x error`', 'service:x error'],
   ['service:"x”', 'service:"x"'],
-])('signs: %s', (text, own) => expect(suggested(text)).toBe(own));
+])('suggests plain punctuation for %s', (text, equivalent) => expect(getSuggestion(text)).toBe(equivalent));
 
-test('a long line is a minus', () => {
-  for (const line of '–—−') expect(parseQuery(`${line}error`)).toEqual(parseQuery('-error'));
+test('accepts typographic dashes as a minus sign', () => {
+  for (const dash of '–—−') expect(parseQuery(`${dash}error`)).toEqual(parseQuery('-error'));
 });
 
 test.each([
@@ -80,12 +87,13 @@ test.each([
   ['.oven=x', 'oven=x'],
   ['span.kind=server', 'kind:server'],
   ['serviceName=x', 'service:x'],
-])('%s is an attribute of that name; on spans without one, it is %s', (text, own) => {
+])('treats %s as an attribute, and as %s on spans without that attribute', (text, equivalent) => {
   const key = text.slice(0, text.indexOf('='));
-  expect(parseQuery(text)).toEqual(parseQuery(`"${key}"=${text.slice(key.length + 1)} or -"${key}"=* ${own}`));
+  expect(parseQuery(text)).toEqual(parseQuery(`"${key}"=${text.slice(key.length + 1)} or -"${key}"=* ${equivalent}`));
   expect(parseQuery(formatQuery(parseQuery(text)))).toEqual(parseQuery(text));
 });
 
-test.each([`trace_id=${id}`, `traceId:"${id}"`, `trace.id=0x${id}`, `trace=${id.toUpperCase()}`])('%s', (text) =>
-  expect(parseQuery(text)).toEqual(parseQuery(`trace:${id}`)),
+test.each([`trace_id=${id}`, `traceId:"${id}"`, `trace.id=0x${id}`, `trace=${id.toUpperCase()}`])(
+  'parses %s as a trace ID condition',
+  (text) => expect(parseQuery(text)).toEqual(parseQuery(`trace:${id}`)),
 );

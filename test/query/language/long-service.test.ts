@@ -1,4 +1,4 @@
-/** A service whose name is longer than the index keeps must not make statistics read the spans of all others. */
+/** A service name that is too long for the index must not force aggregations to scan the spans of other services. */
 import { expect, test } from 'vitest';
 import { byService, countCalls, forWholeService } from '../../../src/query/aggregate/call-rates.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
@@ -9,16 +9,16 @@ import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
-import { readable } from '../readable-windows.ts';
+import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
 
 const [entries, minuteMs] = [60, 60_000];
-/** Three bytes a character, so the name has fewer characters than the index keeps bytes. */
+/** Each character takes three bytes, so the name exceeds the limit in bytes but not in characters. */
 const longName = '価'.repeat(50);
-/** Long, but the index has all of it. */
-const whole = 'w'.repeat(100);
+/** A long name that still fits in the index. */
+const fittingName = 'w'.repeat(100);
 
-function exportOf(service: string, number: number): Encoded {
+function createExport(service: string, number: number): Encoded {
   const startNs = BigInt(nowMs - minuteMs * (number % 7)) * 1_000_000n;
   const span = messageField(2, [
     bytesField(1, Buffer.alloc(16, number + 1)),
@@ -31,48 +31,56 @@ function exportOf(service: string, number: number): Encoded {
   return messageField(1, [messageField(1, [encodeAttribute(1, 'service.name', service)]), messageField(2, [span])]);
 }
 
-test('only blocks with such a service are read', async () => {
+test('reads only the blocks that contain a service with an overlong name', async () => {
   const node = new CountedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
   await node.start();
-  const services = Array.from({ length: entries }, (_, at) =>
-    at % 20 === 2 ? longName : at % 20 === 3 ? whole : 'cart',
+  const services = Array.from({ length: entries }, (_, index) =>
+    index % 20 === 2 ? longName : index % 20 === 3 ? fittingName : 'cart',
   );
-  for (const [at, service] of services.entries()) await node.take([exportOf(service, at)]);
+  for (const [index, service] of services.entries()) await node.take([createExport(service, index)]);
   const steps = createStepsBetween(nowMs - 60 * minuteMs, nowMs + minuteMs, minuteMs);
   const { platform } = node.machine;
-  const count = (name: string): number => services.filter((one) => one === name).length;
-  const errors = services.filter((one, at) => one === longName && at % 2 === 0).length;
+  const countByService = (name: string): number => services.filter((candidate) => candidate === name).length;
+  const errors = services.filter((candidate, index) => candidate === longName && index % 2 === 0).length;
 
-  const read = { hours: 0, blocks: 0 };
-  const windows = readable(node, read);
-  const grouped = { key: { field: 'service' }, steps, limit: 10 } as const;
-  const found = await node.machine.wait(groupSpans(createTestView(windows, platform), parseQuery('').traces, grouped));
-  expect(found.groups.map(({ value, calls }) => [value, sumCounts(calls)])).toEqual([
-    ['cart', count('cart')],
-    [whole, count(whole)],
+  const readCounts = { hours: 0, blocks: 0 };
+  const windows = getRollupWindows(node, readCounts);
+  const grouping = { key: { field: 'service' }, steps, limit: 10 } as const;
+  const result = await node.machine.wait(
+    groupSpans(createTestView(windows, platform), parseQuery('').traces, grouping),
+  );
+  expect(result.groups.map(({ value, calls }) => [value, sumCounts(calls)])).toEqual([
+    ['cart', countByService('cart')],
+    [fittingName, countByService(fittingName)],
   ]);
-  expect([sumCounts(found.others?.calls ?? []), sumCounts(found.others?.errors ?? [])]).toEqual([
-    count(longName),
+  expect([sumCounts(result.others?.calls ?? []), sumCounts(result.others?.errors ?? [])]).toEqual([
+    countByService(longName),
     errors,
   ]);
-  expect(found.counted).toBe('all');
-  // Those with names that are nearly as long may be read, too.
-  expect(read.blocks).toBeLessThanOrEqual(count(longName) + count(whole));
+  expect(result.counted).toBe('all');
+  // Blocks with names that are close to the limit may also be read.
+  expect(readCounts.blocks).toBeLessThanOrEqual(countByService(longName) + countByService(fittingName));
 
   const rates = await node.machine.wait(countCalls(createTestView(windows, platform), steps, byService));
   expect(rates.series.map(({ name, calls, errors: failed }) => [name, sumCounts(calls), sumCounts(failed)])).toEqual(
     [...new Set(services)]
-      .toSorted((one, other) => count(other) - count(one) || (one < other ? -1 : 1))
-      .map((name) => [name, count(name), services.filter((one, at) => one === name && at % 2 === 0).length]),
+      .toSorted((a, b) => countByService(b) - countByService(a) || (a < b ? -1 : 1))
+      .map((name) => [
+        name,
+        countByService(name),
+        services.filter((candidate, index) => candidate === name && index % 2 === 0).length,
+      ]),
   );
   expect(rates.hasMore).toBe(false);
-  const one = await node.machine.wait(countCalls(createTestView(windows, platform), steps, forWholeService(longName)));
-  expect(sumCounts(one.series.flatMap(({ calls }) => calls))).toBe(count(longName));
+  const longNameRates = await node.machine.wait(
+    countCalls(createTestView(windows, platform), steps, forWholeService(longName)),
+  );
+  expect(sumCounts(longNameRates.series.flatMap(({ calls }) => calls))).toBe(countByService(longName));
 
   for (const [q, expected] of [
     ['', entries],
-    ['service:cart', count('cart')],
-    [`service:${longName}`, count(longName)],
+    ['service:cart', countByService('cart')],
+    [`service:${longName}`, countByService(longName)],
   ] as const) {
     const { counts } = await node.machine.wait(
       computeSpanHistogram(createTestView(windows, platform), parseQuery(q).traces, steps),

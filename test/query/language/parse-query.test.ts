@@ -24,30 +24,30 @@ const and = (...of: SpanCondition[]): SpanCondition => ({ kind: 'and', of });
 const or = (...of: SpanCondition[]): SpanCondition => ({ kind: 'or', of });
 const not = (of: SpanCondition): SpanCondition => ({ kind: 'not', of });
 const service = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
-const took = (compare: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', compare, ns });
+const duration_ = (compare: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', compare, ns });
 const attribute = (key: string | null, value: ValueTest): SpanCondition => ({ kind: 'attribute', key, test: value });
 const equals = (key: string | null, text: string): SpanCondition =>
   attribute(key, { kind: 'equals', text, isString: false });
-const equalsText = (key: string, text: string): SpanCondition =>
+const equalsString = (key: string, text: string): SpanCondition =>
   attribute(key, { kind: 'equals', text, isString: true });
 const error: SpanCondition = { kind: 'status', value: 2 };
 const root: SpanCondition = { kind: 'root' };
 
 const some = (spans: SpanCondition): TraceCondition => ({ kind: 'some', spans });
 const none = (spans: SpanCondition): TraceCondition => ({ kind: 'none', spans });
-const traceTook = (compare: ComparisonOperator, ns: bigint): TraceCondition => ({ kind: 'duration', compare, ns });
+const traceDuration = (compare: ComparisonOperator, ns: bigint): TraceCondition => ({ kind: 'duration', compare, ns });
 
-function mistakeIn(text: string): QueryError {
+function getQueryError(text: string): QueryError {
   try {
     parseQuery(text);
-  } catch (mistake) {
-    if (mistake instanceof QueryError) return mistake;
-    throw mistake;
+  } catch (thrown) {
+    if (thrown instanceof QueryError) return thrown;
+    throw thrown;
   }
-  throw new Error(`${text} is a query`);
+  throw new Error(`${text} parsed without an error`);
 }
 
-describe('conditions of one span', () => {
+describe('span conditions', () => {
   const rows: [string, SpanCondition][] = [
     ['', and()],
     ['  \n ', and()],
@@ -63,49 +63,49 @@ describe('conditions of one span', () => {
     ['kind:SERVER', { kind: 'span-kind', value: 2 }],
     ['status:unset', { kind: 'status', value: 0 }],
     ['error root', and(error, root)],
-    ['error >200ms', and(error, took('>', 200n * ms))],
-    ['<=1m30s', took('<=', 90_000n * ms)],
-    ['>=1.5us', took('>=', 1_500n)],
-    ['=2µs', took('=', 2_000n)],
+    ['error >200ms', and(error, duration_('>', 200n * ms))],
+    ['<=1m30s', duration_('<=', 90_000n * ms)],
+    ['>=1.5us', duration_('>=', 1_500n)],
+    ['=2µs', duration_('=', 2_000n)],
     ['user.id=007', equals('user.id', '007')],
-    ['user.id="007"', equalsText('user.id', '007')],
-    ['user.id=anna', equalsText('user.id', 'anna')],
+    ['user.id="007"', equalsString('user.id', '007')],
+    ['user.id=anna', equalsString('user.id', 'anna')],
     ['a=true', equals('a', 'true')],
     ['a!=1', and(attribute('a', { kind: 'exists' }), not(equals('a', '1')))],
     ['a=*', attribute('a', { kind: 'exists' })],
     ['a=b*', attribute('a', { kind: 'prefix', text: 'b' })],
     ['a>-1.5e3', attribute('a', { kind: 'compare', compare: '>', value: -1500 })],
     ['a>9007199254740993', attribute('a', { kind: 'compare', compare: '>', value: 9_007_199_254_740_993n })],
-    ['http.url=https://x/y?a=b&c=d', equalsText('http.url', 'https://x/y?a=b&c=d')],
-    ['at=12:30:00', equalsText('at', '12:30:00')],
+    ['http.url=https://x/y?a=b&c=d', equalsString('http.url', 'https://x/y?a=b&c=d')],
+    ['at=12:30:00', equalsString('at', '12:30:00')],
     ['"my key"=5', equals('my key', '5')],
     ['tool:pay_credit', buildAgentCondition('tool', { kind: 'equals', text: 'pay_credit', isString: true })],
     ['-tool:*', not(buildAgentCondition('tool', { kind: 'exists' }))],
     ['conversation:17', buildAgentCondition('conversation', { kind: 'equals', text: '17', isString: false })],
     ['text:"steel burr"', { kind: 'text', text: 'steel burr' }],
-    ['text=burr', equalsText('text', 'burr')],
+    ['text=burr', equalsString('text', 'burr')],
     ['said:"steel burr"', { kind: 'text', text: 'steel burr', by: null }],
     ['said.user:burr', { kind: 'text', text: 'burr', by: 'user' }],
-    // With other operators, these words are attributes, as they were before.
-    ['model=T', equalsText('model', 'T')],
-    ['tool!=a', and(attribute('tool', { kind: 'exists' }), not(equalsText('tool', 'a')))],
+    // With any operator but a colon, agent keywords remain attribute names, for backward compatibility.
+    ['model=T', equalsString('model', 'T')],
+    ['tool!=a', and(attribute('tool', { kind: 'exists' }), not(equalsString('tool', 'a')))],
     ['*=007', equals(null, '007')],
     ['"*"=007', equals('*', '007')],
     ['"service"=5', equals('service', '5')],
-    [String.raw`a='it\'s\n"\\"'`, equalsText('a', 'it\'s\n"\\"')],
+    [String.raw`a='it\'s\n"\\"'`, equalsString('a', 'it\'s\n"\\"')],
     ['-error', not(error)],
     ['-(error or root)', not(or(error, root))],
     ['error root OR root error', or(and(error, root), and(root, error))],
     ['(error or root) error', and(or(error, root), error)],
   ];
-  test.each(rows)('%s', (text, spans) => {
+  test.each(rows)('parses %s', (text, spans) => {
     expect(parseQuery(text)).toEqual({ traces: some(spans), lastMs: null });
     expect(parseQuery(`{${text}}`)).toEqual({ traces: some(spans), lastMs: null });
   });
 });
 
-describe('a value that begins with a slash', () => {
-  const path = (text: string): SpanCondition => equalsText('p', text);
+describe('values that start with a slash', () => {
+  const path = (text: string): SpanCondition => equalsString('p', text);
   const pattern = (text: string): SpanCondition => attribute('p', { kind: 'pattern', pattern: text });
   const rows: [string, SpanCondition][] = [
     ['p=/users/{id}', path('/users/{id}')],
@@ -116,33 +116,33 @@ describe('a value that begins with a slash', () => {
     ['(p=/(a|b)$/)', pattern('(a|b)$')],
     [String.raw`(p=/\)/)`, pattern(String.raw`\)`)],
   ];
-  test.each(rows)('%s', (text, spans) => {
+  test.each(rows)('parses %s', (text, spans) => {
     expect(parseQuery(text).traces).toEqual(some(spans));
   });
 });
 
-describe('conditions of a trace', () => {
+describe('trace conditions', () => {
   const rows: [string, TraceCondition, number | null][] = [
     ['last:1h', some(and()), 3_600_000],
     ['last:1w error', some(error), 604_800_000],
     ['error last:2d or root', some(or(error, root)), 172_800_000],
-    ['trace>2s', traceTook('>', 2_000n * ms), null],
+    ['trace>2s', traceDuration('>', 2_000n * ms), null],
     ['!{error}', none(error), null],
-    ['trace>2s error root', { kind: 'and', of: [some(and(error, root)), traceTook('>', 2_000n * ms)] }, null],
+    ['trace>2s error root', { kind: 'and', of: [some(and(error, root)), traceDuration('>', 2_000n * ms)] }, null],
     ['{error} {} !{root}', { kind: 'and', of: [some(error), some(and()), none(root)] }, null],
     ['{error}or{root}', { kind: 'or', of: [some(error), some(root)] }, null],
     [
       '({error} or trace<1s) {root} last:1m',
-      { kind: 'and', of: [{ kind: 'or', of: [some(error), traceTook('<', 1_000n * ms)] }, some(root)] },
+      { kind: 'and', of: [{ kind: 'or', of: [some(error), traceDuration('<', 1_000n * ms)] }, some(root)] },
       60_000,
     ],
   ];
-  test.each(rows)('%s', (text, traces, lastMs) => {
+  test.each(rows)('parses %s', (text, traces, lastMs) => {
     expect(parseQuery(text)).toEqual({ traces, lastMs });
   });
 });
 
-describe('words about the whole trace, without braces', () => {
+describe('keywords that apply to the whole trace when used without braces', () => {
   const rows: [string, sameAs: string][] = [
     ['agent:support tool:pay_credit', '{tool:pay_credit} {agent:support}'],
     [
@@ -158,18 +158,18 @@ describe('words about the whole trace, without braces', () => {
     ['-agent:*', '!{agent:*}'],
     ['said.user:refund tool:pay_credit error', '{tool:pay_credit error} {said.user:refund}'],
   ];
-  test.each(rows)('%s', (text, sameAs) => {
+  test.each(rows)('parses %s', (text, sameAs) => {
     expect(parseQuery(text)).toEqual(parseQuery(sameAs));
   });
-  test('braces keep them on one span', () => {
+  test('restricts the keywords to one span inside braces', () => {
     const { traces } = parseQuery('{agent:support error}');
     expect(traces.kind).toBe('some');
     expect(formatQuery({ traces, lastMs: null })).toBe('{agent:support error}');
   });
 });
 
-describe('mistakes', () => {
-  const rows: [string, wrong: string, suggestion: string | null][] = [
+describe('syntax errors', () => {
+  const rows: [string, invalidPart: string, suggestion: string | null][] = [
     ['error servce:checkout', 'servce', 'error service:checkout'],
     ['tool:pay agent:a error {root}', 'tool:pay', '{tool:pay error} {agent:a} {root}'],
     ['said.agent:burr', 'said.agent', 'said.assistant:burr'],
@@ -210,7 +210,7 @@ describe('mistakes', () => {
     ['status:500', '500', '(http.response.status_code=500 or http.status_code=500)'],
     ['status:failed', 'failed', 'status:error'],
     ['service checkout', 'service', 'service:checkout'],
-    // Not the nearest field, which says something else.
+    // These must not be corrected to the most similar keyword, which has a different meaning.
     ['node:web1', 'node', 'node=web1'],
     ['port:80', 'port', 'port=80'],
     ['role:admin', 'role', 'role=admin'],
@@ -248,53 +248,61 @@ describe('mistakes', () => {
     ['operation:/^GET .*', '/^GET', 'operation:/^GET .*/'],
     [String.raw`a="C:\data"`, String.raw`\d`, String.raw`a="C:\\data"`],
   ];
-  test.each(rows)('%s', (text, wrong, suggestion) => {
-    const { position, length, suggestion: given } = mistakeIn(text);
-    expect(text.slice(position, position + length)).toBe(wrong);
-    expect(given).toBe(suggestion);
+  test.each(rows)('reports the position and a suggestion for %s', (text, invalidPart, suggestion) => {
+    const { position, length, suggestion: actualSuggestion } = getQueryError(text);
+    expect(text.slice(position, position + length)).toBe(invalidPart);
+    expect(actualSuggestion).toBe(suggestion);
   });
 
-  test('queries that are too long, too deep, or have too large patterns', () => {
-    const deep = (depth: number): string => `${'('.repeat(depth)}error${')'.repeat(depth)}`;
-    expect(parseQuery(deep(limits.queryDepthMax)).traces).toEqual(some(error));
-    expect(mistakeIn(deep(limits.queryDepthMax + 1)).message).toContain('deep');
+  test('rejects queries that are too long, too deeply nested, or have oversized patterns', () => {
+    const nest = (depth: number): string => `${'('.repeat(depth)}error${')'.repeat(depth)}`;
+    expect(parseQuery(nest(limits.queryDepthMax)).traces).toEqual(some(error));
+    expect(getQueryError(nest(limits.queryDepthMax + 1)).message).toContain('deep');
     expect(parseQuery('error'.padEnd(limits.queryCharactersMax)).traces).toEqual(some(error));
-    expect(mistakeIn('error'.padEnd(limits.queryCharactersMax + 1)).message).toContain(
+    expect(getQueryError('error'.padEnd(limits.queryCharactersMax + 1)).message).toContain(
       `${limits.queryCharactersMax} characters`,
     );
     const long = 'x'.repeat(limits.patternSizeMax);
     expect(parseQuery(`a=/${long}/ b=/${long}/`).traces).toMatchObject({ kind: 'some' });
-    expect(mistakeIn(`a=/${long}/ b=/${long}/ c=/${long}/`).message).toContain('1024 characters');
-    expect(mistakeIn(`a=/${long}x/`).message).toContain('too large');
-    expect(mistakeIn('a=/x{501}/').message).toContain('too large');
+    expect(getQueryError(`a=/${long}/ b=/${long}/ c=/${long}/`).message).toContain('1024 characters');
+    expect(getQueryError(`a=/${long}x/`).message).toContain('too large');
+    expect(getQueryError('a=/x{501}/').message).toContain('too large');
   });
 });
 
 describe('docs/search.md', () => {
   const page = readFileSync(join(import.meta.dirname, '../../../docs/search.md'), 'utf8');
-  const codes = (text = ''): string[] =>
+  const extractCode = (text = ''): string[] =>
     [...text.matchAll(/`([^`]+)`/g)].map(([, code = '']) => code.replaceAll(String.raw`\|`, '|'));
-  /** The cells of each row that begins with code. */
-  const rowsOf = (text: string): string[][] =>
+  /** Returns the cells of each table row that starts with a code span. */
+  const parseTableRows = (text: string): string[][] =>
     text.split('\n').flatMap((line) => (line.startsWith('| `') ? [line.split(' | ')] : []));
   const [examples = '', mistakes = ''] = page.split('## Common mistakes');
 
-  test.each(rowsOf(examples).flatMap(([first]) => codes(first)))('%s', (text) => {
+  test.each(parseTableRows(examples).flatMap(([first]) => extractCode(first)))('round-trips the example %s', (text) => {
     expect(parseQuery(formatQuery(parseQuery(text)))).toEqual(parseQuery(text));
   });
 
-  test('there is an example of each kind of condition', () => {
-    const trees = rowsOf(examples).flatMap(([first]) => codes(first).map((text) => parseQuery(text).traces));
+  test('has an example of each kind of condition', () => {
+    const trees = parseTableRows(examples).flatMap(([first]) =>
+      extractCode(first).map((text) => parseQuery(text).traces),
+    );
     const text = JSON.stringify(trees, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value));
     for (const kind of Object.keys(conditionKinds)) expect(text).toContain(`"kind":"${kind}"`);
   });
 
-  test.each(rowsOf(mistakes).map((row) => row.flatMap(codes)))('instead of %s write %s', (wrong = '', right = '') => {
-    expect(mistakeIn(wrong).suggestion).toBe(right);
-  });
+  test.each(parseTableRows(mistakes).map((row) => row.flatMap(extractCode)))(
+    'rejects %s and suggests %s',
+    (invalid = '', corrected = '') => {
+      expect(getQueryError(invalid).suggestion).toBe(corrected);
+    },
+  );
 });
 
-/** Trees as `parseQuery` makes them: no `and` or `or` of one part, and `isText` unless the text can be a number. */
+/**
+ * Generates trees in the form that `parseQuery` returns: `and` and `or` have at least two operands, and `isString` is
+ * set unless the text can be a number or a boolean.
+ */
 const trees = ((): fc.Arbitrary<Query> => {
   const text = fc.oneof(
     fc.string(),
@@ -318,8 +326,8 @@ const trees = ((): fc.Arbitrary<Query> => {
     ),
   );
   const number = fc.double({ noNaN: true, noDefaultInfinity: true }).map((value) => value + 0);
-  // Integers that a number does not have exactly are bigints.
-  const compared = fc.oneof(
+  // Integers that a double cannot represent exactly are bigints.
+  const comparisonValue = fc.oneof(
     number.filter((value) => !Number.isInteger(value) || Number.isSafeInteger(value)),
     fc.bigInt({ min: 2n ** 53n, max: 2n ** 64n }),
   );
@@ -338,7 +346,7 @@ const trees = ((): fc.Arbitrary<Query> => {
     'x\ny',
     '}',
   );
-  const textTest = fc.oneof(
+  const stringTest = fc.oneof(
     fc.record({ kind: fc.constant('equals' as const), text }),
     fc.record({ kind: fc.constant('prefix' as const), text }),
     fc.record({ kind: fc.constant('pattern' as const), pattern }),
@@ -354,9 +362,9 @@ const trees = ((): fc.Arbitrary<Query> => {
     fc.record({
       kind: fc.constant('compare' as const),
       compare: fc.constantFrom('<', '<=', '>', '>='),
-      value: compared,
+      value: comparisonValue,
     }),
-    textTest.filter((each) => each.kind !== 'equals'),
+    stringTest.filter((candidate) => candidate.kind !== 'equals'),
   );
   const duration = fc.record({
     kind: fc.constant('duration' as const),
@@ -366,27 +374,27 @@ const trees = ((): fc.Arbitrary<Query> => {
       fc.nat(5_000).map((count) => BigInt(count) * 1_000n * ms),
     ),
   });
-  const parts = <Part>(part: fc.Arbitrary<Part>): fc.Arbitrary<{ kind: 'and' | 'or'; of: Part[] }> =>
+  const compound = <Part>(part: fc.Arbitrary<Part>): fc.Arbitrary<{ kind: 'and' | 'or'; of: Part[] }> =>
     fc.record({ kind: fc.constantFrom('and', 'or'), of: fc.array(part, { minLength: 2, maxLength: 4 }) });
   const { spans } = fc.letrec<{ spans: SpanCondition }>((tie) => ({
     spans: fc.oneof(
       { depthSize: 'small', withCrossShrink: true },
-      fc.record({ kind: fc.constantFrom('service', 'operation', 'version', 'to'), test: textTest }),
+      fc.record({ kind: fc.constantFrom('service', 'operation', 'version', 'to'), test: stringTest }),
       fc.record({ kind: fc.constant('span-kind' as const), value: fc.nat(5) }),
       fc.record({ kind: fc.constant('status' as const), value: fc.nat(2) }),
       fc.constant(root),
-      fc.record({ kind: fc.constant('text' as const), text: text.filter((one) => one !== '') }),
+      fc.record({ kind: fc.constant('text' as const), text: text.filter((value) => value !== '') }),
       fc.record({
-        ...{ kind: fc.constant('text' as const), text: text.filter((one) => one !== '') },
+        ...{ kind: fc.constant('text' as const), text: text.filter((value) => value !== '') },
         by: fc.constantFrom(null, ...speakers),
       }),
       duration,
       fc.record({ kind: fc.constant('attribute' as const), key: fc.option(text), test: valueTest }),
-      parts(tie('spans')),
+      compound(tie('spans')),
       tie('spans').map(not),
       fc
         .tuple(fc.constantFrom(...agentKeywords), valueTest)
-        .map(([word, value]) => (value.kind === 'compare' ? root : buildAgentCondition(word, value))),
+        .map(([keyword, value]) => (value.kind === 'compare' ? root : buildAgentCondition(keyword, value))),
       fc
         .tuple(fc.option(text), valueTest)
         .map(([key, value]) => and(attribute(key, { kind: 'exists' }), not(attribute(key, value)))),
@@ -398,13 +406,13 @@ const trees = ((): fc.Arbitrary<Query> => {
       { depthSize: 'small', withCrossShrink: true },
       fc.record({ kind: fc.constantFrom('some', 'none'), spans: group }),
       duration,
-      parts(tie('traces')),
+      compound(tie('traces')),
     ),
   }));
   return fc.record({ traces, lastMs: fc.option(fc.integer({ min: 1, max: 36_500 * 86_400_000 })) });
 })();
 
-test('a query that is written as text is read back', () => {
+test('parses a formatted query back into the same tree', () => {
   fc.assert(
     fc.property(trees, (query) => {
       const text = formatQuery(query);
@@ -415,7 +423,7 @@ test('a query that is written as text is read back', () => {
   );
 });
 
-test('trees that no text gives are written as a text with the same meaning', () => {
+test('formats non-canonical trees as equivalent queries', () => {
   const spans = and(and(), { kind: 'or', of: [] }, or(root));
   expect(formatQuery({ traces: some(spans), lastMs: null })).toBe('>=0s <0s root');
   expect(formatQuery({ traces: { kind: 'and', of: [] }, lastMs: null })).toBe('trace>=0s');
@@ -425,7 +433,7 @@ test('trees that no text gives are written as a text with the same meaning', () 
   );
 });
 
-const pieces = fc.constantFrom(
+const tokens = fc.constantFrom(
   ...[
     'service',
     'kind',
@@ -473,37 +481,37 @@ const pieces = fc.constantFrom(
   ],
 );
 
-test('any text is a query or a mistake, and its suggestion is a query', () => {
+test('parses any text or rejects it with a QueryError whose suggestion is valid', () => {
   const text = fc.oneof(
     fc.string({ unit: 'binary' }),
-    fc.array(pieces, { maxLength: 30 }).map((all) => all.join('')),
+    fc.array(tokens, { maxLength: 30 }).map((drawnTokens) => drawnTokens.join('')),
   );
   fc.assert(
     fc.property(text, (query) => {
       try {
         expect(parseQuery(formatQuery(parseQuery(query)))).toEqual(parseQuery(query));
-      } catch (mistake) {
-        if (!(mistake instanceof QueryError)) throw mistake;
-        expect(mistake.position).toBeGreaterThanOrEqual(0);
-        expect(mistake.position + mistake.length).toBeLessThanOrEqual(query.length);
-        if (mistake.suggestion !== null) parseQuery(mistake.suggestion);
+      } catch (thrown) {
+        if (!(thrown instanceof QueryError)) throw thrown;
+        expect(thrown.position).toBeGreaterThanOrEqual(0);
+        expect(thrown.position + thrown.length).toBeLessThanOrEqual(query.length);
+        if (thrown.suggestion !== null) parseQuery(thrown.suggestion);
       }
     }),
     { numRuns: numRuns * 5 },
   );
 });
 
-test('the longest text takes no longer than its length', () => {
+test('parses a query of the maximum length in bounded CPU time', () => {
   fc.assert(
-    fc.property(fc.array(pieces, { minLength: 1, maxLength: 4 }), (all) => {
-      const piece = all.join('');
+    fc.property(fc.array(tokens, { minLength: 1, maxLength: 4 }), (drawnTokens) => {
+      const fragment = drawnTokens.join('');
       const start = process.cpuUsage();
       try {
-        parseQuery(piece.repeat(limits.queryCharactersMax / piece.length));
-      } catch (mistake) {
-        expect(mistake).toBeInstanceOf(QueryError);
+        parseQuery(fragment.repeat(limits.queryCharactersMax / fragment.length));
+      } catch (thrown) {
+        expect(thrown).toBeInstanceOf(QueryError);
       }
-      // Microseconds.
+      // In microseconds.
       expect(process.cpuUsage(start).user).toBeLessThan(500_000);
     }),
     { numRuns: numRuns / 4 },

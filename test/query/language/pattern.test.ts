@@ -1,4 +1,6 @@
-/** Lists of names run in the built-in engine, and must match exactly what RE2 matches. */
+/**
+ * Alternations of literal names bypass RE2 and run in the built-in engine. They must match exactly what RE2 matches.
+ */
 import fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
@@ -13,7 +15,7 @@ const text = fc
   .array(fc.constantFrom('a', 'b', 'B', '.', '|', '\\', '-', '/', 'é', 'É', '😀', '\n', '\r'), { maxLength: 3 })
   .map((parts) => parts.join(''));
 
-test('a list matches the same texts as in RE2', () => {
+test('matches the same strings as RE2 for a list of names', () => {
   fc.assert(
     fc.property(
       fc.array(name, { minLength: 2, maxLength: 5 }),
@@ -23,14 +25,14 @@ test('a list matches the same texts as in RE2', () => {
         const pattern = form.replace('X', () => names.join('|'));
         expect(weighPattern(pattern)).toBe(0);
         const [list, reference] = [compilePattern(pattern), RE2JS.compile(pattern)];
-        expect(texts.filter(list.test)).toEqual(texts.filter((one) => reference.test(one)));
+        expect(texts.filter(list.test)).toEqual(texts.filter((input) => reference.test(input)));
       },
     ),
   );
 });
 
 test.for(['^(a)|(b)$', '^(a+|b)$', '^(a|[bc])$', String.raw`^(a|\d)$`, String.raw`^(a|b\)$`])(
-  '%s is not a list',
+  'does not treat %s as a list of names',
   (pattern) => {
     expect(weighPattern(pattern)).toBe(pattern.length);
   },

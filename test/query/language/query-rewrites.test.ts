@@ -1,4 +1,4 @@
-/** Which spans a query is about, and what is left of it when only some durations count. */
+/** Query rewrites: extracting the primary span condition, narrowing by duration, and negation. */
 import { expect, test } from 'vitest';
 import {
   getPrimarySpanCondition,
@@ -10,7 +10,7 @@ import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { TraceCondition } from '../../../src/query/language/query.ts';
 
-const textOf = (traces: TraceCondition): string => formatQuery({ traces, lastMs: null });
+const formatCondition = (traces: TraceCondition): string => formatQuery({ traces, lastMs: null });
 
 test.each([
   ['root', 'root', 'root (>5ms <=9ms)'],
@@ -19,11 +19,11 @@ test.each([
   ['!{root} trace>1s {error}', 'error', '!{root} trace>1s {error (>5ms <=9ms)}'],
   ['{root} or {error}', 'root or error', '{root (>5ms <=9ms)} or {error (>5ms <=9ms)}'],
   ['{root} or trace>1s', '', '({root} or trace>1s) {>5ms <=9ms}'],
-])('%j is about the spans %j', (query, spans, fewer) => {
+])('extracts from %j the primary span condition %j, and narrows it by duration', (query, spans, narrowed) => {
   const { traces } = parseQuery(query);
-  expect(textOf({ kind: 'some', spans: getPrimarySpanCondition(traces) })).toBe(spans);
-  const took = buildDurationCondition({ overNs: 5_000_000n, upToNs: 9_000_000n });
-  expect(took !== null && textOf(narrowQuery(traces, took))).toBe(fewer);
+  expect(formatCondition({ kind: 'some', spans: getPrimarySpanCondition(traces) })).toBe(spans);
+  const durationCondition = buildDurationCondition({ overNs: 5_000_000n, upToNs: 9_000_000n });
+  expect(durationCondition !== null && formatCondition(narrowQuery(traces, durationCondition))).toBe(narrowed);
 });
 
 test.each([
@@ -31,6 +31,6 @@ test.each([
   ['{root} trace>1s', '!{root} or trace<=1s'],
   ['({root} or !{error}) trace<1s', '(!{root} {error}) or trace>=1s'],
   ['trace=1s', '(trace<1s or trace>1s)'],
-])('what does not match %j matches %j', (query, others) => {
-  expect(textOf(negateQuery(parseQuery(query).traces))).toBe(textOf(parseQuery(others).traces));
+])('negates %j to %j', (query, negated) => {
+  expect(formatCondition(negateQuery(parseQuery(query).traces))).toBe(formatCondition(parseQuery(negated).traces));
 });

@@ -2,24 +2,24 @@ import { expect, test } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { QueryThrottle } from '../../../src/query/scan/throttle.ts';
 
-/** A node on a clock that only its searches move. */
+/** A node whose clock advances only while a search runs or is delayed. */
 class BusyNode {
-  /** Exports and lookups. */
-  perSecond = 0;
+  /** The rate of exports and lookups. */
+  requestsPerSecond = 0;
   #nowMs = 1_000;
   #otherWork = 0;
-  #restedMs = 0;
+  #delayedMs = 0;
   readonly #clock: Clock = {
     nowMs: () => this.#nowMs,
     monotonicMs: () => this.#nowMs,
     after: (ms, fire) => {
-      this.#pass(ms);
-      this.#restedMs += ms;
+      this.#advance(ms);
+      this.#delayedMs += ms;
       queueMicrotask(fire);
       return () => undefined;
     },
   };
-  readonly #pace = new QueryThrottle({
+  readonly #throttle = new QueryThrottle({
     clock: this.#clock,
     executor: {
       nextTurn: async () => undefined,
@@ -33,42 +33,42 @@ class BusyNode {
     otherWork: () => Math.floor(this.#otherWork),
   });
 
-  #pass(ms: number): void {
+  #advance(ms: number): void {
     this.#nowMs += ms;
-    this.#otherWork += (this.perSecond * ms) / 1_000;
+    this.#otherWork += (this.requestsPerSecond * ms) / 1_000;
   }
 
-  *#working(ms: number): Generator<void, void, void> {
+  *#work(ms: number): Generator<void, void, void> {
     for (let done = 0; done < ms; done += 1) {
-      this.#pass(1);
+      this.#advance(1);
       yield;
     }
   }
 
-  /** Works for a search. Resolves with how long the search rested meanwhile. */
+  /** Runs a search that takes `workMs`, and returns how long the throttle delayed it. */
   async search(workMs: number): Promise<number> {
-    this.#restedMs = 0;
-    await this.#pace.run(this.#working(workMs));
-    return this.#restedMs;
+    this.#delayedMs = 0;
+    await this.#throttle.run(this.#work(workMs));
+    return this.#delayedMs;
   }
 }
 
-test('searches do not pay later for time that nobody else needed', async () => {
+test('does not charge searches for time that they used while the node was otherwise idle', async () => {
   const node = new BusyNode();
   expect(await node.search(10_000)).toBe(0);
-  node.perSecond = 1_000;
-  const restedMs = await node.search(10);
-  expect(restedMs).toBeGreaterThan(0);
-  expect(restedMs).toBeLessThan(1_000);
+  node.requestsPerSecond = 1_000;
+  const delayedMs = await node.search(10);
+  expect(delayedMs).toBeGreaterThan(0);
+  expect(delayedMs).toBeLessThan(1_000);
 });
 
 test.each([
   [5, 1 / 3],
   [200, 1 / 12],
-])('beside %d exports a second, searches have a share of %f', async (perSecond, share) => {
+])('at %d exports per second, limits searches to a share of %f', async (requestsPerSecond, share) => {
   const node = new BusyNode();
-  node.perSecond = perSecond;
+  node.requestsPerSecond = requestsPerSecond;
   await node.search(100);
-  const restedMs = await node.search(2_000);
-  expect(2_000 / (2_000 + restedMs)).toBeCloseTo(share, 1);
+  const delayedMs = await node.search(2_000);
+  expect(2_000 / (2_000 + delayedMs)).toBeCloseTo(share, 1);
 });

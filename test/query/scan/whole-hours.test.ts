@@ -1,4 +1,4 @@
-/** Long times are counted by sums of hours: always what a scan of all exports counts (issue 35, point 3). */
+/** Long time ranges are aggregated from hourly rollups. The result must always equal that of a full scan. */
 import { expect, test } from 'vitest';
 import { byService, countCalls } from '../../../src/query/aggregate/call-rates.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
@@ -9,16 +9,16 @@ import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import type { Metric } from '../../../src/query/traceql/ast.ts';
 import { isDeep } from '../../support/depth.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
-import { readable } from '../readable-windows.ts';
+import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
 import { addRollups } from '../../../src/query/aggregate/aggregate.ts';
 
-const small = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
+const smallWindows = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 const [minuteMs, hourMs] = [60_000, 3_600_000];
 const everySpan = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
 
-/** What TraceQL counts in the same steps. */
-async function measured(
+/** Returns the counts of a TraceQL metrics query over the same steps. */
+async function countWithTraceql(
   windows: readonly RollupWindow[],
   { fromMs, stepMs, count }: TimeSteps,
   platform: CountedNode['machine']['platform'],
@@ -38,8 +38,8 @@ async function measured(
   );
 }
 
-/** By a full scan: the spans in each step. */
-function scanned(node: CountedNode, { fromMs, stepMs, count }: TimeSteps): number[] {
+/** Returns the number of spans in each step, according to a full scan. */
+function countByFullScan(node: CountedNode, { fromMs, stepMs, count }: TimeSteps): number[] {
   const counts = Array.from({ length: count }, () => 0);
   for (const { minute, spans } of node.scannedMinutes) {
     const step = Math.floor((minute * minuteMs - fromMs) / stepMs);
@@ -48,44 +48,46 @@ function scanned(node: CountedNode, { fromMs, stepMs, count }: TimeSteps): numbe
   return counts;
 }
 
-async function summed(node: CountedNode): Promise<void> {
+async function waitForHourlyRollups(node: CountedNode): Promise<void> {
   const { scheduler } = node.machine;
-  for (let looks = 0; looks < 5; looks += 1) {
+  for (let poll = 0; poll < 5; poll += 1) {
     void node.indexer.maybeFlush();
     await scheduler.run({ untilMs: scheduler.nowMs + 1_000, afterEvent: () => false });
   }
 }
 
-test('after late spans, trims, restarts and rebuilds', async () => {
-  const read = { hours: 0, blocks: 0 };
+test('matches a full scan after late spans, trims, restarts and index rebuilds', async () => {
+  const readCounts = { hours: 0, blocks: 0 };
   for (let seed = 1; seed <= (isDeep ? 100 : 4); seed += 1) {
-    const node = new CountedNode(seed, small);
+    const node = new CountedNode(seed, smallWindows);
     node.everyMs = 600_000;
     await node.start();
     const { random, machine } = node;
     for (let round = 0; round < 4; round += 1) {
-      for (let at = 0; at < 12; at += 1) await node.take();
-      await summed(node);
+      for (let block = 0; block < 12; block += 1) await node.take();
+      await waitForHourlyRollups(node);
       if (random.below(3) === 0) await node.crash();
       if (random.below(3) === 0) await node.trimTo(node.base + 1 + random.below(5));
       for (const stepMs of [hourMs, 3 * hourMs, 95 * minuteMs]) {
         const fromMs = Math.floor(nowMs / hourMs) * hourMs - hourMs * random.below(4) - minuteMs * 7 * random.below(2);
         const steps = createStepsBetween(fromMs, fromMs + 14 * hourMs, stepMs);
-        const windows = readable(node, read);
+        const windows = getRollupWindows(node, readCounts);
         const { counts } = await machine.wait(
           computeSpanHistogram(createTestView(windows, machine.platform), everySpan, steps),
         );
-        expect(counts, `seed ${seed}, round ${round}, steps of ${stepMs}`).toEqual(scanned(node, steps));
-        expect(await machine.wait(measured(windows, steps, machine.platform))).toEqual(counts);
-        const byMinute = windows.map((window) => ({ ...window, hour: null }));
-        const [sums, minutes] = await machine.wait(
+        expect(counts, `seed ${seed}, round ${round}, steps of ${stepMs}`).toEqual(countByFullScan(node, steps));
+        expect(await machine.wait(countWithTraceql(windows, steps, machine.platform))).toEqual(counts);
+        const withoutHours = windows.map((window) => ({ ...window, hour: null }));
+        const [fromHours, fromMinutes] = await machine.wait(
           Promise.all(
-            [windows, byMinute].map((some) => countCalls(createTestView(some, machine.platform), steps, byService)),
+            [windows, withoutHours].map((source) =>
+              countCalls(createTestView(source, machine.platform), steps, byService),
+            ),
           ),
         );
-        expect(sums?.series).toEqual(minutes?.series);
+        expect(fromHours?.series).toEqual(fromMinutes?.series);
       }
     }
   }
-  expect(read.hours).toBeGreaterThan(50);
+  expect(readCounts.hours).toBeGreaterThan(50);
 });

@@ -1,6 +1,6 @@
 /**
- * A search finds what a full scan finds: on random logs, whatever the index has in memory, on disk or not summarised, and
- * however its pages are cut (invariants Q1, Q3 and Q5).
+ * Compares search with a full scan on random logs. The results must be equal whether index windows are in memory, on
+ * disk or without summaries, and wherever pages end (invariants Q1, Q3 and Q5).
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -27,35 +27,35 @@ import { isDeep } from '../../support/depth.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { naiveSearch, naiveService, type NaiveSpan, naiveSummary } from '../naive-search.ts';
 import { RandomLog } from '../random-log.ts';
-import { traceConditionOf } from '../random-query.ts';
+import { generateTraceCondition } from '../random-query.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
-interface Searched {
+interface PageScope {
   readonly above: LogIndex;
   readonly upTo: LogIndex;
-  readonly workMax: number;
+  readonly maxWork: number;
   readonly services: Services;
 }
 
-/** A node that has applied a part of the log. */
+/** A node that has applied a prefix of the log. */
 class Searcher {
   readonly #machine: Machine;
   readonly #log: RandomLog;
   readonly #random: SeededRandom;
-  readonly #isOld: boolean;
-  readonly #summariser = new Summarizer();
+  readonly #isLegacy: boolean;
+  readonly #summarizer = new Summarizer();
   #index: TraceIndex;
 
-  private constructor(machine: Machine, log: RandomLog, random: SeededRandom, isOld: boolean, index: TraceIndex) {
+  private constructor(machine: Machine, log: RandomLog, random: SeededRandom, isLegacy: boolean, index: TraceIndex) {
     this.#machine = machine;
     this.#log = log;
     this.#random = random;
-    this.#isOld = isOld;
+    this.#isLegacy = isLegacy;
     this.#index = index;
   }
 
-  /** `isOld`: the node has blocks of a version that made no summaries. */
-  static async start(log: RandomLog, random: SeededRandom, isOld: boolean): Promise<Searcher> {
+  /** If `isLegacy` is set, some blocks have no summary, as if an older version had written them. */
+  static async start(log: RandomLog, random: SeededRandom, isLegacy: boolean): Promise<Searcher> {
     const machine = new Machine(random.uint32());
     const { disk, executor, clock, codec } = machine.platform;
     const index = await machine.wait(
@@ -70,7 +70,7 @@ class Searcher {
         windowTraces: 1 + random.below(30),
       }),
     );
-    return new Searcher(machine, log, random, isOld, index);
+    return new Searcher(machine, log, random, isLegacy, index);
   }
 
   get applied(): LogIndex {
@@ -82,24 +82,24 @@ class Searcher {
     while (this.applied < upTo) {
       const entry = this.#log.entries[this.applied];
       if (entry === undefined) return;
-      const block = readIndexedBlock(entry, { codec, summarizer: this.#summariser });
-      const isUnknown = this.#isOld && entry.kind === 'block' && this.#random.below(6) === 0;
+      const block = readIndexedBlock(entry, { codec, summarizer: this.#summarizer });
+      const lacksSummary = this.#isLegacy && entry.kind === 'block' && this.#random.below(6) === 0;
       this.#index.apply(
         entry.index,
         entry.hash,
-        isUnknown ? { ...block, summary: 'unknown' } : block,
+        lacksSummary ? { ...block, summary: 'unknown' } : block,
         getEntryStats(entry),
       );
     }
   }
 
-  /** Now and then, entries are applied and windows go to the disk. */
-  async goOn(): Promise<void> {
+  /** Randomly applies more entries and flushes windows to disk. */
+  async advanceRandomly(): Promise<void> {
     if (this.#random.below(4) === 0) this.applyTo(this.applied + this.#random.below(4));
     if (this.#random.below(8) === 0) await this.#machine.wait(this.#index.flush());
   }
 
-  #optionsFor({ above, upTo, workMax, services }: Searched): SearchOptions {
+  #createView({ above, upTo, maxWork, services }: PageScope): SearchOptions {
     const { codec, executor } = this.#machine.platform;
     const log: PinnedLog = {
       name: '',
@@ -110,193 +110,202 @@ class Searcher {
       lookup: (fingerprint) => this.#index.lookup(fingerprint),
     };
     let work = 0;
-    // Each look at the clock counts, so that a page can end anywhere.
+    // Each clock read advances the time, so that a page can end at any point.
     const clock = { monotonicMs: () => (work += 1) };
     return createReadView({
       logs: [log],
       clock,
       codec,
       executor,
-      deadlineMs: workMax,
+      deadlineMs: maxWork,
       visibility: Visibility.forServices(services),
     });
   }
 
-  /** The ids of about so many traces, and whether these are all. */
-  async sample(asked: Asked, maxTraces: number): Promise<{ readonly ids: string[]; readonly isAll: boolean }> {
-    this.applyTo(asked.upTo);
+  /** Samples about `maxTraces` traces. Returns their IDs, and whether the sample has all matches. */
+  async sample(
+    testQuery: TestQuery,
+    maxTraces: number,
+  ): Promise<{ readonly ids: string[]; readonly isComplete: boolean }> {
+    this.applyTo(testQuery.upTo);
     const ids: string[] = [];
     const visit = (_: unknown, traceId: string): [] => {
       ids.push(traceId);
       return [];
     };
-    const options = this.#optionsFor({ ...asked, workMax: Infinity });
-    const { traces, isComplete } = await this.#machine.wait(sampleTraces({ ...asked, maxTraces, visit }, options));
+    const options = this.#createView({ ...testQuery, maxWork: Infinity });
+    const { traces, isComplete } = await this.#machine.wait(sampleTraces({ ...testQuery, maxTraces, visit }, options));
     expect(traces).toBe(ids.length);
-    return { ids: ids.toSorted(), isAll: isComplete };
+    return { ids: ids.toSorted(), isComplete };
   }
 
   async page(
     request: SearchRequest,
-    searched: Searched,
+    scope: PageScope,
   ): Promise<{ readonly traces: readonly RankedSummary[]; readonly end: SearchEnd }> {
-    const found = search(request, this.#optionsFor(searched));
+    const results = search(request, this.#createView(scope));
     const traces: RankedSummary[] = [];
     for (;;) {
-      const step = await this.#machine.wait(found.next());
+      const step = await this.#machine.wait(results.next());
       if (step.done === true) return { traces, end: step.value };
       traces.push(step.value);
-      await this.goOn();
+      await this.advanceRandomly();
     }
   }
 }
 
-function isBehind(next: SearchPosition, before: SearchPosition): boolean {
-  return next.rankNs < before.rankNs || (next.rankNs === before.rankNs && next.traceId > before.traceId);
+function isAfter(next: SearchPosition, previous: SearchPosition): boolean {
+  return next.rankNs < previous.rankNs || (next.rankNs === previous.rankNs && next.traceId > previous.traceId);
 }
 
 const nsPerMinute = 60_000_000_000n;
 
-const show = (value: object): string =>
-  JSON.stringify(value, (_, each: unknown) =>
-    typeof each === 'bigint' ? `${each}` : each instanceof Set ? [...each] : each,
+const stringify = (value: object): string =>
+  JSON.stringify(value, (_, item: unknown) =>
+    typeof item === 'bigint' ? `${item}` : item instanceof Set ? [...item] : item,
   );
 
-interface Asked {
+interface TestQuery {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
   readonly above: LogIndex;
   readonly upTo: LogIndex;
-  /** The search is for somebody who may read only their spans; null: those of all. */
+  /** The services that the client may read, or null for all. */
   readonly services: Services;
 }
 
-/** All pages, each from another node. What a page says of itself is checked against `expected`, the whole answer in order. */
+/**
+ * Fetches all pages, each from a random node. Checks the metadata of each page against `expected`, the full ordered
+ * result.
+ */
 async function searchAll(
   searchers: readonly Searcher[],
-  { traces, time, above, upTo, services }: Asked,
+  { traces, time, above, upTo, services }: TestQuery,
   expected: readonly { readonly rank: bigint }[],
   random: SeededRandom,
 ): Promise<RankedSummary[]> {
-  const all: RankedSummary[] = [];
+  const summaries: RankedSummary[] = [];
   let after: SearchPosition | null = null;
-  /** How late a page ends, at most: each as early as it can, all somewhere, or none before it is full. */
-  const hurry = random.pick([1, 40, 0, 0]);
-  const pagesMax = 2 * expected.length + 500;
-  for (let pages = 0; pages < pagesMax; pages += 1) {
+  /**
+   * Bounds the deadline of each page: 1 ends it as early as possible, 40 at a random point, and 0 only when it is full.
+   */
+  const deadlineBound = random.pick([1, 40, 0, 0]);
+  const maxPages = 2 * expected.length + 500;
+  for (let pages = 0; pages < maxPages; pages += 1) {
     const searcher = random.pick(searchers);
     searcher.applyTo(upTo);
     const limit = 1 + random.below(random.pick([3, 30]));
-    const workMax = hurry === 0 ? Infinity : random.below(hurry);
-    const page = await searcher.page({ traces, time, limit, after }, { above, upTo, workMax, services });
-    all.push(...page.traces);
+    const maxWork = deadlineBound === 0 ? Infinity : random.below(deadlineBound);
+    const page = await searcher.page({ traces, time, limit, after }, { above, upTo, maxWork, services });
+    summaries.push(...page.traces);
     const { next, searchedToNs, isTruncated } = page.end;
     expect(page.traces.length).toBeLessThanOrEqual(limit);
     if (next === null) {
       expect({ searchedToNs, isTruncated }).toEqual({ searchedToNs: null, isTruncated: false });
-      return all;
+      return summaries;
     }
-    // A page that is not full says so, and how far it got.
+    // A page that is not full must be marked as truncated, and must report how far it searched.
     expect(isTruncated).toBe(page.traces.length < limit);
-    expect(expected.filter(({ rank }) => rank > (searchedToNs ?? 0n)).length).toBeLessThanOrEqual(all.length);
-    // To somebody who may not read all spans, the end says nothing of the times of others.
-    if (services !== null && page.traces.length > 0) expect(searchedToNs).toBe(expected[all.length - 1]?.rank);
+    expect(expected.filter(({ rank }) => rank > (searchedToNs ?? 0n)).length).toBeLessThanOrEqual(summaries.length);
+    // For a restricted client, the end of a page must not reveal the times of other services' spans.
+    if (services !== null && page.traces.length > 0) expect(searchedToNs).toBe(expected[summaries.length - 1]?.rank);
     if (services !== null && page.traces.length === 0) expect((searchedToNs ?? 0n) % nsPerMinute).toBe(0n);
-    // However early pages end, the search comes to an end.
-    if (after !== null) expect(isBehind(next, after), `${show(next)} is behind ${show(after)}`).toBe(true);
+    // Every page must make progress, however early it ends.
+    if (after !== null) expect(isAfter(next, after), `${stringify(next)} is after ${stringify(after)}`).toBe(true);
     after = next;
-    await searcher.goOn();
+    await searcher.advanceRandomly();
   }
-  throw new Error(`the search did not end within ${pagesMax} pages`);
+  throw new Error(`the search did not end within ${maxPages} pages`);
 }
 
-/** Both ends included; mostly everything, otherwise from one span to another. */
-function timeOf(random: SeededRandom, spans: readonly NaiveSpan[]): TimeRangeNs {
-  const some = (): bigint => BigInt(random.pick(spans).startTimeUnixNano ?? 0) + BigInt(random.below(2));
-  const ends = [random.below(3) === 0 ? some() : 0n, random.below(3) === 0 ? some() : (1n << 64n) - 1n];
+/** Returns a closed range. Each end is usually unbounded, and otherwise near the start of a random span. */
+function generateTimeRange(random: SeededRandom, spans: readonly NaiveSpan[]): TimeRangeNs {
+  const pickTimeNs = (): bigint => BigInt(random.pick(spans).startTimeUnixNano ?? 0) + BigInt(random.below(2));
+  const ends = [random.below(3) === 0 ? pickTimeNs() : 0n, random.below(3) === 0 ? pickTimeNs() : (1n << 64n) - 1n];
   const [fromNs = 0n, toNs = 0n] = ends.toSorted((a, b) => (a < b ? -1 : 1));
   return { fromNs, toNs };
 }
 
-const servicesOf = (random: SeededRandom, spans: readonly NaiveSpan[]): ReadonlySet<string> =>
+const pickServices = (random: SeededRandom, spans: readonly NaiveSpan[]): ReadonlySet<string> =>
   new Set(Array.from({ length: random.below(3) }, () => naiveService(random.pick(spans))));
 
 const queriesPerLog = 20;
 
-test('a search finds what a full scan finds, in order, in pages from any node', async () => {
-  const seen = { found: 0, nothing: 0 };
+test('returns the same traces in the same order as a full scan, with pages from any node', async () => {
+  const seen = { matched: 0, empty: 0 };
   await fc.assert(
     fc.asyncProperty(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
-      const isOld = random.below(3) === 0;
-      const log = new RandomLog(random, { entries: 2 + random.below(20), isWild: !isOld });
-      const searchers = [await Searcher.start(log, random, isOld), await Searcher.start(log, random, isOld)];
-      for (let part = 0; part < 4; part += 1) {
+      const isLegacy = random.below(3) === 0;
+      const log = new RandomLog(random, { entries: 2 + random.below(20), includesEdgeCases: !isLegacy });
+      const searchers = [await Searcher.start(log, random, isLegacy), await Searcher.start(log, random, isLegacy)];
+      for (let round = 0; round < 4; round += 1) {
         for (const searcher of searchers) searcher.applyTo(random.below(log.entries.length + 1));
         const upTo = asIndex(Math.max(...searchers.map(({ applied }) => applied)));
         const above = asIndex(random.below(3) === 0 ? random.below(upTo + 1) : 0);
         const stored = log.traces(above, upTo);
         for (let query = 0; query < queriesPerLog / 4 && stored.length > 0; query += 1) {
-          const services = random.below(3) === 0 ? servicesOf(random, stored.flat()) : null;
-          const asked = {
-            traces: traceConditionOf(random, random.pick(stored), 2),
-            time: timeOf(random, stored.flat()),
+          const services = random.below(3) === 0 ? pickServices(random, stored.flat()) : null;
+          const testQuery = {
+            traces: generateTraceCondition(random, random.pick(stored), 2),
+            time: generateTimeRange(random, stored.flat()),
             above,
             upTo,
             services,
           };
-          const readable = stored
+          const visible = stored
             .map((trace) => trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))))
             .filter((trace) => trace.length > 0);
-          const count = await expectAll(searchers, asked, readable, random);
-          seen[count > 0 ? 'found' : 'nothing'] += 1;
+          const count = await expectSearchResults(searchers, testQuery, visible, random);
+          seen[count > 0 ? 'matched' : 'empty'] += 1;
         }
       }
     }),
     { numRuns: isDeep ? 1_000 : 12 },
   );
-  expect(Math.min(seen.found, seen.nothing) * 10, JSON.stringify(seen)).toBeGreaterThan(seen.found + seen.nothing);
+  expect(Math.min(seen.matched, seen.empty) * 10, JSON.stringify(seen)).toBeGreaterThan(seen.matched + seen.empty);
 });
 
-/** Resolves with the number of traces. */
-async function expectAll(
+/** Checks a query against the reference search, and returns the number of matching traces. */
+async function expectSearchResults(
   searchers: readonly Searcher[],
-  asked: Asked,
+  testQuery: TestQuery,
   stored: readonly (readonly NaiveSpan[])[],
   random: SeededRandom,
 ): Promise<number> {
-  const context = show(asked);
-  const expected = naiveSearch(stored.flat(), asked, asked.time);
-  const found = await searchAll(searchers, asked, expected, random).catch((error: unknown) => {
+  const context = stringify(testQuery);
+  const expected = naiveSearch(stored.flat(), testQuery, testQuery.time);
+  const actual = await searchAll(searchers, testQuery, expected, random).catch((error: unknown) => {
     throw new Error(context, { cause: error });
   });
   expect(
-    found.map(({ traceId, rankNs }) => ({ traceId, rank: rankNs })),
+    actual.map(({ traceId, rankNs }) => ({ traceId, rank: rankNs })),
     context,
   ).toEqual(expected);
-  if (random.below(4) === 0) await expectSample(random.pick(searchers), asked, expected);
-  for (const summary of found) expectSummary(summary, stored.find(([span]) => span?.traceId === summary.traceId) ?? []);
-  return found.length;
+  if (random.below(4) === 0) await expectSample(random.pick(searchers), testQuery, expected);
+  for (const summary of actual)
+    expectSummary(summary, stored.find(([span]) => span?.traceId === summary.traceId) ?? []);
+  return actual.length;
 }
 
-/** A sample that is large enough has every trace once, and a smaller one says that there are more. */
+/** A large enough sample must contain every trace once, and a smaller one must be marked as incomplete. */
 async function expectSample(
   searcher: Searcher,
-  asked: Asked,
+  testQuery: TestQuery,
   expected: readonly { readonly traceId: string }[],
 ): Promise<void> {
   const ids = expected.map(({ traceId }) => traceId).toSorted();
-  expect(await searcher.sample(asked, ids.length + 1), show(asked)).toEqual({ ids, isAll: true });
-  const some = await searcher.sample(asked, 3);
-  expect(ids, show(asked)).toEqual(expect.arrayContaining(some.ids));
-  expect(some.isAll && some.ids.length < ids.length, show(asked)).toBe(false);
+  expect(await searcher.sample(testQuery, ids.length + 1), stringify(testQuery)).toEqual({ ids, isComplete: true });
+  const smallSample = await searcher.sample(testQuery, 3);
+  expect(ids, stringify(testQuery)).toEqual(expect.arrayContaining(smallSample.ids));
+  expect(smallSample.isComplete && smallSample.ids.length < ids.length, stringify(testQuery)).toBe(false);
 }
 
-function expectSummary({ root, services, ...found }: RankedSummary, trace: readonly NaiveSpan[]): void {
+function expectSummary({ root, services, ...actual }: RankedSummary, trace: readonly NaiveSpan[]): void {
   const { roots, services: expected, ...rest } = naiveSummary(trace);
-  expect(found).toMatchObject(rest);
+  expect(actual).toMatchObject(rest);
   expect(roots).toContainEqual(root);
-  // Services that began at the same time can come in any order.
+  // Services with the same start time may be in any order.
   expect(services.map(({ startNs }) => startNs)).toEqual(expected.map(({ startNs }) => startNs));
   expect(new Set(services)).toEqual(new Set(expected));
 }

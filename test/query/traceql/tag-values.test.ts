@@ -1,4 +1,4 @@
-/** Names that people can choose from while they type a query. */
+/** Tag values for query autocompletion. */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -14,7 +14,7 @@ import { bytesField } from '../../support/protobuf-writer.ts';
 import type { ScanWindow } from '../../../src/query/read-view.ts';
 import { createTestView } from '../stored-windows.ts';
 
-test('the "others" of a block with too many operations have no name to choose', async () => {
+test('does not list the overflow series of a block with too many operations', async () => {
   const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
   const request = exportOf(...spans);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });

@@ -1,17 +1,17 @@
-/** The index windows of a node, as statistics see them. */
+/** Exposes the index windows of a test node to aggregations. */
 import type { HourlyRollups, RollupWindow } from '../../src/query/read-view.ts';
 import { unlimited } from '../../src/platform/semaphore.ts';
 import type { CountedNode } from '../store/index/counted-node.ts';
 import type { SearchableHour } from '../../src/store/index/searchable-window.ts';
 
-/** `read`: how often a sum of an hour and a block were read. */
-export function readable(node: CountedNode, read: { hours: number; blocks: number }): RollupWindow[] {
+/** Returns the windows, newest first. Reads of hourly rollups and of blocks are counted in `readCounts`. */
+export function getRollupWindows(node: CountedNode, readCounts: { hours: number; blocks: number }): RollupWindow[] {
   const windows = node.indexer.searchableAbove(node.base).toReversed();
   const hours = new Map<object, HourlyRollups>();
   const findHour = ({ ref, rollups }: SearchableHour): HourlyRollups => {
     const hour = hours.get(ref) ?? {
       readRollups: () => {
-        read.hours += 1;
+        readCounts.hours += 1;
         return rollups(unlimited);
       },
     };
@@ -27,7 +27,7 @@ export function readable(node: CountedNode, read: { hours: number; blocks: numbe
     summary: () => window.summary(unlimited),
     filterShard: (shard) => window.filterShard(shard, unlimited),
     read: (index) => {
-      read.blocks += 1;
+      readCounts.blocks += 1;
       return node.log.read(index);
     },
     hour: window.hour && findHour(window.hour),

@@ -1,0 +1,510 @@
+/** Compares aggregations over the index with direct counts of the same spans. */
+import { describe, expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { computeSpreadOrder } from '../../../src/query/scan/sample.ts';
+import {
+  byCall,
+  byOperation,
+  byService,
+  type CallSeries,
+  countCalls,
+  type Grouping,
+  forWholeService,
+} from '../../../src/query/aggregate/call-rates.ts';
+import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
+import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
+import type { RollupWindow } from '../../../src/query/read-view.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { spanKinds } from '../../../src/query/language/keywords.ts';
+import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
+import { getDistinguishingAddress } from '../../../src/otlp/peer-address.ts';
+import { type SpanHistogram, computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
+import { getStepsEndMs, createStepsBetween, createStepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
+import {
+  type AnyValue,
+  naiveAddress,
+  naiveAttributes,
+  naiveDuration,
+  naiveMatches,
+  naiveSearch,
+  naiveService,
+  type NaiveSpan,
+} from '../naive-search.ts';
+import { createTestView, platform, createStoredWindows } from '../stored-windows.ts';
+import {
+  type AttributeValueList,
+  listAttributeNames,
+  listAttributeValues,
+} from '../../../src/query/aggregate/attribute-values.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
+import { allTime } from '../../../src/query/time-range.ts';
+
+const startMs = 29_000_000 * minuteMs + 12_345;
+const { windows, exports } = createStoredWindows({
+  seed: 7,
+  blocks: 40,
+  blocksPerWindow: 7,
+  startMs,
+  maxIntervalMs: minuteMs,
+  maxLatenessMs: 15 * minuteMs,
+});
+const allSpans = exports.flatMap(({ spans }) => spans);
+const getStartNs = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
+const starts = allSpans.map(getStartNs).toSorted((a, b) => (a < b ? -1 : 1));
+/** Both ends are span start times, so the first and last minutes are only partially covered. */
+const time = { fromNs: starts[300] as bigint, toNs: starts[2_000] as bigint };
+const steps = createStepsWithin(time, 2 * minuteMs);
+const getStep = (span: NaiveSpan): number =>
+  Math.floor((Number(getStartNs(span) / 1_000_000n) - steps.fromMs) / steps.stepMs);
+const spansInRange = allSpans.filter((span) => getStartNs(span) >= time.fromNs && getStartNs(span) <= time.toNs);
+
+/** Returns the matching spans of each step. */
+const naiveSteps = (predicate: (span: NaiveSpan) => boolean): NaiveSpan[][] =>
+  Array.from({ length: steps.count }, (_, step) =>
+    spansInRange.filter((span) => getStep(span) === step && predicate(span)),
+  );
+const naiveCounts = (predicate: (span: NaiveSpan) => boolean): number[] =>
+  naiveSteps(predicate).map(({ length }) => length);
+const isError = ({ status }: NaiveSpan): boolean => status?.code === 2;
+const isCall = ({ kind, parentSpanId }: NaiveSpan): boolean => kind === 2 || kind === 5 || parentSpanId === undefined;
+const sumAll = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
+
+async function getCallSeries(grouping: Grouping): Promise<CallSeries[]> {
+  const { uncounted, ...result } = await countCalls(createTestView(windows), steps, grouping);
+  expect({ hasMore: result.hasMore, uncounted }).toEqual({ hasMore: false, uncounted: [] });
+  return result.series;
+}
+
+/** Returns, for each step, the duration bucket (the binary exponent) of every span. */
+function listBuckets({ durations }: Pick<SpanHistogram, 'durations'>): number[][] {
+  return durations.map((step) => step.flatMap((count, bucket) => Array<number>(count).fill(bucket)));
+}
+
+const naiveBuckets = (predicate: (span: NaiveSpan) => boolean): number[][] =>
+  naiveSteps(predicate).map((spans) =>
+    spans
+      .map((span) => (naiveDuration(span) <= 1n ? 0 : (naiveDuration(span) - 1n).toString(2).length))
+      .toSorted((a, b) => a - b),
+  );
+
+/** Returns the exact duration quantile. */
+function naiveQuantile(spans: readonly NaiveSpan[], share: number): number | undefined {
+  const durations = spans.map((span) => Number(naiveDuration(span))).toSorted((a, b) => a - b);
+  return durations.find((ns) => durations.filter((otherNs) => otherNs <= ns).length >= share * durations.length);
+}
+
+describe('call rates', () => {
+  test('counts calls, errors and durations per service', async () => {
+    const series = await getCallSeries(byService);
+    expect(series.map(({ name }) => name).toSorted()).toEqual([...new Set(spansInRange.map(naiveService))].toSorted());
+    for (const callSeries of series) {
+      const isCounted = (span: NaiveSpan): boolean => naiveService(span) === callSeries.name && isCall(span);
+      expect(callSeries.calls).toEqual(naiveCounts(isCounted));
+      expect(callSeries.errors).toEqual(naiveCounts((span) => isCounted(span) && isError(span)));
+      expect(listBuckets(callSeries)).toEqual(naiveBuckets(isCounted));
+    }
+  });
+
+  test('counts calls and errors per operation of a service', async () => {
+    const series = await getCallSeries(byOperation('checkout'));
+    expect(series.length).toBeGreaterThan(5);
+    for (const callSeries of series) {
+      const isCounted = (span: NaiveSpan): boolean =>
+        naiveService(span) === 'checkout' &&
+        span.name === callSeries.name &&
+        spanKinds[span.kind ?? 0] === callSeries.kind;
+      expect(callSeries.calls).toEqual(naiveCounts(isCounted));
+      expect(callSeries.errors).toEqual(naiveCounts((span) => isCounted(span) && isError(span)));
+    }
+    const total = naiveCounts((span) => naiveService(span) === 'checkout');
+    expect(steps.count).toBe(total.length);
+    expect(total).toEqual(total.map((_, step) => series.reduce((sum, { calls }) => sum + (calls[step] ?? 0), 0)));
+  });
+
+  test('counts calls per operation and called address', async () => {
+    for (const service of new Set(spansInRange.map(naiveService)))
+      for (const callSeries of await getCallSeries(byCall(service))) {
+        const isCounted = (span: NaiveSpan): boolean =>
+          naiveService(span) === service &&
+          span.name === callSeries.name &&
+          spanKinds[span.kind ?? 0] === callSeries.kind &&
+          getDistinguishingAddress(callSeries.name, naiveAddress(span)) === callSeries.to;
+        expect(callSeries.calls).toEqual(naiveCounts(isCounted));
+      }
+    const labels = {
+      service: 'loans',
+      isTruncated: false,
+      kind: 3,
+      status: 0,
+      isRoot: false,
+      version: '',
+      isOverflow: false,
+    };
+    const getAddress = (operation: string, to: string): string | undefined =>
+      byCall('loans').getSeries({ ...labels, operation, to })?.to;
+    expect(getAddress('GET', 'bureau.example')).toBe('bureau.example');
+    // IP addresses are ephemeral, and some operation names already contain the address.
+    expect(getAddress('GET', '10.0.0.1')).toBe('');
+    expect(getAddress('POST bank.example/charges', 'bank.example')).toBe('');
+  });
+
+  test('reports the exact maximum duration, and overestimates quantiles by at most 6.25%', async () => {
+    for (const { name, fineDurations } of await getCallSeries(byService))
+      for (const [step, spans] of naiveSteps((span) => naiveService(span) === name && isCall(span)).entries()) {
+        const durations = fineDurations[step] ?? null;
+        const longest = naiveQuantile(spans, 1);
+        if (durations === null || longest === undefined) {
+          expect({ durations, longest }).toEqual({ durations: null, longest: undefined });
+          continue;
+        }
+        expect(durations.longestNs).toBe(1_000 * Math.ceil(longest / 1_000));
+        for (const share of [0.01, 0.5, 0.95, 1]) {
+          const exact = naiveQuantile(spans, share) as number;
+          const estimateNs = computeQuantileNs(durations, share) as number;
+          expect(estimateNs).toBeGreaterThanOrEqual(exact);
+          expect(estimateNs).toBeLessThanOrEqual(Math.min(1.0625 * exact, durations.longestNs));
+        }
+      }
+  });
+
+  test('counts spans of unknown operations only in the total of their service', async () => {
+    const others = { ...{ service: 'cart', operation: '', isTruncated: true, kind: 2, status: 0, isRoot: false } };
+    const labels = [{ ...overflowLabels, version: '', to: '', isOverflow: true }];
+    const rows = [
+      {
+        minute: steps.fromMs / minuteMs + 1,
+        series: 0,
+        longestUs: 1,
+        buckets: Uint16Array.of(9),
+        counts: Uint32Array.of(7),
+      },
+    ];
+    const window = { ...(windows[0] as RollupWindow), readRollups: async () => ({ labels, rows }) };
+    const byName = await countCalls(createTestView([window]), steps, byOperation('cart'));
+    expect(byName).toMatchObject({ series: [], hasMore: true });
+    const otherService = await countCalls(createTestView([window]), steps, byOperation('ads'));
+    expect(otherService).toMatchObject({ series: [], hasMore: false });
+    const serviceTotal = await countCalls(createTestView([window]), steps, forWholeService('cart'));
+    expect(serviceTotal.series.map(({ calls }) => sumAll(calls))).toEqual([7]);
+  });
+});
+
+/** Returns a predicate for the span condition of the query's first group. */
+function createPredicate(text: string): (span: NaiveSpan) => boolean {
+  const { traces } = parseQuery(text);
+  const [first] = traces.kind === 'and' ? traces.of : [traces];
+  return (span) => first?.kind === 'some' && naiveMatches(span, first.spans);
+}
+
+describe('span histogram', () => {
+  test.each([
+    '',
+    'service:checkout',
+    'service:checkout error',
+    'root or service:cart',
+    '-service:checkout kind:client',
+    'operation:SELECT*',
+    String.raw`version:/^7\.[4-6]/ -to:*`,
+    '{service:cart} {service:checkout root}',
+    // This duration is a bucket boundary, so no bucket straddles it.
+    'service:checkout >33554432ns',
+    '-(<=67108864ns) root',
+  ])('counts %j exactly from rollups, and reads blocks only for the partial first and last minutes', async (text) => {
+    const alignedSteps = createStepsBetween(steps.fromMs, getStepsEndMs(steps), steps.stepMs);
+    const unreadableWindows = windows.map((window) => ({
+      ...window,
+      read: (): never => {
+        throw new Error('a block was opened');
+      },
+    }));
+    const { traces } = parseQuery(text);
+    const inSteps = allSpans.filter((span) => getStep(span) >= 0 && getStep(span) < steps.count);
+    expect(sumAll((await computeSpanHistogram(createTestView(unreadableWindows), traces, alignedSteps)).counts)).toBe(
+      inSteps.filter(createPredicate(text)).length,
+    );
+    const result = await computeSpanHistogram(createTestView(windows), traces, steps);
+    const isMatch = createPredicate(text);
+    expect(result).toMatchObject({ counts: naiveCounts(isMatch), counted: 'all', sample: null });
+    expect(result.errors).toEqual(naiveCounts((span) => isMatch(span) && isError(span)));
+    expect(listBuckets(result)).toEqual(naiveBuckets(isMatch));
+    expect(listBuckets({ durations: result.errorDurations })).toEqual(
+      naiveBuckets((span) => isMatch(span) && isError(span)),
+    );
+  });
+
+  test.each(['user.tier=gold', 'service:checkout >10ms', 'db.system=postgresql or service:cart'])(
+    'counts %j exactly by reading all candidate blocks',
+    async (text) => {
+      const result = await computeSpanHistogram(createTestView(windows), parseQuery(text).traces, steps);
+      expect(result).toMatchObject({ counts: naiveCounts(createPredicate(text)), counted: 'all', sample: null });
+      expect(listBuckets(result)).toEqual(naiveBuckets(createPredicate(text)));
+    },
+  );
+
+  test.each([
+    'root',
+    'root error',
+    'root service:frontend',
+    'root -service:frontend',
+    'root >100ms',
+    'root kind:server <=1s',
+    'root operation:"GET*"',
+    'root user.tier=gold',
+    'root http.status>=500',
+    'root (error or >200ms)',
+  ])('counts as many traces for %j as a search returns', async (text) => {
+    const query = parseQuery(text);
+    const { length } = naiveSearch(allSpans, query, time);
+    const { counts } = await computeSpanHistogram(createTestView(windows), query.traces, steps);
+    expect(sumAll(counts)).toBe(length);
+  });
+
+  test('streams partial results of a slow aggregation, newest steps first', async () => {
+    let nowMs = 0;
+    const slowPlatform = { ...platform, clock: { monotonicMs: () => (nowMs += 0.6 * limits.searchWorkMs) } };
+    const partialResults: SpanHistogram[] = [];
+    const { traces } = parseQuery('user.tier=gold');
+    const result = await computeSpanHistogram(createTestView(windows, slowPlatform), traces, steps, (partial) =>
+      partialResults.push(partial),
+    );
+    expect(partialResults.length).toBeGreaterThan(0);
+    const expected = naiveCounts(createPredicate('user.tier=gold'));
+    let previousFromMs = Infinity;
+    for (const partial of [...partialResults, result]) {
+      const fromMs = computeCompleteFromMs(partial.uncounted) ?? 0;
+      expect(fromMs).toBeLessThanOrEqual(previousFromMs);
+      previousFromMs = fromMs;
+      const first = Math.max(0, Math.ceil((fromMs - steps.fromMs) / steps.stepMs));
+      expect(partial.counts.slice(first)).toEqual(expected.slice(first));
+    }
+  });
+
+  test('omits windows without rollups, and reports the time from which the result is complete', async () => {
+    const [newest, old, ...rest] = windows;
+    if (newest === undefined || old === undefined) throw new Error('there are several windows');
+    const uncountedWindow = { ...old, readRollups: async () => null };
+    const { traces } = parseQuery('');
+    const result = await computeSpanHistogram(createTestView([newest, uncountedWindow, ...rest]), traces, steps);
+    const withoutWindow = await computeSpanHistogram(createTestView([newest, ...rest]), traces, steps);
+    expect(result).toEqual({ ...withoutWindow, uncounted: [uncountedWindow] });
+    const fromMs = computeCompleteFromMs(result.uncounted) ?? 0;
+    expect(fromMs % minuteMs).toBe(0);
+    const spans = exports.filter(({ timeMs }) => timeMs <= old.timeMs).flatMap((stored) => stored.spans);
+    expect(spans.every((span) => getStartNs(span) < BigInt(fromMs) * 1_000_000n)).toBe(true);
+    // A window that has expired in the meantime is not reported as uncounted.
+    const expired = { ...uncountedWindow, summary: async () => null };
+    expect((await computeSpanHistogram(createTestView([expired]), traces, steps)).uncounted).toEqual([]);
+  });
+
+  test('counts a resent span once when spans are scanned', async () => {
+    const { traces } = parseQuery('user.tier=gold');
+    const once = await computeSpanHistogram(createTestView(windows), traces, steps);
+    expect(sumAll(once.counts)).toBeGreaterThan(0);
+    expect(await computeSpanHistogram(createTestView([...windows, ...windows]), traces, steps)).toEqual(once);
+  });
+});
+
+describe('sampling', () => {
+  const blocks = createStoredWindows({
+    seed: 8,
+    blocks: 150,
+    blocksPerWindow: 40,
+    spansPerBlock: 20,
+    startMs,
+    maxIntervalMs: 5_000,
+  });
+  const alignedSteps = createStepsBetween(startMs, startMs + 20 * minuteMs, minuteMs);
+  const spans = blocks.exports.flatMap((stored) => stored.spans);
+  const shopLabels: RollupLabels = {
+    ...{ service: 'shop', version: '', operation: 'order', to: '', kind: 2, status: 0 },
+    ...{ isRoot: false, isTruncated: false, isOverflow: false },
+  };
+  /** Inflates the sizes and counts of the windows, to simulate a large store. */
+  const largeWindows = blocks.windows.map((window) => ({
+    ...window,
+    bytes: 50e6,
+    readRollups: async () => ({
+      labels: [shopLabels],
+      rows: [
+        {
+          minute: alignedSteps.fromMs / minuteMs,
+          series: 0,
+          longestUs: 1,
+          buckets: Uint16Array.of(9),
+          counts: Uint32Array.of(1e6),
+        },
+      ],
+    }),
+  }));
+
+  test('samples if too many spans may match, reports the fraction, and is approximately correct', async () => {
+    const query = parseQuery('thread>=0').traces;
+    const { counts, counted, sample } = await computeSpanHistogram(createTestView(largeWindows), query, alignedSteps);
+    const { share } = counted as { readonly share: number };
+    expect(share).toBeGreaterThan(0.05);
+    expect(share).toBeLessThan(0.25);
+    expect(sample?.of).toBe(150);
+    const { length } = spans.filter(createPredicate('thread>=0'));
+    expect(Math.abs(sumAll(counts) / length - 1)).toBeLessThan(0.25);
+    // The sample is deterministic.
+    expect(await computeSpanHistogram(createTestView(largeWindows), query, alignedSteps)).toMatchObject({
+      counts,
+      counted,
+    });
+  });
+
+  test('returns complete counts for the newest steps on a timeout, instead of a smaller sample', async () => {
+    let nowMs = 0;
+    const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / 20) };
+    const query = parseQuery('thread>=0').traces;
+    const { counts, uncounted } = await computeSpanHistogram(
+      createTestView(blocks.windows, { ...platform, clock }),
+      query,
+      alignedSteps,
+    );
+    const complete = await computeSpanHistogram(createTestView(blocks.windows), query, alignedSteps);
+    expect(sumAll(complete.counts)).toBe(spans.filter(createPredicate('thread>=0')).length);
+    const first = Math.ceil(((computeCompleteFromMs(uncounted) ?? 0) - alignedSteps.fromMs) / alignedSteps.stepMs);
+    expect(first).toBeGreaterThan(0);
+    expect(first).toBeLessThan(alignedSteps.count);
+    expect(counts.slice(first)).toEqual(complete.counts.slice(first));
+  });
+
+  test('does not sample for a rare value in a large store, because few blocks can contain it', async () => {
+    const ids = spans.flatMap((span) => naiveAttributes(span).filter(({ key }) => key === 'order.id'));
+    const text = `order.id=${ids[ids.length >> 1]?.value?.stringValue}`;
+    const { counts, counted } = await computeSpanHistogram(
+      createTestView(largeWindows),
+      parseQuery(text).traces,
+      alignedSteps,
+    );
+    expect(counted).toBe('all');
+    const { length } = spans.filter(createPredicate(text));
+    expect(length).toBeGreaterThan(0);
+    expect(sumAll(counts)).toBe(length);
+  });
+});
+
+describe('attribute listings', () => {
+  const view = createTestView(windows);
+  const listKeys = (spans: readonly NaiveSpan[]): string[] =>
+    [...new Set(spans.flatMap((span) => naiveAttributes(span).map(({ key = '' }) => key)))].toSorted();
+
+  test('lists all names with their value types', async () => {
+    const names = await listAttributeNames(view, allTime, null);
+    expect(names.attributes.map(({ name }) => name)).toEqual(listKeys(allSpans));
+    expect(names.attributes).toContainEqual({ name: 'db.rows', types: ['integer'] });
+    expect(names.attributes).toContainEqual({ name: 'amount', types: ['double'] });
+    expect(names.attributes).toContainEqual({ name: 'canary', types: ['bool'] });
+  });
+
+  test('lists the names of one service', async () => {
+    const names = await listAttributeNames(view, allTime, 'ads');
+    expect(names.attributes.map(({ name }) => name)).toEqual(
+      listKeys(allSpans.filter((span) => naiveService(span) === 'ads')),
+    );
+  });
+
+  test.each([
+    ['user.tier', null, ''],
+    ['http.status', 'frontend', ''],
+    ['amount', null, '1'],
+    ['canary', null, ''],
+    ['service.name', null, 'c'],
+  ])('lists the values of %s for service %s and prefix %j', async (key, service, prefix) => {
+    const list = (limit: number): Promise<AttributeValueList> =>
+      listAttributeValues(view, allTime, { key, service, prefix, limit });
+    /** For each value, the block times of all spans that have it. */
+    const expectedByKey = new Map<string, number[]>();
+    for (const { span, timeMs } of exports.flatMap(({ spans, timeMs: blockTimeMs }) =>
+      spans.map((storedSpan) => ({ span: storedSpan, timeMs: blockTimeMs })),
+    )) {
+      if (service !== null && naiveService(span) !== service) continue;
+      const attributes = naiveAttributes(span).filter((attribute) => attribute.key === key);
+      for (const value of new Set(attributes.map((attribute) => formatValue(attribute.value))))
+        if (value.startsWith(prefix)) expectedByKey.set(value, [...(expectedByKey.get(value) ?? []), timeMs]);
+    }
+    expect(expectedByKey.size).toBeGreaterThan(0);
+    const { values: listed, more } = await list(1_000);
+    expect(new Map(listed.map(({ value, ...stats }) => [value, stats]))).toEqual(
+      new Map(
+        [...expectedByKey].map(([value, times]) => [
+          value,
+          { count: times.length, firstMs: Math.min(...times), lastMs: Math.max(...times) },
+        ]),
+      ),
+    );
+    expect(more).toBeUndefined();
+    const [mostFrequent] = (await list(1)).values;
+    expect(mostFrequent?.count).toBe(Math.max(...[...expectedByKey.values()].map((times) => times.length)));
+  });
+
+  test('selects names and values by span start time, regardless of arrival time', async () => {
+    const startRange = { fromNs: starts[500] as bigint, toNs: starts[700] as bigint };
+    const expectedSpans = allSpans.filter(
+      (span) => getStartNs(span) >= startRange.fromNs && getStartNs(span) <= startRange.toNs,
+    );
+    // A restricted view reads the names from the spans.
+    const restricted = createTestView(windows, platform, Visibility.forServices(new Set(allSpans.map(naiveService))));
+    const names = await listAttributeNames(restricted, startRange, null);
+    const { values } = await listAttributeValues(view, startRange, {
+      key: 'user.tier',
+      service: null,
+      prefix: '',
+      limit: 1_000,
+    });
+    expect(names.attributes.map(({ name }) => name)).toEqual(listKeys(expectedSpans));
+    const tiers = expectedSpans.flatMap((span) => naiveAttributes(span).filter(({ key }) => key === 'user.tier'));
+    expect(tiers.length).toBeGreaterThan(0);
+    expect(sumAll(values.map(({ count }) => count))).toBe(tiers.length);
+  });
+
+  const formatValue = ({ stringValue, intValue, boolValue, doubleValue }: AnyValue = {}): string =>
+    stringValue ?? intValue ?? String(boolValue ?? doubleValue);
+});
+
+describe('calls without an address', () => {
+  const serviceBySpan = new Map(allSpans.map((span) => [`${span.traceId} ${getSpanId(span)}`, naiveService(span)]));
+
+  test('finds the calls between two services, and the calls to databases', async () => {
+    const range = { fromNs: 0n, toNs: starts.at(-1) as bigint };
+    const { nodes, edges, sample } = await new CallGraphSampler().sample(createTestView(windows), range);
+    expect(sample).toEqual({ spans: allSpans.length, of: allSpans.length });
+    // The calls of these spans are already counted in rollups.
+    const spansWithAddress = new Set(
+      allSpans.filter((span) => naiveAddress(span) !== '').map((span) => `${span.traceId} ${getSpanId(span)}`),
+    );
+    expect(spansWithAddress.size).toBeGreaterThan(0);
+    const expectedByKey = new Map<string, number>();
+    const count = (from: string, to: string): void => {
+      expectedByKey.set(`${from} ${to}`, (expectedByKey.get(`${from} ${to}`) ?? 0) + 1);
+    };
+    for (const span of allSpans) {
+      const system = span.attributes?.find(({ key }) => key === 'db.system')?.value?.stringValue;
+      const parent = `${span.traceId} ${span.parentSpanId}`;
+      const caller = spansWithAddress.has(parent) ? undefined : serviceBySpan.get(parent);
+      if (system !== undefined) count(naiveService(span), system);
+      if (caller !== undefined && caller !== naiveService(span)) count(caller, naiveService(span));
+    }
+    expect(new Map(edges.map(({ from, to, calls }) => [`${from} ${to}`, calls]))).toEqual(expectedByKey);
+    for (const { calls, durations } of edges)
+      expect(durations.reduce((sum, bucketCount) => sum + bucketCount, 0)).toBe(calls);
+    expect(nodes).toContainEqual({ name: 'postgresql', kind: 'database' });
+    expect(nodes).toContainEqual({ name: 'checkout', kind: 'service' });
+  });
+
+  function getSpanId(span: NaiveSpan): string {
+    return (span as unknown as { spanId: string }).spanId;
+  }
+});
+
+test('spreads a sample evenly, however early it stops', () => {
+  expect(computeSpreadOrder(0, 10)).toEqual([]);
+  expect(computeSpreadOrder(1, 10)).toEqual([0]);
+  expect(computeSpreadOrder(8, 4)).toEqual([0, 4, 2, 6]);
+  expect(computeSpreadOrder(1_000, 2_000).toSorted((a, b) => a - b)).toEqual(
+    Array.from({ length: 1_000 }, (_, index) => index),
+  );
+});
