@@ -9,11 +9,11 @@ const yieldIntervalBytes = 128 * KiB;
  */
 export function parseSnappyHeader(block: Uint8Array): { readonly rawBytes: number; readonly dataOffset: number } {
   let rawBytes = 0;
-  for (let dataOffset = 0; dataOffset < 5; dataOffset += 1) {
-    const byte = block[dataOffset];
+  for (let index = 0; index < 5; index += 1) {
+    const byte = block[index];
     if (byte === undefined) break;
-    rawBytes += (byte & 127) * 128 ** dataOffset;
-    if (byte < 128) return { rawBytes, dataOffset: dataOffset + 1 };
+    rawBytes += (byte & 127) * 128 ** index;
+    if (byte < 128) return { rawBytes, dataOffset: index + 1 };
   }
   throw new RangeError('a snappy block without a length');
 }

@@ -24,7 +24,7 @@ export interface LevelOptions {
 const iteratorBytes = 256 * KiB;
 
 /** The `level` typings omit this method, because the browser implementation lacks it. */
-type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, maxSuffix: Uint8Array): Promise<void> };
+type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> };
 
 export async function openLevel(path: string, options: LevelOptions): Promise<KeyValueStore> {
   // Check before constructing `Level`, which opens the store automatically in the next turn.

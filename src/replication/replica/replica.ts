@@ -90,7 +90,7 @@ export class Replica {
   #isScheduled = false;
   #flushing: Promise<void> | null = null;
   #stopped = false;
-  #caughtUp = false;
+  #isCaughtUp = false;
   #knownLeader: KnownLeader | null = null;
   /** When the last leader was lost, or null while there is a leader. */
   #leaderlessSinceMs: number | null;
@@ -176,7 +176,7 @@ export class Replica {
    * disk cannot reveal what was committed while the node was down (bug d8).
    */
   get isCaughtUp(): boolean {
-    return this.#caughtUp;
+    return this.#isCaughtUp;
   }
 
   /** The configuration in effect on this replica, whether or not it is committed. */
@@ -496,7 +496,7 @@ export class Replica {
     this.#options.onLeaderChange(leader, term);
     if (role !== 'leader') this.writeSampler.reset();
     this.proposals.onLeaderChange(leader === null ? null : term);
-    this.#caughtUp = false;
+    this.#isCaughtUp = false;
     if (leader === null) return;
     this.#reads.retry();
     this.leaderChanges.onLeaderElected(term, leader);
@@ -507,12 +507,12 @@ export class Replica {
    * Catches up through a linearizable read, which gets the commit index from the leader and waits until it is applied.
    */
   async #catchUp(knownLeader: KnownLeader): Promise<void> {
-    while (!this.#stopped && this.#knownLeader === knownLeader && !this.#caughtUp) {
+    while (!this.#stopped && this.#knownLeader === knownLeader && !this.#isCaughtUp) {
       const succeeded = await this.linearize().then(
         () => true,
         () => false,
       );
-      if (this.#knownLeader === knownLeader) this.#caughtUp = succeeded;
+      if (this.#knownLeader === knownLeader) this.#isCaughtUp = succeeded;
     }
   }
 
