@@ -1,4 +1,7 @@
-/** Each writer of a file sees the same spans beside it, whatever has expired by then (rule J1), and in the end everything expires. */
+/**
+ * Every writer of a file reads the same adjacent blocks, regardless of how far the log has been trimmed (rule J1).
+ * Keeping those blocks must not block expiry indefinitely.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readAdjacentBlocks } from '../../src/archive/adjacent-blocks.ts';
@@ -10,23 +13,23 @@ import type { WindowInfo } from '../../src/store/index/window-list.ts';
 import { Retention } from '../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../store/support.ts';
 
-const aroundMs = 2_000;
+const marginMs = 2_000;
 const settings = { everyMs: 5_000, keep: [{ service: '*', days: 1 }] };
 
-/** Entries with these times between them, in ms; a negative one has no spans. */
-function logOf(gaps: readonly number[]): Entry[] {
+/** Creates entries separated by the given gaps, in milliseconds. A negative gap produces an entry without spans. */
+function createLog(gaps: readonly number[]): Entry[] {
   const log: Entry[] = [];
   for (const gap of gaps) {
-    const before = log.at(-1);
-    const timeMs = (before?.timeMs ?? 1_000) + Math.abs(gap);
+    const previous = log.at(-1);
+    const timeMs = (previous?.timeMs ?? 1_000) + Math.abs(gap);
     const payload = new Uint8Array(gap < 0 ? 0 : 10);
-    log.push(entryAfter(before === undefined ? emptyLog : getPosition(before), { timeMs, payload }));
+    log.push(entryAfter(previous === undefined ? emptyLog : getPosition(previous), { timeMs, payload }));
   }
   return log;
 }
 
-/** A leader to which everything is too old, and a writer on the same node. */
-class Node {
+/** A leader whose retention period has elapsed for every entry, with an archive writer on the same node. */
+class FakeLeader {
   readonly log: readonly Entry[];
   readonly windowEntries: number;
   applied = emptyLog.index;
@@ -46,9 +49,9 @@ class Node {
 
   get windows(): WindowInfo[] {
     const applied = this.log.slice(0, this.applied);
-    return applied.flatMap((entry, at) => {
-      const isEnd = entry.index % this.windowEntries === 0 || at === applied.length - 1;
-      const first = asIndex(Math.floor(at / this.windowEntries) * this.windowEntries + 1);
+    return applied.flatMap((entry, offset) => {
+      const isEnd = entry.index % this.windowEntries === 0 || offset === applied.length - 1;
+      const first = asIndex(Math.floor(offset / this.windowEntries) * this.windowEntries + 1);
       return isEnd ? [{ first, last: entry.index, ...getEntryStats(entry) }] : [];
     });
   }
@@ -79,12 +82,12 @@ class Node {
       },
       expiryTimeMs: () => Infinity,
       getTrimLimit: () => archivedTo,
-      archiveAroundMs: aroundMs,
+      archiveAroundMs: marginMs,
     });
     await retention.poll();
   }
 
-  async beside(first: LogIndex, last: LogIndex): Promise<LogIndex[]> {
+  async listAdjacentIndexes(first: LogIndex, last: LogIndex): Promise<LogIndex[]> {
     const { base, read, windows } = this;
     async function* blocks(from: LogIndex, to: LogIndex): AsyncGenerator<readonly Entry[]> {
       for (let next = from; next <= to; next = asIndex(next + 1))
@@ -92,20 +95,20 @@ class Node {
     }
     const range = { first, last, seenTo: last, settings };
     const options = {
-      marginMs: aroundMs,
+      marginMs,
       archiveStart: emptyLog.index,
       base: base.position.index,
       windows,
       read,
       blocks,
     };
-    const found: LogIndex[] = [];
-    for await (const some of readAdjacentBlocks(range, options)) found.push(...some.map(({ index }) => index));
-    return found;
+    const indexes: LogIndex[] = [];
+    for await (const batch of readAdjacentBlocks(range, options)) indexes.push(...batch.map(({ index }) => index));
+    return indexes;
   }
 }
 
-test('whatever has expired, a writer sees the same spans before its file', async () => {
+test('a writer reads the same adjacent blocks regardless of how far the log has been trimmed', async () => {
   const gap = fc.integer({ min: -1_500, max: 1_500 });
   const gaps = fc.array(fc.oneof(gap, fc.constantFrom(0, -1, 2_000, -2_000, 9_000)), { minLength: 4, maxLength: 24 });
   await fc.assert(
@@ -113,26 +116,28 @@ test('whatever has expired, a writer sees the same spans before its file', async
       gaps,
       fc.infiniteStream(fc.integer({ min: 0, max: 3 })),
       fc.integer({ min: 1, max: 6 }),
-      async (times, draws, size) => {
+      async (gapsMs, draws, windowEntries) => {
         const draw = (): number => Number(draws.next().value);
-        const log = logOf(times);
+        const log = createLog(gapsMs);
         const files: { first: LogIndex; last: LogIndex }[] = [];
         for (const { index } of log.slice(0, -1)) {
           const first = asIndex((files.at(-1)?.last ?? 0) + 1);
           const hasSpans = log.slice(first - 1, index).some(({ kind }) => kind === 'block');
           if (hasSpans && draw() === 0) files.push({ first, last: index });
         }
-        const early = new Node(log, size);
-        early.applied = asIndex(log.length);
-        const late = new Node(log, size);
-        for (const [at, { last }] of files.entries()) {
-          late.archivedTo = last;
-          // An archive that is behind, or not.
-          late.applied = asIndex(Math.min(log.length, Math.max(late.applied, last + 1) + draw()));
-          await late.expire();
-          expect(late.base.position.index).toBeLessThanOrEqual(last);
-          for (const next of files.slice(at + 1))
-            expect(await late.beside(next.first, next.last)).toEqual(await early.beside(next.first, next.last));
+        const untrimmed = new FakeLeader(log, windowEntries);
+        untrimmed.applied = asIndex(log.length);
+        const trimmed = new FakeLeader(log, windowEntries);
+        for (const [fileIndex, { last }] of files.entries()) {
+          trimmed.archivedTo = last;
+          // The archive lags behind the log by a random number of entries.
+          trimmed.applied = asIndex(Math.min(log.length, Math.max(trimmed.applied, last + 1) + draw()));
+          await trimmed.expire();
+          expect(trimmed.base.position.index).toBeLessThanOrEqual(last);
+          for (const next of files.slice(fileIndex + 1))
+            expect(await trimmed.listAdjacentIndexes(next.first, next.last)).toEqual(
+              await untrimmed.listAdjacentIndexes(next.first, next.last),
+            );
         }
       },
     ),
@@ -140,8 +145,8 @@ test('whatever has expired, a writer sees the same spans before its file', async
   );
 });
 
-test('spans that are archived expire, though no later ones come', async () => {
-  const node = new Node(logOf([100, 100, 100, -100, -1_000, -1_000]), 10);
+test('archived spans expire even if no later spans arrive', async () => {
+  const node = new FakeLeader(createLog([100, 100, 100, -100, -1_000, -1_000]), 10);
   node.archivedTo = asIndex(3);
   node.applied = asIndex(5);
   await node.expire();

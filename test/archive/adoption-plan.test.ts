@@ -1,4 +1,7 @@
-/** What a take-over does with each file, hold and deletion, and which files of other clusters the sweep removes afterward. */
+/**
+ * Tests how a take-over handles each file, hold and deletion, and which files of other clusters the sweep removes
+ * afterward.
+ */
 import { describe, expect, test } from 'vitest';
 import { buildAdoptedFile, planAdoption } from '../../src/archive/adoption-plan.ts';
 import { planCompliance } from '../../src/archive/compliance-plan.ts';
@@ -13,24 +16,27 @@ import { encodeDeletions } from '../../src/store/log/deletion-list.ts';
 import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import { createMemoryStore } from './memory-store.ts';
 
-const [previous, epoch] = ['aaaaaaaa', 'bbbbbbbb'];
+const [previousEpoch, epoch] = ['aaaaaaaa', 'bbbbbbbb'];
 const dayMs = 86_400_000;
 const dateMs = Date.parse('2026-12-17');
-const known = `keep=30d/date=2026-12-17/${previous}-000000000010-000000000019`;
-const newer = `keep=30d/date=2026-12-17/${previous}-000000000020-000000000029`;
-const revision = (name: string, number: number): string => toPurgedName(name, asIndex(number));
+const knownName = `keep=30d/date=2026-12-17/${previousEpoch}-000000000010-000000000019`;
+const newerName = `keep=30d/date=2026-12-17/${previousEpoch}-000000000020-000000000029`;
+const withRevision = (name: string, number: number): string => toPurgedName(name, asIndex(number));
 const traceId = '1'.repeat(32);
 
-const fileNamed = (name: string): ArchivedFile => ({
+const createFile = (name: string): ArchivedFile => ({
   ...{ name, first: asIndex(10), last: asIndex(19), firstMs: dateMs, lastMs: dateMs, cleanTo: asIndex(0) },
   ...{ earliestNanos: '0', latestNanos: '0', spans: 1, bytes: 1, filterBytes: 1, sha256: name, filterSha256: '' },
 });
-const journalOf = (...steps: readonly object[]): readonly JournalEntry[] =>
-  steps.map((step, at) => ({ epoch, to: 19, index: 100 + at, ...step }) as JournalEntry);
-const written = { what: 'files', files: [fileNamed(known)] };
-const dropped = { what: 'adopt', names: [known], files: [] };
+const createJournal = (...steps: readonly object[]): readonly JournalEntry[] =>
+  steps.map((step, offset) => ({ epoch, to: 19, index: 100 + offset, ...step }) as JournalEntry);
+const written = { what: 'files', files: [createFile(knownName)] };
+const dropped = { what: 'adopt', names: [knownName], files: [] };
 
-function plan(names: readonly string[], { entries = journalOf(written), shouldRename = false, nowMs = dateMs } = {}) {
+function plan(
+  names: readonly string[],
+  { entries = createJournal(written), shouldRename = false, nowMs = dateMs } = {},
+) {
   const owner = { cluster: 'c', writer: 'nodes' } as const;
   const survey = { owner, names, namesWithoutFilter: [], hasState: false, published: [], unreadableState: [] };
   const { adoptions, removed, missing } = planAdoption({
@@ -44,42 +50,46 @@ function plan(names: readonly string[], { entries = journalOf(written), shouldRe
 }
 
 test.each<[string, Parameters<typeof plan>, Partial<ReturnType<typeof plan>>]>([
-  ['a known file stays', [[known]], {}],
-  ['a newer file is adopted', [[known, newer]], { adopted: [newer] }],
+  ['a known file is kept', [[knownName]], {}],
+  ['a newer file is adopted', [[knownName, newerName]], { adopted: [newerName] }],
   [
     'the highest revision wins',
-    [[known, revision(known, 900), revision(known, 50)]],
-    { adopted: [revision(known, 900)] },
+    [[knownName, withRevision(knownName, 900), withRevision(knownName, 50)]],
+    { adopted: [withRevision(knownName, 900)] },
   ],
   ['an absent file is missing', [[]], { missing: 1 }],
-  ['an absent file that was due has expired', [[], { nowMs: dateMs + 31 * dayMs }], { removed: 1 }],
-  ["this cluster's own unrecorded upload is ignored", [[known, newer.replace(previous, epoch)]], {}],
+  ['an absent file past its retention counts as expired', [[], { nowMs: dateMs + 31 * dayMs }], { removed: 1 }],
+  ["this cluster's own unrecorded upload is ignored", [[knownName, newerName.replace(previousEpoch, epoch)]], {}],
   [
-    'an expired file does not return',
-    [[known], { entries: journalOf(written, { what: 'expire', names: [known], held: [] }) }],
+    'an expired file is not adopted again',
+    [[knownName], { entries: createJournal(written, { what: 'expire', names: [knownName], held: [] }) }],
     {},
   ],
-  ['a file that was missing returns', [[known], { entries: journalOf(written, dropped) }], { adopted: [known] }],
-  ['a known file is renamed', [[known], { shouldRename: true }], { adopted: [`rename ${known}`] }],
+  [
+    'a missing file is adopted when it reappears',
+    [[knownName], { entries: createJournal(written, dropped) }],
+    { adopted: [knownName] },
+  ],
+  ['a known file is renamed', [[knownName], { shouldRename: true }], { adopted: [`rename ${knownName}`] }],
   [
     'an interrupted copy is repeated',
-    [[toAdoptedName(known), known], { shouldRename: true }],
-    { adopted: [`rename ${known}`] },
+    [[toAdoptedName(knownName), knownName], { shouldRename: true }],
+    { adopted: [`rename ${knownName}`] },
   ],
   [
     'an unrecorded rename is recorded',
-    [[toAdoptedName(known)], { shouldRename: true }],
-    { adopted: [toAdoptedName(known)] },
+    [[toAdoptedName(knownName)], { shouldRename: true }],
+    { adopted: [toAdoptedName(knownName)] },
   ],
 ])('%s', (_, input, expected) => {
   expect(plan(...input)).toEqual({ adopted: [], removed: 0, missing: 0, ...expected });
 });
 
 test('a file without a record is not tied to this log, and does not expire early', () => {
-  const adoption = { name: newer, renameTo: null, replaces: null, record: null };
+  const adoption = { name: newerName, renameTo: null, replaces: null, record: null };
   const file = buildAdoptedFile(adoption, {
-    name: newer,
-    contents: fileNamed(newer),
+    name: newerName,
+    contents: createFile(newerName),
     everyMs: 1_000,
     nowMs: dateMs + 9 * dayMs,
   });
@@ -87,40 +97,45 @@ test('a file without a record is not tied to this log, and does not expire early
 });
 
 test.each([50, 900, 901])('a rewrite at entry %i of a file with revision 900 gets a higher revision', (cleanTo) => {
-  expect(parseRevision(revision(revision(known, 900), cleanTo))).toBeGreaterThan(900);
+  expect(parseRevision(withRevision(withRevision(knownName, 900), cleanTo))).toBeGreaterThan(900);
 });
 
-test('a name that ended and was adopted again is kept, and not deleted', () => {
-  const entries = journalOf(
+test('keeps a file that was removed from the journal and later adopted again', () => {
+  const entries = createJournal(
     written,
-    { what: 'clean', names: [known], files: [] },
+    { what: 'clean', names: [knownName], files: [] },
     { ...written, what: 'adopt', names: [] },
   );
   expect([listLiveFiles(entries).length, listFilesToDelete(entries, null).length]).toEqual([1, 0]);
 });
 
 describe('the sweep after a take-over', () => {
-  const current = revision(known, 900);
-  const adopted = { what: 'adopt', names: [known], files: [fileNamed(current)] };
-  const skipped = { what: 'taken-over', skipped: [{ name: revision(known, 50) }] };
+  const current = withRevision(knownName, 900);
+  const adopted = { what: 'adopt', names: [knownName], files: [createFile(current)] };
+  const skipped = { what: 'taken-over', skipped: [{ name: withRevision(knownName, 50) }] };
 
   test.each<[string, string, readonly object[], boolean]>([
-    ['removes an obsolete revision', revision(known, 800), [adopted], false],
-    ['removes a copy of a held trace that no source has', toHeldCopyName(current, traceId), [adopted], false],
-    ['removes a revision of an expired file', known, [adopted, { what: 'expire', names: [current], held: [] }], false],
-    ['keeps a revision that the log may still name', revision(current, 200), [adopted], true],
-    ['keeps a file that was never adopted', newer, [adopted], true],
-    ['keeps a copy out of a file that was never adopted', toHeldCopyName(newer, traceId), [adopted], true],
-    ['keeps a file that was missing and has returned', known, [dropped], true],
-    ['keeps a revision that could not be read', revision(known, 50), [skipped], true],
+    ['removes an obsolete revision', withRevision(knownName, 800), [adopted], false],
+    ['removes a held copy whose trace is in no source file', toHeldCopyName(current, traceId), [adopted], false],
+    [
+      'removes a revision of an expired file',
+      knownName,
+      [adopted, { what: 'expire', names: [current], held: [] }],
+      false,
+    ],
+    ['keeps a revision that the log may still record', withRevision(current, 200), [adopted], true],
+    ['keeps a file that was never adopted', newerName, [adopted], true],
+    ['keeps a held copy of a file that was never adopted', toHeldCopyName(newerName, traceId), [adopted], true],
+    ['keeps a file that was missing and has reappeared', knownName, [dropped], true],
+    ['keeps a revision that could not be read', withRevision(knownName, 50), [skipped], true],
   ])('%s', async (_, name, steps, isKept) => {
-    const entries = journalOf(written, { what: 'take-over' }, ...steps);
+    const entries = createJournal(written, { what: 'take-over' }, ...steps);
     const names = new Set(listLiveFiles(entries).map((file) => file.name));
     const stored = new Set([...names, name]);
     const store = createMemoryStore({
       names: () => stored,
       payloads: () => [],
-      remove: (one) => void stored.delete(one),
+      remove: (removedName) => void stored.delete(removedName),
       delay: () => Promise.resolve(),
     });
     await sweep(store, {
@@ -180,9 +195,9 @@ test.for([
   ['has the release', { epoch: 'aaaaaaaa', term: 3, index: 41 }, false],
   ['has the release, and a later term', { epoch: 'aaaaaaaa', term: 4, index: 50 }, false],
   ['ends before the hold', { epoch: 'aaaaaaaa', term: 3, index: 39 }, true],
-  ['is that of a deposed leader', { epoch: 'aaaaaaaa', term: 2, index: 90 }, true],
-  ['is that of another cluster', { epoch: 'bbbbbbbb', term: 3, index: 41 }, true],
-] as const)('a published hold that this cluster lacks, when the inherited log %s', ([, end, isAdded]) => {
+  ['comes from a deposed leader', { epoch: 'aaaaaaaa', term: 2, index: 90 }, true],
+  ['comes from another cluster', { epoch: 'bbbbbbbb', term: 3, index: 41 }, true],
+] as const)('handles a published hold that this cluster lacks when the inherited log %s', ([, end, isAdded]) => {
   const hold = { traceId: '1'.repeat(32), ticket: 'case 12', sinceMs: 5, by: 'ada' };
   const { addedHolds } = planCompliance({
     published: [{ kind: 'holds', holds: [hold], asOf: { epoch: 'aaaaaaaa', term: 3, index: 40 } }],

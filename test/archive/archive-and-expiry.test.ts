@@ -1,4 +1,4 @@
-/** What expires and what is archived depend on each other, also right after a change of the leader. */
+/** Log expiry and archiving depend on each other, including immediately after a leader change. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { asIndex, emptyLog, type LogBase } from '../../src/raft/types.ts';
 import { Replica } from '../../src/replication/replica/replica.ts';
@@ -8,33 +8,33 @@ import { MemoryWorker } from './memory-worker.ts';
 
 const settings = { everyMs: 5_000, keep: [] };
 
-/** The newest replica of each node. */
-function watchedReplicas(): () => Promise<Replica[]> {
+/** Returns a function that lists the replicas started since this call. */
+function spyOnReplicas(): () => Promise<Replica[]> {
   const start = vi.spyOn(Replica, 'start');
   return () => Promise.all(start.mock.results.map(({ value }) => value as Promise<Replica>));
 }
 afterEach(() => vi.restoreAllMocks());
 
-test('a new leader trims nothing before it has applied the log of the leader before, which may hold back what expires', async () => {
-  const replicas = watchedReplicas();
+test("a new leader trims nothing until it has applied its predecessor's entries, which may delay expiry", async () => {
+  const getReplicas = spyOnReplicas();
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.write(cluster.nodes[0], [1, 2, 3]);
   await cluster.runFor(1_000);
   const { leader } = cluster;
-  const followers = (await replicas()).filter(({ status }) => status.role !== 'leader');
+  const followers = (await getReplicas()).filter(({ status }) => status.role !== 'leader');
   leader?.crash();
   await cluster.until(() => followers.some(({ status }) => status.role === 'leader'));
-  const next = followers.find(({ status }) => status.role === 'leader') as Replica;
-  const { applied, last, term } = next.status;
+  const newLeader = followers.find(({ status }) => status.role === 'leader') as Replica;
+  const { applied, last, term } = newLeader.status;
   expect(applied).toBeLessThan(last);
-  const base: LogBase = { ...next.base, position: { ...emptyLog, index: applied, term } };
-  expect(next.control.proposeTrim(base)).toBe('busy');
+  const base: LogBase = { ...newLeader.base, position: { ...emptyLog, index: applied, term } };
+  expect(newLeader.control.proposeTrim(base)).toBe('busy');
 });
 
-test('an archive that lacks entries that have expired goes on with the first one that is left', async () => {
-  const replicas = watchedReplicas();
+test('an archive whose next entries have expired resumes at the first remaining entry', async () => {
+  const getReplicas = spyOnReplicas();
   const worker = new MemoryWorker();
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
@@ -49,9 +49,9 @@ test('an archive that lacks entries that have expired goes on with the first one
     await cluster.write(cluster.nodes[0], [trace]);
     await cluster.runFor(1_000);
   }
-  const leader = (await replicas()).find(({ status }) => status.role === 'leader') as Replica;
-  const begins = leader.base.position.index;
-  expect(begins).toBeGreaterThan(5);
+  const leader = (await getReplicas()).find(({ status }) => status.role === 'leader') as Replica;
+  const baseIndex = leader.base.position.index;
+  expect(baseIndex).toBeGreaterThan(5);
   const { clusterId } = cluster.nodes[0].opened.cluster.status;
   const previous = { index: emptyLog.index, hash: emptyLog.hash };
   const record = {
@@ -71,14 +71,14 @@ test('an archive that lacks entries that have expired goes on with the first one
   }
   await cluster.runFor(15_000);
   const [first] = [...worker.files.values()].flat();
-  expect(first?.index).toBeGreaterThan(begins);
+  expect(first?.index).toBeGreaterThan(baseIndex);
   expect(cluster.leader?.opened.archive.status).toMatchObject({ failure: null, alarm: null });
 });
 
 test.each([
-  ['without rules', []],
-  ['with rules', [{ service: '*', days: 2 }]],
-])('%s, the last spans of a cluster that went quiet expire, and the archive goes on after them', async (_, keep) => {
+  ['without retention rules', []],
+  ['with retention rules', [{ service: '*', days: 2 }]],
+])('%s, the last spans of an idle cluster expire, and archiving later resumes after them', async (_, keep) => {
   const worker = new MemoryWorker();
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
@@ -88,12 +88,12 @@ test.each([
   });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
-  const entryOf = await cluster.write(cluster.nodes[0], [1, 2, 3]);
+  const indexByTrace = await cluster.write(cluster.nodes[0], [1, 2, 3]);
   await cluster.runFor(40_000);
   const { retention } = cluster.leader?.opened.cluster.status ?? {};
-  expect(retention?.trimmedTo).toBeGreaterThanOrEqual(entryOf.get(3) ?? Infinity);
+  expect(retention?.trimmedTo).toBeGreaterThanOrEqual(indexByTrace.get(3) ?? Infinity);
   const { leader } = cluster;
-  // A quiet cluster writes nothing.
+  // An idle cluster appends no entries.
   const last = leader?.opened.cluster.replicaStatus?.last;
   await cluster.runFor(40_000);
   expect(leader?.opened.cluster.replicaStatus?.last).toBe(last);
@@ -103,7 +103,7 @@ test.each([
   await cluster.write(cluster.leader as ClusterNode, [4]);
   await cluster.runFor(10_000);
   expect([...worker.files.values()].map((entries) => entries.length)).toEqual([3, 1]);
-  expect([...worker.beside.values()]).toEqual([[], []]);
+  expect([...worker.adjacentEntries.values()]).toEqual([[], []]);
   const files =
     (await cluster.scheduler.complete(cluster.leader?.opened.archive.loadFiles() ?? Promise.resolve([]))) ?? [];
   expect(files[1]?.first).toBe((files[0]?.last ?? 0) + 1);

@@ -1,4 +1,4 @@
-/** The entries that the cleaner proposes for a given journal (rule J5). */
+/** Tests which entries the purger proposes for a given journal (rule J5). */
 import { expect, test } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
@@ -16,9 +16,9 @@ import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
-const erasedTo = asIndex(10);
+const deletionIndex = asIndex(10);
 
-const corruptError = (files: readonly ArchivedFile[]): ArchiveFileError =>
+const createCorruptionError = (files: readonly ArchivedFile[]): ArchiveFileError =>
   new ArchiveFileError(files.map(({ name }) => ({ name, problem: 'corrupt', reason: '' })));
 
 /** Rewrites every file, except that the first request for a file in `busy` fails. */
@@ -32,72 +32,74 @@ class RewritingWorker extends MemoryWorker {
   }
 
   override purge({ file, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
-    if (this.corrupt.has(file.name)) return Promise.reject(corruptError([file]));
+    if (this.corrupt.has(file.name)) return Promise.reject(createCorruptionError([file]));
     if (this.busy.delete(file.name)) return Promise.reject(new Error('the bucket is busy'));
     return Promise.resolve([{ ...file, name: toPurgedName(file.name, cleanTo), cleanTo }]);
   }
 }
 
-function createCleaner(
+function createPurger(
   entries: readonly JournalEntry[],
   options: Omit<PurgerOptions, 'node'>,
-): { readonly cleaner: ArchivePurger; readonly work: () => Promise<PurgeStep | null> } {
+): { readonly purger: ArchivePurger; readonly runStep: () => Promise<PurgeStep | null> } {
   const clock = { monotonicMs: () => 0, nowMs: () => 0 };
   const tombstoneJournal = {
-    loadUpTo: async () => [{ index: erasedTo, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
+    loadUpTo: async () => [{ index: deletionIndex, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
   };
   const node = {
     context: { journal: { entries }, tombstoneJournal, platform: { clock }, limits, logger: silentLogger },
   };
   const group = {
-    tombstones: { isEmpty: false, newest: erasedTo },
+    tombstones: { isEmpty: false, newest: deletionIndex },
     tombstoneTracker: { rebuilding: false },
     replica: { status: { applied: asIndex(20) } },
     metadata: { current: { erased: {} } },
   };
   const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveState;
-  const cleaner = new ArchivePurger({ node: node as unknown as RaftNode, ...options });
-  return { cleaner, work: () => cleaner.runStep(group as unknown as LogGroup, archive, asIndex(20)) };
+  const purger = new ArchivePurger({ node: node as unknown as RaftNode, ...options });
+  return { purger, runStep: () => purger.runStep(group as unknown as LogGroup, archive, asIndex(20)) };
 }
 
 test.each([
   { reason: 'a file cannot be rewritten yet', fileCount: 2, busy: ['file-1'], remaining: ['file-1'] },
   { reason: 'the files do not fit into one entry', fileCount: 9, busy: [], remaining: ['file-8'] },
-])('files recorded after the archive was declared clean stay unclean when $reason', async (scenario) => {
-  // These uploads began before the deletion, but the log recorded them after the entry that completed it.
+])('files recorded after a purge has completed remain unpurged when $reason', async (scenario) => {
+  // These uploads started before the deletion, but the log recorded them after the entry that completed it.
   const files = Array.from({ length: scenario.fileCount }, (_, n) => ({ name: `file-${n}`, cleanTo: 0 }));
   const entries = [
-    { what: 'clean', index: 11, names: [], files: [], cleanTo: erasedTo, atMs: 0 },
+    { what: 'clean', index: 11, names: [], files: [], cleanTo: deletionIndex, atMs: 0 },
     { what: 'files', index: 12, files },
   ] as unknown as JournalEntry[];
   const worker = new RewritingWorker();
   for (const name of scenario.busy) worker.busy.add(name);
   const applyStep = async (index: number): Promise<void> => {
-    entries.push({ ...(await createCleaner(entries, { worker }).work()), index } as JournalEntry);
+    entries.push({ ...(await createPurger(entries, { worker }).runStep()), index } as JournalEntry);
   };
 
   await applyStep(21);
-  expect(listUnpurgedFiles(entries, erasedTo).map(({ file }) => file.name)).toEqual(scenario.remaining);
-  expect(computePurgeProgress(entries, erasedTo)).toMatchObject({ left: 1, sinceMs: null });
+  expect(listUnpurgedFiles(entries, deletionIndex).map(({ file }) => file.name)).toEqual(scenario.remaining);
+  expect(computePurgeProgress(entries, deletionIndex)).toMatchObject({ left: 1, sinceMs: null });
 
   await applyStep(22);
-  expect(listUnpurgedFiles(entries, erasedTo)).toEqual([]);
+  expect(listUnpurgedFiles(entries, deletionIndex)).toEqual([]);
 });
 
-test('files with faults keep a deletion unfinished and are named, while all other files are cleaned and swept', async () => {
+test('faulty files keep a deletion unfinished and are reported, while all other files are purged and swept', async () => {
   const files = Array.from({ length: 12 }, (_, n) => ({ name: `file-${n}`, cleanTo: 0 }) as ArchivedFile);
   const [corrupt, intact] = [files.slice(0, 10), files.slice(10)];
   const entries = [{ what: 'files', index: 9, files }] as unknown as JournalEntry[];
   const worker = new RewritingWorker();
   for (const { name } of corrupt) worker.corrupt.add(name);
-  const places = intact.map((file) => ({ file, groups: [0] }));
-  const reader = { locateTrace: () => Promise.reject(new UnindexedFilesError(corruptError(corrupt), places, corrupt)) };
-  const { cleaner, work } = createCleaner(entries, { worker, reader });
+  const locations = intact.map((file) => ({ file, groups: [0] }));
+  const reader = {
+    locateTrace: () => Promise.reject(new UnindexedFilesError(createCorruptionError(corrupt), locations, corrupt)),
+  };
+  const { purger, runStep } = createPurger(entries, { worker, reader });
 
-  const step = await work();
+  const step = await runStep();
   expect(step).toMatchObject({ names: ['file-10', 'file-11'], cleanTo: 0 });
   entries.push({ ...step, index: 21 } as JournalEntry);
-  expect(await work()).toBeNull();
-  expect(cleaner.failure).toMatch(/file-0 is corrupt.*and 5 more/);
+  expect(await runStep()).toBeNull();
+  expect(purger.failure).toMatch(/file-0 is corrupt.*and 5 more/);
   expect(worker.sweeps).toMatchObject([{ completesDeletion: false }]);
 });

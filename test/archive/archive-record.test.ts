@@ -5,15 +5,15 @@ import { type ArchiveRecord, decodeArchiveRecord, encodeArchiveRecord } from '..
 import { hashPayload, sealEntry } from '../../src/store/log/entry.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
-function block(index: number): Entry {
+function createBlockEntry(index: number): Entry {
   const payload = Uint8Array.of(index);
-  const head = { index: asIndex(index), term: asTerm(1), timeMs: 1_000 * index, previousHash: zeroHash };
-  return sealEntry({ ...head, kind: 'block', payload, payloadHash: hashPayload(payload) });
+  const header = { index: asIndex(index), term: asTerm(1), timeMs: 1_000 * index, previousHash: zeroHash };
+  return sealEntry({ ...header, kind: 'block', payload, payloadHash: hashPayload(payload) });
 }
 
-test('an archive entry names the files of a range, and comes back as it was', async () => {
+test('an archive record lists the files of a range, and survives an encoding round trip', async () => {
   const blocks = async function* (from: number): AsyncGenerator<Entry[]> {
-    yield [block(2), block(3)].filter(({ index }) => index >= from);
+    yield [createBlockEntry(2), createBlockEntry(3)].filter(({ index }) => index >= from);
   };
   const files = await new MemoryWorker().write({
     ...{

@@ -1,4 +1,4 @@
-/** Each hour of the log is in the archive once, whoever leads, and nothing expires before. */
+/** Each range of the log is archived exactly once across leader changes, and no entry expires before it is archived. */
 import { expect, test } from 'vitest';
 import type { Archive } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
@@ -15,26 +15,26 @@ import { MemoryWorker } from './memory-worker.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
 const everyMs = 5_000;
-/** Instead of a minute. */
+/** The production value is one minute. */
 const archiveAroundMs = 2_000;
 
-class Archived extends StoreCluster {
-  readonly place: MemoryWorker;
+class ArchivingCluster extends StoreCluster {
+  readonly worker: MemoryWorker;
 
   constructor(
-    place: MemoryWorker,
+    worker: MemoryWorker,
     options: Partial<StoreClusterOptions> = {},
     keep: ArchiveOptions['settings']['keep'] = [],
   ) {
-    const archive: ArchiveOptions = { location: 'memory', settings: { everyMs, keep }, worker: place };
+    const archive: ArchiveOptions = { location: 'memory', settings: { everyMs, keep }, worker };
     super({ logVerifyBytes: 1e6, archive, ...options, tuning: { archiveAroundMs, ...options.tuning } });
-    this.place = place;
+    this.worker = worker;
   }
 
-  /** The spans in the files, sorted, in bytes. */
+  /** The bytes of all archived spans, hex-encoded and sorted. */
   get spans(): string[] {
     const spans: string[] = [];
-    for (const { payload } of [...this.place.files.values()].flat())
+    for (const { payload } of [...this.worker.files.values()].flat())
       runSync(
         visitBlockSpans(new BlockReader(payload, simCodec), Visibility.all, ({ bytes, fields }) =>
           spans.push(bytes.toString('hex', fields.start, fields.end)),
@@ -43,18 +43,18 @@ class Archived extends StoreCluster {
     return spans.toSorted();
   }
 
-  /** A few spans a second. */
-  async writeFor(seconds: number, from: number): Promise<void> {
-    for (let at = 0; at < seconds; at += 1) {
+  /** Writes one trace per second, numbered from `firstTrace`. */
+  async writeFor(seconds: number, firstTrace: number): Promise<void> {
+    for (let second = 0; second < seconds; second += 1) {
       const node = this.nodes.find(({ store }) => store?.ready === true);
-      if (node !== undefined) await this.write(node, [from + at]);
+      if (node !== undefined) await this.write(node, [firstTrace + second]);
       await this.runFor(1_000);
     }
   }
 }
 
-test('each span is in one file, though leaders die', async () => {
-  const cluster = new Archived(new MemoryWorker());
+test('archives each span exactly once, even if leaders crash', async () => {
+  const cluster = new ArchivingCluster(new MemoryWorker());
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   for (const round of [1, 2]) {
@@ -65,62 +65,65 @@ test('each span is in one file, though leaders die', async () => {
     if (leader !== null) await cluster.start(leader);
     await cluster.caughtUp();
   }
-  // Nobody writes any more, and the last file ends all the same.
+  // The last file is completed even though writes have stopped.
   await cluster.runFor(2 * everyMs);
   expect(cluster.spans).toHaveLength(12);
   expect(new Set(cluster.spans).size).toBe(12);
   const lists = await Promise.all(
     cluster.nodes.map(({ opened }) => cluster.scheduler.complete(opened.archive.loadFiles())),
   );
-  expect(lists[0]?.map(({ name }) => name)).toEqual([...cluster.place.files.keys()]);
+  expect(lists[0]?.map(({ name }) => name)).toEqual([...cluster.worker.files.keys()]);
   expect(lists[1]).toEqual(lists[0]);
 });
 
-test('while the place is away, nothing expires; then the archive catches up, and a node that was down learns of all files', async () => {
-  const place = new MemoryWorker();
-  place.fault = 'the bucket does not answer';
+test('nothing expires while the object store is down; afterward the archive catches up, and a restarted node lists all files', async () => {
+  const worker = new MemoryWorker();
+  worker.fault = 'the bucket does not answer';
   const retention = { ageMs: 6_000, bytes: null };
-  const cluster = new Archived(place, { retention, tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 } });
+  const cluster = new ArchivingCluster(worker, {
+    retention,
+    tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 },
+  });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
-  const [, , away] = cluster.nodes;
-  await cluster.scheduler.complete(away.stop());
+  const [, , downNode] = cluster.nodes;
+  await cluster.scheduler.complete(downNode.stop());
   await cluster.writeFor(20, 1);
-  const trimmedTo = (): number => cluster.leader?.opened.cluster.status.retention.trimmedTo ?? 0;
-  expect(trimmedTo()).toBe(0);
+  const getTrimmedIndex = (): number => cluster.leader?.opened.cluster.status.retention.trimmedTo ?? 0;
+  expect(getTrimmedIndex()).toBe(0);
   expect(cluster.leader?.log.filter((line) => line.startsWith('warn: the archive cannot be written'))).toHaveLength(1);
 
-  place.fault = null;
+  worker.fault = null;
   await cluster.runFor(40_000);
   expect(cluster.spans).toHaveLength(20);
-  expect(trimmedTo()).toBeGreaterThan(15);
+  expect(getTrimmedIndex()).toBeGreaterThan(15);
 
-  await cluster.start(away);
+  await cluster.start(downNode);
   await cluster.caughtUp();
-  const files = await cluster.scheduler.complete(away.opened.archive.loadFiles());
-  expect(files.map(({ name }) => name)).toEqual([...place.files.keys()]);
+  const files = await cluster.scheduler.complete(downNode.opened.archive.loadFiles());
+  expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()]);
 });
 
-test('a cluster of which one member cannot read archive entries expires as before, and archives nothing', async () => {
-  const cluster = new Archived(new MemoryWorker());
+test("archives nothing while the members' format level does not support archive entries", async () => {
+  const cluster = new ArchivingCluster(new MemoryWorker());
   for (const node of cluster.nodes) node.formats = { oldest: 1, newest: 3 };
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(8, 1);
-  expect(cluster.place.files.size).toBe(0);
+  expect(cluster.worker.files.size).toBe(0);
   expect(cluster.unreadable).toEqual([]);
 });
 
-test('a file is deleted once its traces were kept for long enough, and not before', async () => {
-  const cluster = new Archived(new MemoryWorker(), {}, [{ service: '*', days: 2 }]);
+test('deletes a file when its retention period has elapsed, and not earlier', async () => {
+  const cluster = new ArchivingCluster(new MemoryWorker(), {}, [{ service: '*', days: 2 }]);
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
-  const kept = cluster.place.files.size;
-  expect(kept).toBeGreaterThan(0);
-  // A new leader looks at once.
-  const lead = async (days: number): Promise<void> => {
+  const fileCount = cluster.worker.files.size;
+  expect(fileCount).toBeGreaterThan(0);
+  // A new leader checks for expired files immediately.
+  const replaceLeader = async (days: number): Promise<void> => {
     for (const { skew } of cluster.nodes) skew.offsetMs = days * 86_400_000;
     const { leader } = cluster;
     leader?.crash();
@@ -128,17 +131,17 @@ test('a file is deleted once its traces were kept for long enough, and not befor
     if (leader !== null) await cluster.start(leader);
     await cluster.runFor(5_000);
   };
-  const old = [...cluster.place.files.keys()];
-  await lead(1);
-  expect(cluster.place.files.size).toBe(kept);
-  // New files confirm the time, and only old ones go.
+  const oldFiles = [...cluster.worker.files.keys()];
+  await replaceLeader(1);
+  expect(cluster.worker.files.size).toBe(fileCount);
+  // New files advance the expiry clock, and only the old files expire.
   for (const { skew } of cluster.nodes) skew.offsetMs = 3 * 86_400_000;
   await cluster.writeFor(2, 10);
   await cluster.runFor(2 * everyMs);
-  await lead(3);
-  const files = [...cluster.place.files.keys()];
+  await replaceLeader(3);
+  const files = [...cluster.worker.files.keys()];
   expect(files).not.toEqual([]);
-  expect(files.filter((name) => old.includes(name))).toEqual([]);
+  expect(files.filter((name) => oldFiles.includes(name))).toEqual([]);
   const { leader } = cluster;
   if (leader !== null)
     expect((await cluster.scheduler.complete(leader.opened.archive.loadFiles())).map(({ name }) => name)).toEqual(
@@ -146,68 +149,68 @@ test('a file is deleted once its traces were kept for long enough, and not befor
     );
 });
 
-test('a leader whose clock is wrong deletes no file, though a voter is down', async () => {
-  const cluster = new Archived(new MemoryWorker(), {}, [{ service: '*', days: 400 }]);
+test('a leader with a wrong clock deletes no file, even while a voter is down', async () => {
+  const cluster = new ArchivingCluster(new MemoryWorker(), {}, [{ service: '*', days: 400 }]);
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
-  const kept = [...cluster.place.files.keys()];
-  expect(kept).not.toEqual([]);
-  const [wrong, away] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode, ClusterNode];
-  await cluster.scheduler.complete(away.stop());
-  // Nobody knows its clock any more.
+  const initialFiles = [...cluster.worker.files.keys()];
+  expect(initialFiles).not.toEqual([]);
+  const [skewedNode, downNode] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode, ClusterNode];
+  await cluster.scheduler.complete(downNode.stop());
+  // Wait until the last clock reading from the stopped voter is stale.
   await cluster.runFor(61_000);
-  wrong.skew.offsetMs = 500 * 86_400_000;
-  await cluster.scheduler.complete(wrong.opened.cluster.transferLeadership(wrong.id));
+  skewedNode.skew.offsetMs = 500 * 86_400_000;
+  await cluster.scheduler.complete(skewedNode.opened.cluster.transferLeadership(skewedNode.id));
   await cluster.runFor(5_000);
-  expect(cluster.leader).toBe(wrong);
-  expect([...cluster.place.files.keys()]).toEqual(kept);
+  expect(cluster.leader).toBe(skewedNode);
+  expect([...cluster.worker.files.keys()]).toEqual(initialFiles);
 });
 
-test('a range that was given up leaves no file in the place, though uploads end late and leaders change', async () => {
-  const place = new MemoryWorker();
-  const cluster = new Archived(place);
+test('a skipped range leaves no file in the object store, despite late uploads and leader changes', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker);
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
-  const [before] = place.files.keys();
+  const [before] = worker.files.keys();
   expect(before).toBeDefined();
 
-  const write = place.write.bind(place);
-  place.write = async (task) => {
+  const write = worker.write.bind(worker);
+  worker.write = async (task) => {
     await write(task);
     throw new Error('the bucket is full');
   };
   await cluster.writeFor(2, 10);
   await cluster.runFor(2 * everyMs);
-  const left = [...place.files].filter(([name]) => name !== before);
-  expect(left).toHaveLength(1);
+  const orphans = [...worker.files].filter(([name]) => name !== before);
+  expect(orphans).toHaveLength(1);
   const expected = asIndex(cluster.leader?.opened.archive.status?.archivedTo ?? 0);
   await cluster.scheduler.complete(cluster.nodes[0].opened.archive.change({ what: 'skip', expected }));
-  place.write = write;
+  worker.write = write;
   await cluster.runFor(2_000);
-  expect([...place.files.keys()]).toEqual([before]);
+  expect([...worker.files.keys()]).toEqual([before]);
 
-  // A writer that was paused ends its upload.
-  for (const [name, entries] of left) place.files.set(name, entries);
+  // A paused writer finishes its upload.
+  for (const [name, entries] of orphans) worker.files.set(name, entries);
   const { leader } = cluster;
   leader?.crash();
   await cluster.until(() => cluster.leader !== null && cluster.leader.opened.ready);
   await cluster.runFor(2_000);
-  expect([...place.files.keys()]).toEqual([before]);
+  expect([...worker.files.keys()]).toEqual([before]);
 
-  for (const [name, entries] of left) place.files.set(name, entries);
+  for (const [name, entries] of orphans) worker.files.set(name, entries);
   await cluster.writeFor(2, 20);
   await cluster.runFor(2 * everyMs);
   const files = cluster.leader?.opened.archive.files ?? [];
   expect(files).toHaveLength(2);
-  expect([...place.files.keys()].toSorted()).toEqual(files.map(({ name }) => name));
+  expect([...worker.files.keys()].toSorted()).toEqual(files.map(({ name }) => name));
 });
 
-test('with rules, a writer also sees the spans just before and after its file, though the log expires early', async () => {
-  const cluster = new Archived(
+test('with retention rules, a writer also reads the blocks adjacent to its range, even if the log expires early', async () => {
+  const cluster = new ArchivingCluster(
     new MemoryWorker(),
     { retention: { ageMs: 1_000, bytes: null }, tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500 } },
     [{ service: '*', days: 2 }],
@@ -215,24 +218,26 @@ test('with rules, a writer also sees the spans just before and after its file, t
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(22, 1);
-  // Nobody writes any more, and the last file is written all the same.
+  // The last file is written even though writes have stopped.
   await cluster.runFor(3 * everyMs);
   expect(cluster.spans).toHaveLength(22);
   expect(cluster.leader?.opened.cluster.status.retention.trimmedTo).toBeGreaterThan(10);
-  const { files, beside } = cluster.place;
+  const { files, adjacentEntries } = cluster.worker;
   const all = [...files.values()].flat();
   expect(files.size).toBeGreaterThan(3);
-  for (const [name, own] of files) {
-    const [first, last] = [all.indexOf(own[0] as Entry), all.indexOf(own.at(-1) as Entry)];
+  for (const [name, entries] of files) {
+    const [first, last] = [all.indexOf(entries[0] as Entry), all.indexOf(entries.at(-1) as Entry)];
     const before = all.slice(0, first).filter(({ timeMs }) => timeMs > (all[first - 1]?.timeMs ?? 0) - archiveAroundMs);
     const after = all.slice(last + 1).filter(({ timeMs }) => timeMs < (all[last + 1]?.timeMs ?? 0) + archiveAroundMs);
-    expect(beside.get(name)?.map(({ index }) => index)).toEqual([...before, ...after].map(({ index }) => index));
+    expect(adjacentEntries.get(name)?.map(({ index }) => index)).toEqual(
+      [...before, ...after].map(({ index }) => index),
+    );
   }
 });
 
-test('without --archive, a leader says that nothing expires, until the archive is stopped', async () => {
-  const place = new MemoryWorker();
-  const cluster = new Archived(place, {
+test('a leader without --archive warns that expiry is blocked, until the archive is stopped', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker, {
     retention: { ageMs: 6_000, bytes: null },
     tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 },
   });
@@ -246,88 +251,88 @@ test('without --archive, a leader says that nothing expires, until the archive i
     await cluster.caughtUp();
   }
   await cluster.writeFor(20, 10);
-  const status = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
-  expect(status()).toMatchObject({ place: null, holdsBack: true });
-  expect(status()?.alarm).toContain('`quorate archive stop`');
-  expect(status()?.lagMs).toBeGreaterThan(5_000);
+  const getStatus = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
+  expect(getStatus()).toMatchObject({ place: null, holdsBack: true });
+  expect(getStatus()?.alarm).toContain('`quorate archive stop`');
+  expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
   const warnings = cluster.leader?.log.filter((line) => line.startsWith('warn: the leader runs without --archive'));
   expect(warnings).toHaveLength(1);
-  const trimmedTo = (): number => cluster.leader?.opened.cluster.status.retention.trimmedTo ?? 0;
-  const before = trimmedTo();
+  const getTrimmedIndex = (): number => cluster.leader?.opened.cluster.status.retention.trimmedTo ?? 0;
+  const before = getTrimmedIndex();
 
   const [follower] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode];
-  const expected = asIndex(status()?.archivedTo ?? 0);
+  const expected = asIndex(getStatus()?.archivedTo ?? 0);
   await cluster.scheduler.complete(follower.opened.archive.change({ what: 'stop', expected }));
   await cluster.runFor(20_000);
-  expect(status()).toMatchObject({ holdsBack: false, alarm: null, lagMs: 0 });
-  expect(trimmedTo()).toBeGreaterThan(before);
+  expect(getStatus()).toMatchObject({ holdsBack: false, alarm: null, lagMs: 0 });
+  expect(getTrimmedIndex()).toBeGreaterThan(before);
 });
 
-test('an archive that is behind says how much it can take, and when the disk will be full', async () => {
-  const place = new MemoryWorker();
-  const cluster = new Archived(place, {
+test('a lagging archive reports its throughput, and when the disk will be full', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker, {
     retention: { ageMs: 6_000, bytes: null },
     tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 },
   });
-  place.delay = () => new Promise((resolve) => void cluster.scheduler.after(1_000, resolve));
+  worker.delay = () => new Promise((resolve) => void cluster.scheduler.after(1_000, resolve));
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
-  const status = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
-  expect(status()?.alarm).toBeNull();
-  // At least one span in a second.
-  expect(status()?.spansPerHour).toBeGreaterThan(2_000);
+  const getStatus = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
+  expect(getStatus()?.alarm).toBeNull();
+  // The writer archives at least one span per second.
+  expect(getStatus()?.spansPerHour).toBeGreaterThan(2_000);
 
-  place.fault = 'the bucket does not answer';
+  worker.fault = 'the bucket does not answer';
   await cluster.writeFor(10, 10);
   for (const { skew } of cluster.nodes) skew.offsetMs = 1_200_000;
   await cluster.runFor(5_000);
-  expect(status()?.alarm).toMatch(
+  expect(getStatus()?.alarm).toMatch(
     /^the archive is 2\d min(?: \d+ s)? behind: the bucket does not answer\. .* and the disk of the leader will be full in about \d+ /,
   );
   expect(cluster.leader?.log.filter((line) => line.startsWith('warn: the archive is 2'))).toHaveLength(1);
 });
 
-test('followers write the next files, and one that is late, or writes something else, does no harm', async () => {
-  const place = new MemoryWorker();
-  const cluster = new Archived(place);
-  place.delay = () => new Promise((resolve) => void cluster.scheduler.after(1_000, resolve));
-  const wrote: string[] = [];
+test('followers write files for a lagging archive, and a late or incorrect write does no harm', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker);
+  worker.delay = () => new Promise((resolve) => void cluster.scheduler.after(1_000, resolve));
+  const writerIds: string[] = [];
   const workers = new Map<string, Pick<MemoryWorker, 'write'>>();
-  for (const { id } of cluster.nodes) workers.set(id, place);
+  for (const { id } of cluster.nodes) workers.set(id, worker);
   for (const node of cluster.nodes) {
     const write: MemoryWorker['write'] = async (task) => {
       const files = (await workers.get(node.id)?.write(task)) ?? [];
-      wrote.push(node.id);
+      writerIds.push(node.id);
       return files;
     };
-    const worker = Object.assign(Object.create(place) as MemoryWorker, { write });
-    node.archive = { location: 'memory', settings: { everyMs, keep: [] }, worker };
+    const nodeWorker = Object.assign(Object.create(worker) as MemoryWorker, { write });
+    node.archive = { location: 'memory', settings: { everyMs, keep: [] }, worker: nodeWorker };
   }
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
-  const fallBehind = async (from: number): Promise<void> => {
-    place.fault = 'the bucket does not answer';
-    await cluster.writeFor(25, from);
-    place.fault = null;
-    wrote.length = 0;
+  const fallBehind = async (firstTrace: number): Promise<void> => {
+    worker.fault = 'the bucket does not answer';
+    await cluster.writeFor(25, firstTrace);
+    worker.fault = null;
+    writerIds.length = 0;
   };
 
   await fallBehind(100);
   await cluster.runFor(60_000);
-  expect(new Set(wrote).size).toBe(3);
+  expect(new Set(writerIds).size).toBe(3);
   expect(cluster.spans).toHaveLength(27);
 
   const [slow, other] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode, ClusterNode];
-  const refused: string[] = [];
+  const rejections: string[] = [];
   workers.set(slow.id, {
     write: async (task) => {
       await new Promise<void>((resolve) => void cluster.scheduler.after(40_000, resolve));
-      return place.write(task).catch((error: unknown) => {
-        refused.push(toError(error).message);
+      return worker.write(task).catch((error: unknown) => {
+        rejections.push(toError(error).message);
         throw error;
       });
     },
@@ -335,66 +340,66 @@ test('followers write the next files, and one that is late, or writes something 
   workers.set(other.id, new MemoryWorker());
   await fallBehind(200);
   await cluster.runFor(90_000);
-  expect(wrote).toContain(other.id);
-  expect(wrote).not.toContain(slow.id);
-  expect(refused).toEqual([expect.stringContaining('another node has archived the entries from')]);
+  expect(writerIds).toContain(other.id);
+  expect(writerIds).not.toContain(slow.id);
+  expect(rejections).toEqual([expect.stringContaining('another node has archived the entries from')]);
   expect(cluster.spans).toHaveLength(52);
 
   workers.set(other.id, {
-    write: async (task) => (await place.write(task)).map((file) => ({ ...file, sha256: 'of other bytes' })),
+    write: async (task) => (await worker.write(task)).map((file) => ({ ...file, sha256: 'of other bytes' })),
   });
   await fallBehind(300);
   await cluster.runFor(90_000);
-  expect(wrote).toContain(other.id);
+  expect(writerIds).toContain(other.id);
   expect(cluster.spans).toHaveLength(77);
   expect(new Set(cluster.spans).size).toBe(77);
   const files = cluster.leader?.opened.archive.files ?? [];
-  expect(files.map(({ name }) => name)).toEqual([...place.files.keys()].toSorted());
-  expect(await place.hasFiles(files)).toBe(true);
+  expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()].toSorted());
+  expect(await worker.hasFiles(files)).toBe(true);
 });
 
-test('a deleted trace vanishes from all files, also from one that a dead leader brings late', async () => {
-  const place = new MemoryWorker();
-  const cluster = new Archived(place, { tuning: { archiveSweepAfterMs: 20_000 } });
+test('purges a deleted trace from all files, including one that a former leader uploads late', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker, { tuning: { archiveSweepAfterMs: 20_000 } });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.writeFor(12, 1);
-  const before = new Map(place.files);
+  const before = new Map(worker.files);
   expect(before.size).toBeGreaterThan(1);
   const [node] = cluster.nodes;
-  const erase = async (...traces: readonly number[]): Promise<void> => {
+  const deleteTraces = async (...traces: readonly number[]): Promise<void> => {
     const traceIds = Buffer.concat(traces.map((trace) => traceIdOf(trace)));
-    const order = { traceIds, spans: traces.length, ticket: null, by: null };
-    await cluster.scheduler.complete(node.opened.deletions.deleteTraces(order));
+    const request = { traceIds, spans: traces.length, ticket: null, by: null };
+    await cluster.scheduler.complete(node.opened.deletions.deleteTraces(request));
   };
-  const cleaned = (): ReturnType<Archive['getPurgeProgress']> =>
+  const getProgress = (): ReturnType<Archive['getPurgeProgress']> =>
     node.opened.archive.getPurgeProgress(node.opened.deletions.all.at(-1)?.index ?? asIndex(0));
 
-  await erase(2);
-  await cluster.until(() => cleaned()?.sinceMs != null);
-  expect(cleaned()).toMatchObject({ files: 1, left: 0, failure: null });
-  const names = [...before.keys()].filter((name) => !place.files.has(name));
+  await deleteTraces(2);
+  await cluster.until(() => getProgress()?.sinceMs != null);
+  expect(getProgress()).toMatchObject({ files: 1, left: 0, failure: null });
+  const names = [...before.keys()].filter((name) => !worker.files.has(name));
   expect(names).toHaveLength(1);
   await cluster.runFor(3 * everyMs);
-  // The trace was not archived yet when it was deleted, or it was: it is nowhere.
+  // The trace is gone, whether or not it had been archived before the deletion.
   expect(cluster.spans).toHaveLength(11);
-  const lists = await cluster.scheduler.complete(node.opened.archive.loadFiles());
-  expect(lists.map(({ name }) => name).toSorted()).toEqual([...place.files.keys()].toSorted());
+  const files = await cluster.scheduler.complete(node.opened.archive.loadFiles());
+  expect(files.map(({ name }) => name).toSorted()).toEqual([...worker.files.keys()].toSorted());
 
-  // An upload that was paused ends after the deletion.
-  for (const name of names) place.files.set(name, before.get(name) ?? []);
+  // A paused upload finishes after the deletion.
+  for (const name of names) worker.files.set(name, before.get(name) ?? []);
   await cluster.runFor(25_000);
   expect(cluster.spans).toHaveLength(11);
 
-  // While the place is away, the deletion says why it is not done.
-  place.fault = 'the bucket does not answer';
-  await erase(3, 4);
+  // While the object store is down, the purge progress reports the failure.
+  worker.fault = 'the bucket does not answer';
+  await deleteTraces(3, 4);
   await cluster.until(
     () =>
       cluster.leader?.opened.archive.getPurgeProgress(node.opened.deletions.all[1]?.index ?? asIndex(0))?.failure !=
       null,
   );
-  place.fault = null;
-  await cluster.until(() => cleaned()?.sinceMs != null);
+  worker.fault = null;
+  await cluster.until(() => getProgress()?.sinceMs != null);
   expect(cluster.spans).toHaveLength(9);
 });

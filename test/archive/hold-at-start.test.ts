@@ -1,4 +1,4 @@
-/** A leader begins its archive shortly after the first election. Holds can arrive before that. */
+/** A leader initializes the archive shortly after the first election. A hold request can arrive before that. */
 import { expect, test } from 'vitest';
 import { proposeArchiveChange } from '../../src/archive/archive-changes.ts';
 import type { Archiver } from '../../src/archive/archiver.ts';
@@ -11,7 +11,7 @@ const newLeader = {
 } as unknown as RaftNode;
 const hold = { what: 'hold', traceId: '1'.repeat(32), ticket: 'case 12', by: 'ada', seen: emptyLog.index } as const;
 
-test('a hold waits for the archive to begin, and is rejected only if the leader has no --archive', async () => {
+test('a hold waits for the archive to be initialized, and is rejected only if the leader has no --archive', async () => {
   expect(await proposeArchiveChange(newLeader, {} as Archiver, hold)).toMatchObject({ outcome: 'waits' });
   expect(await proposeArchiveChange(newLeader, null, hold)).toMatchObject({ outcome: 'refused', code: 'conflict' });
 });

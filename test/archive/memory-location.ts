@@ -15,7 +15,7 @@ export class MemoryLocation extends MemoryWorker {
       names: [...this.files.keys()],
       namesWithoutFilter: [],
       hasState: this.state.size > 0,
-      published: [...this.state.values()].filter((one) => one.epoch !== epoch).map(({ state }) => state),
+      published: [...this.state.values()].filter((published) => published.epoch !== epoch).map(({ state }) => state),
       unreadableState: [],
     }),
     fence: async ({ cluster }) => void (this.owner = cluster),

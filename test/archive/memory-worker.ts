@@ -1,4 +1,4 @@
-/** An archive in memory, for tests: a file is a list of the entries that it has. */
+/** An in-memory archive worker, which stores each file as a list of log entries. */
 import type { ArchiveWorker, PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import { toPurgedName, formatFileName, toHeldCopyName, type FileNameRange } from '../../src/archive/file-name.ts';
 import { removeRanges, sweep, type SweepTask } from '../../src/archive/sweep.ts';
@@ -11,7 +11,6 @@ import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { createMemoryStore } from './memory-store.ts';
 
-/** Whether a block has spans of this trace. */
 export function hasTrace(payload: Uint8Array, traceId: string): boolean {
   const trace = computeFingerprint(Buffer.from(traceId, 'hex'));
   return [...new BlockReader(payload, simCodec).slices()].some(({ fingerprint }) => fingerprint === trace);
@@ -19,13 +18,13 @@ export function hasTrace(payload: Uint8Array, traceId: string): boolean {
 
 export class MemoryWorker implements ArchiveWorker {
   readonly files = new Map<string, readonly Entry[]>();
-  /** The entries that the writer of a file looked at beside it. */
-  readonly beside = new Map<string, readonly Entry[]>();
-  /** Why it cannot be reached now; null: it can. */
+  /** The adjacent entries that the writer of each file read, by file name. */
+  readonly adjacentEntries = new Map<string, readonly Entry[]>();
+  /** If set, writes, purges and copies fail with this message. */
   fault: string | null = null;
-  /** How often a file was written, repeated ones included. */
+  /** The number of writes, including repeats. */
   writes = 0;
-  /** How long a file takes. */
+  /** Awaited during each write and purge, to simulate latency. */
   delay = (): Promise<void> => Promise.resolve();
   readonly #store = createMemoryStore({
     names: () => this.files.keys(),
@@ -47,22 +46,27 @@ export class MemoryWorker implements ArchiveWorker {
     this.writes += 1;
     await this.delay();
     const entries: Entry[] = [];
-    for await (const some of blocks(first)) entries.push(...some);
-    const [begin, end] = [entries[0], entries.at(-1)];
-    if (begin === undefined || end === undefined) return [];
+    for await (const batch of blocks(first)) entries.push(...batch);
+    const [firstEntry, lastEntry] = [entries[0], entries.at(-1)];
+    if (firstEntry === undefined || lastEntry === undefined) return [];
     const folder = keep[0] === undefined ? 'always' : `${keep[0].days}d`;
-    const name = formatFileName({ epoch, keep: folder, firstMs: begin.timeMs, first, last, cleanTo });
-    const beside: Entry[] = [];
-    for await (const some of adjacentBlocks()) beside.push(...some);
+    const name = formatFileName({ epoch, keep: folder, firstMs: firstEntry.timeMs, first, last, cleanTo });
+    const adjacentEntries: Entry[] = [];
+    for await (const batch of adjacentBlocks()) adjacentEntries.push(...batch);
     this.files.set(name, entries);
-    this.beside.set(name, beside);
+    this.adjacentEntries.set(name, adjacentEntries);
     const bytes = entries.reduce((sum, { payload }) => sum + payload.length, 0);
-    const nanos = (ms: number): string => String(BigInt(ms) * 1_000_000n);
+    const toNanos = (ms: number): string => String(BigInt(ms) * 1_000_000n);
     return [
       {
-        ...{ name, first, last, firstMs: begin.timeMs, lastMs: end.timeMs },
-        ...{ earliestNanos: nanos(begin.timeMs), latestNanos: nanos(end.timeMs), spans: entries.length, bytes },
-        ...{ filterBytes: 0, sha256: end.hash, filterSha256: '', cleanTo },
+        ...{ name, first, last, firstMs: firstEntry.timeMs, lastMs: lastEntry.timeMs },
+        ...{
+          earliestNanos: toNanos(firstEntry.timeMs),
+          latestNanos: toNanos(lastEntry.timeMs),
+          spans: entries.length,
+          bytes,
+        },
+        ...{ filterBytes: 0, sha256: lastEntry.hash, filterSha256: '', cleanTo },
       },
     ];
   }
@@ -75,11 +79,11 @@ export class MemoryWorker implements ArchiveWorker {
       ...entry,
       payload: withoutTraces(entry.payload, toTraceSet(traceIds), simCodec),
     }));
-    if (entries.every(({ payload }, at) => payload === before[at]?.payload)) return [file];
-    const left = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);
-    if (left.length === 0) return [];
+    if (entries.every(({ payload }, index) => payload === before[index]?.payload)) return [file];
+    const remaining = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);
+    if (remaining.length === 0) return [];
     const name = toPurgedName(file.name, cleanTo);
-    this.files.set(name, left);
+    this.files.set(name, remaining);
     return [{ ...file, name, cleanTo }];
   }
 
@@ -92,12 +96,12 @@ export class MemoryWorker implements ArchiveWorker {
     const entries = this.files.get(file.name) ?? [];
     return Promise.resolve(
       traceIds.flatMap((traceId) => {
-        const own = entries.filter(({ payload }) => hasTrace(payload, traceId));
-        const last = own.at(-1);
+        const matching = entries.filter(({ payload }) => hasTrace(payload, traceId));
+        const last = matching.at(-1);
         if (last === undefined) return [];
         const name = toHeldCopyName(file.name, traceId);
-        this.files.set(name, own);
-        return [{ ...file, name, sha256: last.hash, spans: own.length }];
+        this.files.set(name, matching);
+        return [{ ...file, name, sha256: last.hash, spans: matching.length }];
       }),
     );
   }

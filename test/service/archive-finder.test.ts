@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { search, type SearchPosition } from '../../src/query/search/search.ts';
 import { createArchiveFinder } from '../../src/service/archive-finder.ts';
-import { ArchivedRanges, type FileRange } from '../archive/archived-files.ts';
+import { FakeArchive, type FileRange } from '../archive/fake-archive.ts';
 import { naiveSearch, naiveService } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
 import { generateTraceCondition } from '../query/random-query.ts';
@@ -33,7 +33,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
     fc.asyncProperty(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
       const log = new RandomLog(random, { entries: 2 + random.below(20), includesEdgeCases: random.below(2) === 0 });
-      const archive = new ArchivedRanges(filesOf(log, random));
+      const archive = new FakeArchive(filesOf(log, random));
       const stored = log.traces(0, log.entries.length);
       if (stored.length === 0) return;
       const machine = new Machine(random.uint32());

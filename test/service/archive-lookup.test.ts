@@ -9,7 +9,7 @@ import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { isArchiveCursor, addArchivedSpans } from '../../src/service/archive-lookup.ts';
 import { createLargeLookupSemaphore, type PageCursor, type TracePage } from '../../src/service/lookup.ts';
-import { ArchivedRanges } from '../archive/archived-files.ts';
+import { FakeArchive } from '../archive/fake-archive.ts';
 import { spanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
 import { Machine } from '../store/machine.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
@@ -29,10 +29,10 @@ function slice(name: string, service = 'cart', size = 0, startNs = 1_000n): Uint
   return messageField(1, [resource, messageField(2, [messageField(2, [span])])]);
 }
 
-let archive: ArchivedRanges;
+let archive: FakeArchive;
 /** Files of the entries 1 to 9, 10 to 19 and so on, each with one span of trace A. */
-const filled = (...files: readonly Uint8Array[]): ArchivedRanges =>
-  new ArchivedRanges(
+const filled = (...files: readonly Uint8Array[]): FakeArchive =>
+  new FakeArchive(
     files.map((stored, at) => ({ first: 10 * at || 1, last: 10 * at + 9, firstMs: at, lastMs: at, stored: [stored] })),
   );
 
@@ -78,7 +78,7 @@ function lookUp({
   // The machine's clock stands still, so only reads of the archive take time.
   const clock = {
     nowMs: () => platform.clock.nowMs(),
-    monotonicMs: () => readMs * archive.asked.length,
+    monotonicMs: () => readMs * archive.requests.length,
     after: () => () => undefined,
   };
   const executor = { ...platform.executor, run: async <Result>(job: Iterator<void, Result, void>) => ran(job) };
@@ -115,7 +115,7 @@ test('a client that may read one service gets its part, or learns that there is 
 test('nobody asks the archive for a trace that it lacks, or that the log still has whole', async () => {
   expect(await lookUp({ trace: null, traceId: traceIdB })).toMatchObject({ trace: null });
   expect(namesOf(await lookUp({ trace: slice('four'), indexedFrom: 1 }))).toEqual(['four']);
-  expect(archive.asked).toEqual([]);
+  expect(archive.requests).toEqual([]);
 });
 
 test('what the index of the log has forgotten comes from the archive, too', async () => {
@@ -123,18 +123,18 @@ test('what the index of the log has forgotten comes from the archive, too', asyn
   expect(namesOf(await lookUp({ trace }))).toEqual(['four', 'one', 'three', 'two']);
   // The index still knows of the entries after 12 that none of them had the trace.
   expect(namesOf(await lookUp({ trace, indexedFrom: 13 }))).toEqual(['four', 'one', 'two']);
-  archive.isAway = true;
+  archive.isDown = true;
   expect(await lookUp({ trace })).toMatchObject({ lacksArchive: true });
 });
 
 test('what expired before the archive began is still called expired', async () => {
-  archive = new ArchivedRanges([{ first: 10, last: 19, firstMs: 1, lastMs: 1, stored: [slice('two')] }]);
+  archive = new FakeArchive([{ first: 10, last: 19, firstMs: 1, lastMs: 1, stored: [slice('two')] }]);
   expect(await lookUp({ trace: slice('four'), gone: [4, 12] })).toMatchObject({ expired: true });
   expect(await lookUp({ trace: slice('four'), gone: [12] })).toMatchObject({ expired: false });
 });
 
 test('while the archive is away, a part is called a part, and a trace of which the log has nothing is never called unknown', async () => {
-  archive.isAway = true;
+  archive.isDown = true;
   const part = await lookUp({ trace: slice('four'), gone: [4] });
   expect([namesOf(part), part.lacksArchive]).toEqual([['four'], true]);
   await expect(lookUp({ trace: null })).rejects.toMatchObject({
@@ -184,7 +184,7 @@ test('a trace in many files comes in pages before its time is over', async () =>
   const pages: number[] = [];
   let after: PageCursor | null = null;
   do {
-    archive.asked.length = 0;
+    archive.requests.length = 0;
     const page: TracePage = await lookUp({ trace: slice('log'), after, base: 99, readMs: limits.archiveReadMs / 4 });
     names.push(...namesOf(page));
     pages.push(namesOf(page).length);

@@ -12,7 +12,7 @@ import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
-import { blockOf, streamOf } from '../archive/process/made-blocks.ts';
+import { buildBlock, toAsyncIterable } from '../archive/process/block-fixtures.ts';
 import { entryAfter } from '../store/support.ts';
 import { silentDuckDb } from '../support/archived-node.ts';
 import { directoryForTest } from '../support/for-test.ts';
@@ -34,13 +34,13 @@ afterAll(async () => reader.close());
 
 async function writeArchiveFile(exports: readonly Uint8Array[]): Promise<ArchivedFile> {
   const entries = exports.map((request, position) => ({
-    ...entryAfter(emptyLog, { payload: blockOf(request, position) }),
+    ...entryAfter(emptyLog, { payload: buildBlock(request, position) }),
     index: asIndex(position + 1),
   }));
   const range = { epoch: '687f40c2', keep: [], first: asIndex(1), last: asIndex(entries.length), cleanTo: asIndex(0) };
   const [file] = await writeRangeFiles(new DirectoryStore(location), realCodec, {
     ...range,
-    entries: () => streamOf(entries),
+    entries: () => toAsyncIterable(entries),
   });
   if (file === undefined) throw new Error('the exports have spans');
   return file;

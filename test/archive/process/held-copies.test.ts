@@ -1,4 +1,4 @@
-/** Held traces are copied out of a Parquet file that expires, byte for byte. */
+/** Held traces are copied byte for byte out of an expiring Parquet file. */
 import { globSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -15,37 +15,37 @@ import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { blockOf, streamOf } from './made-blocks.ts';
+import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
 const directory = directoryForTest('held-copies', afterAll);
-const place = openObjectStore(directory);
-const verified = new VerifiedFiles(place);
+const store = openObjectStore(directory);
+const verified = new VerifiedFiles(store);
 const random = new SeededRandom(3);
 
-test('each held trace gets a file of its own with the very spans that it had', async () => {
+test('copies each held trace into a separate file, with identical spans', async () => {
   const first = smallExport(random, { spans: 3 });
   const other = smallExport(random, { spans: 2 });
-  const more = smallExport(random, { spans: 40, traceId: first.traceId, noiseBytes: 50 });
+  const continuation = smallExport(random, { spans: 40, traceId: first.traceId, noiseBytes: 50 });
   const last = smallExport(random, { spans: 5 });
-  const bodies = [first.body, other.body, more.body];
-  const entryWith = (body: Uint8Array, n: number): BlockEntry => ({
-    ...{ index: asIndex(n + 1), kind: 'block', timeMs: 1_797_516_000_000 + n, payload: blockOf(body, n) },
+  const bodies = [first.body, other.body, continuation.body];
+  const createEntry = (body: Uint8Array, n: number): BlockEntry => ({
+    ...{ index: asIndex(n + 1), kind: 'block', timeMs: 1_797_516_000_000 + n, payload: buildBlock(body, n) },
   });
-  const entries = bodies.map(entryWith);
+  const entries = bodies.map(createEntry);
   const rules = { keep: [{ service: '*', days: 30 }], cleanTo: asIndex(0) };
   const range = { epoch: '687f40c2', first: asIndex(1), last: asIndex(9), ...rules };
-  const [file] = (await writeRangeFiles(place, realCodec, { ...range, entries: () => streamOf(entries) })) as [
+  const [file] = (await writeRangeFiles(store, realCodec, { ...range, entries: () => toAsyncIterable(entries) })) as [
     ArchivedFile,
   ];
 
-  const unknown = 'f'.repeat(32);
-  const copies = await copyHeldTraces(verified, realCodec, file, [first.traceId, unknown, other.traceId]);
+  const unknownTraceId = 'f'.repeat(32);
+  const copies = await copyHeldTraces(verified, realCodec, file, [first.traceId, unknownTraceId, other.traceId]);
   expect(copies.map(({ name, spans }) => [parseHeldTraceId(name), spans])).toEqual([
     [first.traceId, 43],
     [other.traceId, 2],
   ]);
-  for (const [at, sent] of [[first.body, more.body], [other.body]].entries()) {
-    const { name, ...copy } = copies[at] as ArchivedFile;
+  for (const [index, sent] of [[first.body, continuation.body], [other.body]].entries()) {
+    const { name, ...copy } = copies[index] as ArchivedFile;
     expect(name).toMatch(/^keep=hold\/date=2026-12-17\//);
     expect(parseFileRange(name)).toMatchObject({ epoch: range.epoch, first: range.first, last: range.last });
     expect(copy).toMatchObject({ first: file.first, last: file.last, firstMs: file.firstMs, lastMs: file.lastMs });
@@ -56,20 +56,26 @@ test('each held trace gets a file of its own with the very spans that it had', a
       mergeTraceSync(sent, id),
     );
   }
-  // After a leader has died, the next one does it again.
+  // Copying is idempotent, because a new leader repeats it after a crash.
   expect(await copyHeldTraces(verified, realCodec, file, [first.traceId, other.traceId])).toEqual(copies);
 
-  // One of them did not get into the log. Another file with the same entries has a copy that is about to.
-  const others = { ...range, keep: [{ service: '*', days: 400 }], entries: () => streamOf([entryWith(last.body, 3)]) };
-  const [beside] = (await writeRangeFiles(place, realCodec, others)) as [ArchivedFile];
-  const [besides] = await copyHeldTraces(verified, realCodec, beside, [last.traceId]);
-  const names = (): string[] => globSync('*/keep=hold/**/*.*', { cwd: directory }).toSorted();
-  const before = names();
-  const [kept, stray] = copies.map(({ name }) => name) as [string, string];
-  await removeOrphanedCopies(verified, file, new Set([kept]));
+  // One copy was never recorded in the log. A sibling file of the same range has a copy that is about to be recorded.
+  const siblingRange = {
+    ...range,
+    keep: [{ service: '*', days: 400 }],
+    entries: () => toAsyncIterable([createEntry(last.body, 3)]),
+  };
+  const [sibling] = (await writeRangeFiles(store, realCodec, siblingRange)) as [ArchivedFile];
+  const [siblingCopy] = await copyHeldTraces(verified, realCodec, sibling, [last.traceId]);
+  const listNames = (): string[] => globSync('*/keep=hold/**/*.*', { cwd: directory }).toSorted();
+  const before = listNames();
+  const [recorded, orphan] = copies.map(({ name }) => name) as [string, string];
+  await removeOrphanedCopies(verified, file, new Set([recorded]));
   expect(before).toHaveLength(6);
-  expect(names()).toEqual([kept, besides?.name ?? ''].flatMap((name) => [filterKey(name), spansKey(name)]).toSorted());
-  expect(before).toContain(spansKey(stray));
+  expect(listNames()).toEqual(
+    [recorded, siblingCopy?.name ?? ''].flatMap((name) => [filterKey(name), spansKey(name)]).toSorted(),
+  );
+  expect(before).toContain(spansKey(orphan));
 
   rmSync(join(directory, spansKey(file.name)));
   await expect(copyHeldTraces(verified, realCodec, file, [first.traceId])).rejects.toThrow('is missing');

@@ -1,4 +1,4 @@
-/** The processes of the archive on a system that refuses them something. The node goes on. */
+/** The node keeps running when the operating system restricts the archive's child processes. */
 import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
 import { ReadingProcess } from '../../../src/archive/process/reading-process.ts';
@@ -6,15 +6,15 @@ import { createWritingProcess } from '../../../src/archive/process/writing-proce
 import { directoryForTest } from '../../support/for-test.ts';
 
 const directory = directoryForTest('archive-limits', afterAll);
-const place = join(directory, 'archive');
+const location = join(directory, 'archive');
 
-test('a process that cannot start fails its task, and the next one starts anew', async () => {
-  const writer = createWritingProcess({ location: place, directory: join(directory, 'scratch') });
-  const reader = new ReadingProcess({ location: place, duckdb: null, directory });
+test('a process that cannot start fails its task, and the next task starts a new process', async () => {
+  const writer = createWritingProcess({ location, directory: join(directory, 'scratch') });
+  const reader = new ReadingProcess({ location, duckdb: null, directory });
   const { execPath } = process;
   try {
     process.execPath = join(directory, 'no-such-program');
-    // A second error of the same process would end the node. Vitest fails a test that leaves an error unhandled.
+    // A second error event from the same process would crash the node. Vitest fails the test on any unhandled error.
     await expect(writer.remove([], null)).rejects.toThrow('the process that writes the archive ended');
     await expect(reader.readTrace(new Uint8Array(16), [])).rejects.toThrow('the process that reads the archive ended');
     process.execPath = execPath;
@@ -27,12 +27,12 @@ test('a process that cannot start fails its task, and the next one starts anew',
   }
 });
 
-test('where no process may change its priority, as in the systemd unit, the archive is written and read all the same', async () => {
-  const forbidding = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
+test('writes and reads the archive even if processes may not change their priority, as under the systemd unit', async () => {
+  const denySetPriority = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
     os.setPriority = () => { throw new Error('EPERM') }; syncBuiltinESMExports();`;
-  const writer = createWritingProcess({ location: place, directory: join(directory, 'scratch') });
-  const reader = new ReadingProcess({ location: place, duckdb: null, directory });
-  vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,${encodeURIComponent(forbidding)}`);
+  const writer = createWritingProcess({ location, directory: join(directory, 'scratch') });
+  const reader = new ReadingProcess({ location, duckdb: null, directory });
+  vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,${encodeURIComponent(denySetPriority)}`);
   try {
     await writer.remove([], null);
     expect(await reader.readTrace(new Uint8Array(16), [])).toEqual([]);

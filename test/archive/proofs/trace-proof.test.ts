@@ -1,4 +1,4 @@
-/** Proofs of archived traces: whatever is changed in the trace, the proof, the archive or the checkpoint is noticed. */
+/** Inclusion proofs of archived traces detect any change to the trace, the proof, the archive or the checkpoint. */
 import { fullSha256 } from '../../../src/platform/digest.ts';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
@@ -26,21 +26,21 @@ import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { blockOf, streamOf } from '../process/made-blocks.ts';
+import { buildBlock, toAsyncIterable } from '../process/block-fixtures.ts';
 
-const place = openObjectStore(directoryForTest('trace-proofs', afterAll));
-const files = new FileReader({ files: new VerifiedFiles(place), duckdb: null, scratchDirectory: '' });
+const store = openObjectStore(directoryForTest('trace-proofs', afterAll));
+const files = new FileReader({ files: new VerifiedFiles(store), duckdb: null, scratchDirectory: '' });
 const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = {
-  locateTrace: async (traceId, all) => {
-    const places = all.map(async (file) => {
+  locateTrace: async (traceId, candidates) => {
+    const locations = candidates.map(async (file) => {
       const groups = new FilterReader(await files.readFilterPrefix(file), file.name).findGroupsWithTrace(
         computeFingerprint(traceId),
       );
       return groups.length === 0 ? [] : [{ file, groups }];
     });
-    return (await Promise.all(places)).flat();
+    return (await Promise.all(locations)).flat();
   },
-  readTrace: (...asked) => files.readTrace(...asked),
+  readTrace: (...args) => files.readTrace(...args),
   readLeaves: (file) => files.readLeaves(file),
 };
 
@@ -48,40 +48,45 @@ const epoch = '687f40c2';
 const random = new SeededRandom(8);
 const sent = Array.from({ length: 7 }, (_, trace) => smallExport(random, { spans: 1 + trace }));
 const late = smallExport(random, { spans: 2, traceId: sent[3]?.traceId ?? '' });
-const idOf = (trace: number): Buffer => Buffer.from(sent[trace]?.traceId ?? '', 'hex');
+const getTraceId = (trace: number): Buffer => Buffer.from(sent[trace]?.traceId ?? '', 'hex');
 
 const common = {
   epoch,
   previous: { index: asIndex(0), hash: zeroHash },
   settings: { everyMs: 1, keep: [], proofs: true },
 };
-const payloadOf = (record: object): Uint8Array =>
+const encodePayload = (record: object): Uint8Array =>
   encodeArchiveRecord({ ...common, ...record } as unknown as ArchiveRecord);
 const write = async (first: number, bodies: readonly Uint8Array[]): Promise<ArchivedFile> => {
   const entries = bodies.map((body, n) => ({
-    ...{ index: asIndex(first + n), kind: 'block' as const, timeMs: 1_797_516_000_000 + n, payload: blockOf(body, n) },
+    ...{
+      index: asIndex(first + n),
+      kind: 'block' as const,
+      timeMs: 1_797_516_000_000 + n,
+      payload: buildBlock(body, n),
+    },
   }));
   const range = { epoch, first: asIndex(first), last: asIndex(first + 9), keep: [], cleanTo: asIndex(0), proofs: true };
-  const [file] = await writeRangeFiles(place, realCodec, { ...range, entries: () => streamOf(entries) });
+  const [file] = await writeRangeFiles(store, realCodec, { ...range, entries: () => toAsyncIterable(entries) });
   if (file === undefined) throw new Error('there are spans');
   return file;
 };
 
 let [early, later]: ArchivedFile[] = [];
 let payloads: Uint8Array[] = [];
-const checkpointAfter = (entries: number): string =>
+const createCheckpoint = (entries: number): string =>
   formatCheckpoint({
     ...{ epoch, entries, timeMs: 1_797_520_000_000 + entries },
     hash: payloads
       .slice(0, entries)
-      .reduce<Buffer>((before, one) => extendChainHash(before, fullSha256(one)), initialChainHash)
+      .reduce<Buffer>((hash, payload) => extendChainHash(hash, fullSha256(payload)), initialChainHash)
       .toString('hex'),
   });
 const prove = async (trace: number): Promise<string> => {
-  const all = [early, later] as ArchivedFile[];
-  return (await buildProof(idOf(trace), { files: all, payloads, reader })).proof ?? '';
+  const archivedFiles = [early, later] as ArchivedFile[];
+  return (await buildProof(getTraceId(trace), { files: archivedFiles, payloads, reader })).proof ?? '';
 };
-const provenSince = (proof: string, ...lines: readonly string[]): (number | undefined)[] =>
+const findProvingCheckpoints = (proof: string, ...lines: readonly string[]): (number | undefined)[] =>
   verifyProof(decodeProof(proof), parseCheckpoints(lines.join('\n'))).map(({ checkpoint }) => checkpoint?.entries);
 
 beforeAll(async () => {
@@ -91,48 +96,50 @@ beforeAll(async () => {
   );
   later = await write(11, [late.body]);
   payloads = [
-    payloadOf({ what: 'begin', to: asIndex(0) }),
-    payloadOf({ what: 'files', first: asIndex(1), to: asIndex(10), files: [early] }),
-    payloadOf({ what: 'files', first: asIndex(11), to: asIndex(20), files: [later] }),
-    payloadOf({ what: 'stop', to: asIndex(20) }),
+    encodePayload({ what: 'begin', to: asIndex(0) }),
+    encodePayload({ what: 'files', first: asIndex(1), to: asIndex(10), files: [early] }),
+    encodePayload({ what: 'files', first: asIndex(11), to: asIndex(20), files: [later] }),
+    encodePayload({ what: 'stop', to: asIndex(20) }),
   ];
 });
 
-test('each trace is proven by the first checkpoint that names its file, and each of its files alone', async () => {
-  const lines = [1, 2, 4].map(checkpointAfter);
-  for (const trace of [0, 1, 2, 4, 5, 6]) expect(provenSince(await prove(trace), ...lines)).toEqual([2]);
-  expect(provenSince(await prove(3), ...lines)).toEqual([2, 4]);
-  expect(provenSince(await prove(3), ...lines.slice(0, 2))).toEqual([2, undefined]);
-  expect(provenSince(await prove(3))).toEqual([undefined, undefined]);
+test('each file of a trace is proven separately, by the first checkpoint that covers it', async () => {
+  const lines = [1, 2, 4].map(createCheckpoint);
+  for (const trace of [0, 1, 2, 4, 5, 6]) expect(findProvingCheckpoints(await prove(trace), ...lines)).toEqual([2]);
+  expect(findProvingCheckpoints(await prove(3), ...lines)).toEqual([2, 4]);
+  expect(findProvingCheckpoints(await prove(3), ...lines.slice(0, 2))).toEqual([2, undefined]);
+  expect(findProvingCheckpoints(await prove(3))).toEqual([undefined, undefined]);
   const [{ scopes } = { scopes: [] }] = verifyProof(decodeProof(await prove(6)), []);
   expect(scopes.flatMap(({ spans }) => spans)).toHaveLength(7);
 });
 
-test('every changed character of a proof or a checkpoint is noticed', async () => {
+test('detects a change to any character of a proof or a checkpoint', async () => {
   const proof = await prove(3);
-  const line = checkpointAfter(4);
-  const changed = (text: string, at: number): string =>
-    text.slice(0, at) + (text[at] === '0' ? '1' : '0') + text.slice(at + 1);
-  for (let at = 0; at < proof.trimEnd().length; at += 1)
-    expect(() => decodeProof(changed(proof, at))).toThrow(/no proof|changed/);
-  for (let at = 0; at < line.length; at += 1)
-    expect(() => parseCheckpoints(changed(line, at))).toThrow('line 1 is no checkpoint');
+  const line = createCheckpoint(4);
+  const changeCharacter = (text: string, index: number): string =>
+    text.slice(0, index) + (text[index] === '0' ? '1' : '0') + text.slice(index + 1);
+  for (let index = 0; index < proof.trimEnd().length; index += 1)
+    expect(() => decodeProof(changeCharacter(proof, index))).toThrow(/no proof|changed/);
+  for (let index = 0; index < line.length; index += 1)
+    expect(() => parseCheckpoints(changeCharacter(line, index))).toThrow('line 1 is no checkpoint');
   expect(() => decodeProof(proof.slice(0, -9))).toThrow('changed or cut');
 });
 
-test('who also corrects the checksum is noticed by the checkpoint', async () => {
+test('the checkpoint exposes a forged proof whose checksum has been corrected', async () => {
   const proof = decodeProof(await prove(3));
   const [part, other] = proof.parts as [TraceProof['parts'][number], TraceProof['parts'][number]];
   const flip = (bytes: Buffer): Buffer =>
-    Buffer.from(bytes.map((byte, at) => (at === bytes.length - 1 ? byte ^ 1 : byte)));
+    Buffer.from(bytes.map((byte, index) => (index === bytes.length - 1 ? byte ^ 1 : byte)));
   const [scope] = part.scopes as [(typeof part.scopes)[number]];
-  const withScope = (own: Partial<typeof scope>): Partial<TraceProof> => ({
-    parts: [{ ...part, scopes: [{ ...scope, ...own }, ...part.scopes.slice(1)] }, other],
+  const withScope = (overrides: Partial<typeof scope>): Partial<TraceProof> => ({
+    parts: [{ ...part, scopes: [{ ...scope, ...overrides }, ...part.scopes.slice(1)] }, other],
   });
-  const withPart = (own: Partial<typeof part>): Partial<TraceProof> => ({ parts: [{ ...part, ...own }, other] });
-  const forged = (entry: number): TraceProof['chain'] =>
-    proof.chain.map((one, at) =>
-      at !== entry ? one : typeof one === 'string' ? one.replace('"spans":', '"spans":1') : flip(one),
+  const withPart = (overrides: Partial<typeof part>): Partial<TraceProof> => ({
+    parts: [{ ...part, ...overrides }, other],
+  });
+  const forgeChain = (entry: number): TraceProof['chain'] =>
+    proof.chain.map((link, index) =>
+      index !== entry ? link : typeof link === 'string' ? link.replace('"spans":', '"spans":1') : flip(link),
     );
   const changes: Readonly<Record<string, Partial<TraceProof>>> = {
     span: withScope({ spans: scope.spans.map(flip) }),
@@ -147,85 +154,106 @@ test('who also corrects the checksum is noticed by the checkpoint', async () => 
     entry: withPart({ entry: 1 }),
     before: { before: { ...proof.before, hash: flip(proof.before.hash) } },
     'number before': { before: { ...proof.before, entries: 0 } },
-    'named entry': { chain: forged(0) },
-    'other entry': { chain: forged(2) },
+    'named entry': { chain: forgeChain(0) },
+    'other entry': { chain: forgeChain(2) },
   };
-  const line = checkpointAfter(4);
-  expect(provenSince(encodeProof(proof), line)).toEqual([4, 4]);
-  const unnoticed = Object.entries(changes).filter(([, change]) => {
+  const line = createCheckpoint(4);
+  expect(findProvingCheckpoints(encodeProof(proof), line)).toEqual([4, 4]);
+  const undetected = Object.entries(changes).filter(([, change]) => {
     try {
-      return provenSince(encodeProof({ ...proof, ...change }), line).every((since) => since !== undefined);
+      return findProvingCheckpoints(encodeProof({ ...proof, ...change }), line).every((since) => since !== undefined);
     } catch {
       return false;
     }
   });
-  expect(unnoticed.map(([name]) => name)).toEqual([]);
+  expect(undetected.map(([name]) => name)).toEqual([]);
 });
 
-test('a deletion leaves the leaf, so that all other traces have the same proof', async () => {
+test('a deletion keeps the Merkle leaf, so the proofs of other traces do not change', async () => {
   const before = await prove(2);
-  const whole = early as ArchivedFile;
-  const [clean] = await purgeFile(new VerifiedFiles(place), { file: whole, traceIds: idOf(5), cleanTo: asIndex(30) });
-  expect(clean?.spans).toBe(whole.spans - 6);
-  expect(clean?.tree).toEqual(whole.tree);
-  early = clean;
+  const original = early as ArchivedFile;
+  const [purged] = await purgeFile(new VerifiedFiles(store), {
+    file: original,
+    traceIds: getTraceId(5),
+    cleanTo: asIndex(30),
+  });
+  expect(purged?.spans).toBe(original.spans - 6);
+  expect(purged?.tree).toEqual(original.tree);
+  early = purged;
   expect(await prove(2)).toBe(before);
   expect(await prove(5)).toBe('');
-  early = whole;
+  early = original;
 });
 
-test('a span that is listed twice is rejected, wherever the copy is', async () => {
+test('rejects a proof that lists a span twice, wherever the duplicate is', async () => {
   const proof = decodeProof(await prove(3));
   const [part, other] = proof.parts as [TraceProof['parts'][number], TraceProof['parts'][number]];
   const [scope] = part.scopes as [(typeof part.scopes)[number]];
-  const one = scope.spans.slice(0, 1);
+  const duplicate = scope.spans.slice(0, 1);
   for (const parts of [
-    [{ ...part, scopes: [{ ...scope, spans: [...scope.spans, ...one] }] }],
-    [{ ...part, scopes: [scope, { ...scope, spans: one }] }],
+    [{ ...part, scopes: [{ ...scope, spans: [...scope.spans, ...duplicate] }] }],
+    [{ ...part, scopes: [scope, { ...scope, spans: duplicate }] }],
     [part, other, part],
   ])
     expect(() => verifyProof({ ...proof, parts }, [])).toThrow('more than once');
 });
 
-/** The proof of a trace by a cluster whose archive has exactly these files. */
-async function proveIn(trace: number, all: readonly ArchivedFile[], ofEpoch = epoch): Promise<string> {
-  const own = [payloadOf({ what: 'files', epoch: ofEpoch, first: asIndex(1), to: asIndex(99), files: all })];
-  return (await buildProof(idOf(trace), { files: all, payloads: own, reader })).proof ?? '';
+/** Builds the proof of a trace for a cluster whose archive contains exactly the given files. */
+async function proveWithFiles(
+  trace: number,
+  archivedFiles: readonly ArchivedFile[],
+  clusterEpoch = epoch,
+): Promise<string> {
+  const ownPayloads = [
+    encodePayload({ what: 'files', epoch: clusterEpoch, first: asIndex(1), to: asIndex(99), files: archivedFiles }),
+  ];
+  return (await buildProof(getTraceId(trace), { files: archivedFiles, payloads: ownPayloads, reader })).proof ?? '';
 }
 
 test('an export that was stored several times is proven, and its spans count once', async () => {
   const body = sent[2]?.body ?? Buffer.alloc(0);
   const copies = [await write(21, [body, body]), await write(31, [body]), early as ArchivedFile];
-  const parts = verifyProofs(decodeProofs(await proveIn(2, copies)), []);
+  const parts = verifyProofs(decodeProofs(await proveWithFiles(2, copies)), []);
   expect([parts.length, countDistinctSpans(parts)]).toEqual([2, 3]);
 });
 
-test('proofs from several cells are accepted together only if they are of one trace and different clusters', async () => {
-  const all = [early as ArchivedFile];
-  const [own, ofOtherCell] = [await proveIn(2, all), await proveIn(2, all, '11111111')];
+test('accepts proofs from several cells together only if they cover one trace and come from different clusters', async () => {
+  const archivedFiles = [early as ArchivedFile];
+  const [ownProof, otherCellProof] = [
+    await proveWithFiles(2, archivedFiles),
+    await proveWithFiles(2, archivedFiles, '11111111'),
+  ];
   const verify = (text: string): ReturnType<typeof verifyProofs> => verifyProofs(decodeProofs(text), []);
-  expect(verify(own + ofOtherCell).map((part) => part.epoch)).toEqual([epoch, '11111111']);
-  expect(countDistinctSpans(verify(own + ofOtherCell))).toBe(3);
-  expect(() => verify(own + own)).toThrow('same cluster');
-  const ofOtherTrace = await proveIn(4, all);
-  expect(() => verify(ofOtherTrace + ofOtherCell)).toThrow('different traces');
-  expect(() => verify(own + ofOtherCell.slice(0, -9))).toThrow('changed or cut');
+  expect(verify(ownProof + otherCellProof).map((part) => part.epoch)).toEqual([epoch, '11111111']);
+  expect(countDistinctSpans(verify(ownProof + otherCellProof))).toBe(3);
+  expect(() => verify(ownProof + ownProof)).toThrow('same cluster');
+  const otherTraceProof = await proveWithFiles(4, archivedFiles);
+  expect(() => verify(otherTraceProof + otherCellProof)).toThrow('different traces');
+  expect(() => verify(ownProof + otherCellProof.slice(0, -9))).toThrow('changed or cut');
   expect(() => verify('')).toThrow('no proof');
 });
 
-test('a file whose traces are unknown is named, and does not prevent the proof', async () => {
-  const all = [early, later] as [ArchivedFile, ArchivedFile];
+test('reports a file that could not be indexed, and still builds the proof', async () => {
+  const archivedFiles = [early, later] as [ArchivedFile, ArchivedFile];
   const faults = [{ name: 'spans/later.parquet', problem: 'cold', reason: '' }] as const;
   const locateTrace: typeof reader.locateTrace = async (traceId) => {
-    throw new UnindexedFilesError(new ArchiveFileError(faults), await reader.locateTrace(traceId, [all[0]]), [all[1]]);
+    throw new UnindexedFilesError(new ArchiveFileError(faults), await reader.locateTrace(traceId, [archivedFiles[0]]), [
+      archivedFiles[1],
+    ]);
   };
-  const made = await buildProof(idOf(2), { files: all, payloads, reader: { ...reader, locateTrace } });
-  expect(made).toMatchObject({ proof: await prove(2), skippedFiles: faults });
+  const result = await buildProof(getTraceId(2), {
+    files: archivedFiles,
+    payloads,
+    reader: { ...reader, locateTrace },
+  });
+  expect(result).toMatchObject({ proof: await prove(2), skippedFiles: faults });
 });
 
 test('a checkpoint of a cluster that continues the chain proves the files that it inherited', async () => {
-  const [own] = parseCheckpoints(checkpointAfter(4)) as [NumberedCheckpoint];
-  const successor = { ...own, epoch: '11111111' };
-  expect(provenSince(await prove(2), formatCheckpoint(successor))).toEqual([4]);
-  expect(provenSince(await prove(2), formatCheckpoint({ ...successor, hash: '0'.repeat(64) }))).toEqual([undefined]);
+  const [checkpoint] = parseCheckpoints(createCheckpoint(4)) as [NumberedCheckpoint];
+  const successor = { ...checkpoint, epoch: '11111111' };
+  expect(findProvingCheckpoints(await prove(2), formatCheckpoint(successor))).toEqual([4]);
+  expect(findProvingCheckpoints(await prove(2), formatCheckpoint({ ...successor, hash: '0'.repeat(64) }))).toEqual([
+    undefined,
+  ]);
 });

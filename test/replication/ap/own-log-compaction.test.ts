@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
-import { blockOf } from '../../archive/process/made-blocks.ts';
+import { buildBlock } from '../../archive/process/block-fixtures.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { wordsStored } from '../../support/stored-bytes.ts';
 import { exportWithWord } from '../../support/word-in-span.ts';
@@ -26,7 +26,7 @@ async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }):
 test('a block that was deleted but not compacted before a restart leaves the files', async () => {
   const dataDir = directoryForTest('own-log-compaction');
   const crashing = await openOwnLog(dataDir, { compacts: false });
-  const number = await crashing.append(blockOf(exportWithWord('1'.repeat(32), word)));
+  const number = await crashing.append(buildBlock(exportWithWord('1'.repeat(32), word)));
   await crashing.trimTo(number);
   const isDeleted = (log: LocalLog) => (): boolean => {
     log.poll();

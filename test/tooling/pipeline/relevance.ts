@@ -39,7 +39,7 @@ export function assessRelevance(job: Job, changed: readonly string[]): Relevance
     ...Object.entries(declaredInputs).flatMap(([prefix, paths]) => (job.id.startsWith(prefix) ? paths : [])),
   ];
   if (changed.some((path) => inputs.some((input) => path.startsWith(input)))) return 'direct';
-  // For example, test/system/archive-join.test.ts tests src/archive/.
+  // For example, test/system/archive-federation.test.ts tests src/archive/.
   const words = job.id.split(/[/.-]/);
   const isTested = (path: string): boolean =>
     imports.includes(path) ||

@@ -15,7 +15,7 @@ let signers: string[] = [];
 beforeEach(async () => {
   [bucket, identity, signers] = [new MockBucket(), new MockIdentity(), []];
   [directory, identityUrl] = [directoryForTest('credentials'), await identity.listen()];
-  // The SDK reads these from the process.
+  // The SDK reads these variables from `process.env`.
   vi.stubEnv('AWS_EC2_METADATA_SERVICE_ENDPOINT', identityUrl);
   vi.stubEnv('AWS_ENDPOINT_URL_STS', identityUrl);
   bucket.override = ({ headers }) => {
@@ -32,33 +32,33 @@ afterEach(() => {
   identity.close();
 });
 
-function file(name: string, content: string): string {
+function writeFile(name: string, content: string): string {
   writeFileSync(join(directory, name), content);
   return join(directory, name);
 }
 
 const open = (variables: NodeJS.ProcessEnv): Promise<BucketStore> =>
   bucket.listen(directory, { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined, ...variables });
-const use = (place: BucketStore): Promise<unknown> => place.read('key', 0, 1);
-const errorOfUse = (place: BucketStore): Promise<string> => use(place).then(() => 'no error', String);
+const readObject = (store: BucketStore): Promise<unknown> => store.read('key', 0, 1);
+const getReadError = (store: BucketStore): Promise<string> => readObject(store).then(() => 'no error', String);
 
 const role = 'arn:aws:iam::111122223333:role/quorate';
 const baseProfile = '[profile base]\naws_access_key_id = BASE\naws_secret_access_key = base-secret\n';
 const sources = {
-  'web identity': () => ({ AWS_WEB_IDENTITY_TOKEN_FILE: file('token', 'web-token\n'), AWS_ROLE_ARN: `${role}\n` }),
+  'web identity': () => ({ AWS_WEB_IDENTITY_TOKEN_FILE: writeFile('token', 'web-token\n'), AWS_ROLE_ARN: `${role}\n` }),
   'EKS Pod Identity': () => ({
     AWS_CONTAINER_CREDENTIALS_FULL_URI: `${identityUrl}/v1/credentials`,
-    AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file('token', 'pod-token\r\n'),
+    AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: writeFile('token', 'pod-token\r\n'),
   }),
   'an instance role': () => ({ AWS_EC2_METADATA_DISABLED: 'false' }),
   'an assumed role': () => ({
-    AWS_CONFIG_FILE: file('config', `[default]\nrole_arn = ${role}\nsource_profile = base\n${baseProfile}`),
+    AWS_CONFIG_FILE: writeFile('config', `[default]\nrole_arn = ${role}\nsource_profile = base\n${baseProfile}`),
   }),
   'a profile with web identity': () => ({
     AWS_PROFILE: 'eks',
-    AWS_CONFIG_FILE: file(
+    AWS_CONFIG_FILE: writeFile(
       'config',
-      `[profile eks]\nrole_arn = ${role}\nweb_identity_token_file = ${file('token', 'web-token')}\n`,
+      `[profile eks]\nrole_arn = ${role}\nweb_identity_token_file = ${writeFile('token', 'web-token')}\n`,
     ),
   }),
 };
@@ -71,74 +71,76 @@ test.for([
   ['a profile with web identity', 'web-token'],
 ] as const)('credentials from %s are cached, and renewed before they expire', async ([source, presented]) => {
   vi.useFakeTimers({ toFake: ['Date'] });
-  const place = await open(sources[source]());
-  await Promise.all([use(place), use(place)]);
+  const store = await open(sources[source]());
+  await Promise.all([readObject(store), readObject(store)]);
   vi.advanceTimersByTime(54 * 60_000);
-  await use(place);
+  await readObject(store);
   vi.advanceTimersByTime(2 * 60_000);
-  await use(place);
+  await readObject(store);
   expect(signers).toEqual(['TEMP1 session-1', 'TEMP1 session-1', 'TEMP1 session-1', 'TEMP2 session-2']);
   expect(identity.presented).toEqual([presented, presented]);
 });
 
 test('credential_process provides credentials, and its failure does not reveal its command', async () => {
-  const output = file('output', JSON.stringify({ Version: 1, AccessKeyId: 'PROCESS', SecretAccessKey: 'secret' }));
-  const config = file('config', '[default]\ncredential_process = sh -c false hunter2\n');
-  const place = await open({ AWS_CONFIG_FILE: config });
-  expect(await errorOfUse(place)).toMatch(/the profile default: its credential_process failed\.$/);
-  file('config', `[default]\ncredential_process = cat ${output}\n`);
-  await use(place);
+  const output = writeFile('output', JSON.stringify({ Version: 1, AccessKeyId: 'PROCESS', SecretAccessKey: 'secret' }));
+  const config = writeFile('config', '[default]\ncredential_process = sh -c false hunter2\n');
+  const store = await open({ AWS_CONFIG_FILE: config });
+  expect(await getReadError(store)).toMatch(/the profile default: its credential_process failed\.$/);
+  writeFile('config', `[default]\ncredential_process = cat ${output}\n`);
+  await readObject(store);
   expect(signers).toEqual(['PROCESS -']);
 });
 
 test('a failed renewal keeps the credentials until they expire, and a rotated token is read again', async () => {
   vi.useFakeTimers({ toFake: ['Date'] });
-  const place = await open(sources['web identity']());
-  await use(place);
+  const store = await open(sources['web identity']());
+  await readObject(store);
   identity.failure = {
     status: 400,
     body: '<ErrorResponse><Error><Code>ExpiredTokenException</Code><Message>web-token is old</Message></Error></ErrorResponse>',
   };
   vi.advanceTimersByTime(57 * 60_000);
-  await use(place);
+  await readObject(store);
   vi.advanceTimersByTime(4 * 60_000);
-  expect(await errorOfUse(place)).toMatch(/AWS_WEB_IDENTITY_TOKEN_FILE: ExpiredTokenException: \*\*\* is old/);
+  expect(await getReadError(store)).toMatch(/AWS_WEB_IDENTITY_TOKEN_FILE: ExpiredTokenException: \*\*\* is old/);
   identity.failure = null;
-  file('token', 'rotated');
-  await use(place);
+  writeFile('token', 'rotated');
+  await readObject(store);
   expect([signers, identity.presented.at(-1)]).toEqual([
     ['TEMP1 session-1', 'TEMP1 session-1', 'TEMP2 session-2'],
     'rotated',
   ]);
 });
 
-test('credentials that the store rejects early are replaced, also where status 400 is expected', async () => {
-  const place = await open(sources['EKS Pod Identity']());
-  await place.putBytes('key', Buffer.from('spans'));
-  await place.remove('key');
+test('replaces credentials that the store rejects before they expire, even in a request that tolerates status 400', async () => {
+  const store = await open(sources['EKS Pod Identity']());
+  await store.putBytes('key', Buffer.from('spans'));
+  await store.remove('key');
   bucket.override = ({ headers }) =>
     headers['x-amz-security-token'] === 'session-1' ? errorResponse(400, 'ExpiredToken') : null;
-  await place.removeVersionsOf('key');
+  await store.removeVersionsOf('key');
   expect(bucket.versions).toEqual([]);
 });
 
 test('a broken source is reported, instead of falling back to the instance role', async () => {
-  const place = await open({
+  const store = await open({
     ...sources['an instance role'](),
     AWS_WEB_IDENTITY_TOKEN_FILE: join(directory, 'absent'),
     AWS_ROLE_ARN: role,
   });
-  expect(await errorOfUse(place)).toMatch(/AWS_WEB_IDENTITY_TOKEN_FILE: ENOENT/);
+  expect(await getReadError(store)).toMatch(/AWS_WEB_IDENTITY_TOKEN_FILE: ENOENT/);
   expect([identity.presented, signers]).toEqual([[], []]);
 });
 
-test('without any source, no request is sent', async () => {
-  expect(await errorOfUse(await open({}))).toContain('There are no credentials for s3://traces: set AWS_ACCESS_KEY_ID');
+test('sends no request if there is no source of credentials', async () => {
+  expect(await getReadError(await open({}))).toContain(
+    'There are no credentials for s3://traces: set AWS_ACCESS_KEY_ID',
+  );
   expect([identity.presented, signers]).toEqual([[], []]);
 });
 
 test.for(['KEY\n', 'KEY\r\n', '\ufeffKEY', ' KEY ', '"KEY"', "'KEY'\n"])(
-  'the value %j works like a clean one',
+  'strips whitespace, quotes and byte order marks from the value %j',
   async (value) => {
     const variables = {
       AWS_ACCESS_KEY_ID: value,
@@ -146,30 +148,30 @@ test.for(['KEY\n', 'KEY\r\n', '\ufeffKEY', ' KEY ', '"KEY"', "'KEY'\n"])(
       AWS_SESSION_TOKEN: value,
       AWS_REGION: value.replace('KEY', 'eu-west-1'),
     };
-    await use(await open(variables));
+    await readObject(await open(variables));
     expect(signers).toEqual(['KEY KEY']);
   },
 );
 
 test('a credentials file from a Windows editor works, and takes effect without a restart', async () => {
   const write = (key: string): string =>
-    file('credentials', `\ufeff[default]\r\naws_access_key_id = "${key}" \r\naws_secret_access_key=secret\r\n`);
-  const place = await open({ AWS_SHARED_CREDENTIALS_FILE: write('FIRST') });
-  await use(place);
+    writeFile('credentials', `\ufeff[default]\r\naws_access_key_id = "${key}" \r\naws_secret_access_key=secret\r\n`);
+  const store = await open({ AWS_SHARED_CREDENTIALS_FILE: write('FIRST') });
+  await readObject(store);
   write('SECOND');
-  await use(place);
+  await readObject(store);
   expect(signers).toEqual(['FIRST -', 'SECOND -']);
 });
 
 const keys = { AWS_ACCESS_KEY_ID: 'KEY', AWS_SECRET_ACCESS_KEY: 'hunter2' };
 test.for<[string, () => NodeJS.ProcessEnv, RegExp]>([
   [
-    'a wrapped session token',
+    'a line break in the session token',
     () => ({ ...keys, AWS_SESSION_TOKEN: 'hunter2\nhunter2' }),
     /session token .* line break/,
   ],
   [
-    'a wrapped secret',
+    'a line break in the secret',
     () => ({ ...keys, AWS_SECRET_ACCESS_KEY: 'hunter2\nhunter2' }),
     /secret access key .* line break/,
   ],
@@ -191,7 +193,7 @@ test.for<[string, () => NodeJS.ProcessEnv, RegExp]>([
     status: 400,
     body: '<Error><Code>InvalidToken</Code><Message>bad hunter2</Message></Error>',
   });
-  const error = await errorOfUse(await open(variables()));
+  const error = await getReadError(await open(variables()));
   expect(error).toMatch(cause);
   expect(error).not.toContain('hunter2');
 });

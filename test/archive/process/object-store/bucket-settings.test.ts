@@ -1,4 +1,4 @@
-/** Addresses, encryption, checksums and proxies for the stores that need them. */
+/** Tests the addressing, encryption, checksum and proxy settings that various object stores require. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -46,11 +46,11 @@ test.for<[NodeJS.ProcessEnv, string, string]>([
     '[default]\nservices = local\n[services local]\ns3 =\n  endpoint_url = http://s3.example.com',
     'http://s3.example.com/traces/',
   ],
-])('%j with the profile %j addresses %s', async ([variables, config, base]) => {
+])('%j with the profile %j resolves to %s', async ([variables, config, base]) => {
   expect((await resolve(variables, config)).baseUrl).toBe(base);
 });
 
-test('a bucket with a dot uses the path style on AWS', async () => {
+test('uses path-style addressing on AWS if the bucket name contains a dot', async () => {
   expect((await resolve({}, '', 'my.traces')).baseUrl).toBe('https://s3.us-east-1.amazonaws.com/my.traces/');
 });
 
@@ -99,7 +99,7 @@ test.for([
   ['AWS_SSE_KMS_KEY_ID', 'alias/traces', requireHeader('x-amz-server-side-encryption', 'aws:kms')],
   ['AWS_SSE_KMS_KEY_ID', 'alias/traces', requireHeader('x-amz-server-side-encryption-aws-kms-key-id', 'alias/traces')],
 ] as const)(
-  'a store that needs %s=%s works with it, and the error names it otherwise',
+  'a store that requires %s=%s accepts the upload with that setting, and the error suggests it otherwise',
   async ([name, value, policy]) => {
     await expect(upload({}, policy)).rejects.toThrow(name);
     await upload({ [name]: value }, policy);
@@ -122,8 +122,11 @@ test.for([
     const checksum = hasChecksum
       ? { 'x-amz-checksum-sha256': createHash('sha256').update(content).digest('base64') }
       : {};
-    const head = { status: 200, headers: { etag: 'opaque', 'content-length': String(content.length), ...checksum } };
-    expect((await upload({}, ({ method }) => (method === 'HEAD' ? head : null))).bytesServed).toBe(bytes);
+    const headResponse = {
+      status: 200,
+      headers: { etag: 'opaque', 'content-length': String(content.length), ...checksum },
+    };
+    expect((await upload({}, ({ method }) => (method === 'HEAD' ? headResponse : null))).bytesServed).toBe(bytes);
   },
 );
 
@@ -132,9 +135,9 @@ test('a virtual-hosted bucket is reached through the proxy, unless NO_PROXY name
   const targets = new Set<string | undefined>();
   const proxy = createServer().on('connect', ({ url }, socket) => {
     targets.add(url);
-    const inner = connect(bucket.port, '127.0.0.1').on('error', () => socket.destroy());
-    socket.on('error', () => inner.destroy()).write('HTTP/1.1 200 OK\r\n\r\n');
-    socket.pipe(inner).pipe(socket);
+    const upstream = connect(bucket.port, '127.0.0.1').on('error', () => socket.destroy());
+    socket.on('error', () => upstream.destroy()).write('HTTP/1.1 200 OK\r\n\r\n');
+    socket.pipe(upstream).pipe(socket);
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());
@@ -160,7 +163,7 @@ test.for(['s3://traces/quorate/', 's3://traces//quorate', 's3://traces/quorate//
   },
 );
 
-test('credentials in --archive are rejected without being repeated', () => {
+test('rejects credentials in --archive without echoing them', () => {
   const text = 's3://KEY:hunter2+/x@eu-west-1/traces';
   expect(() => assertParsed(parseArchiveLocation(text), '--archive', text)).toThrow(
     /^--archive: "s3:\/\/\*\*\*@eu-west-1\/traces" must not contain credentials/,

@@ -1,4 +1,4 @@
-/** A bucket whose server refuses, stumbles or loses bytes: what is tried again, and what the operator reads. */
+/** Tests retries and error messages when an object store rejects requests, fails transiently or corrupts uploads. */
 import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,29 +6,29 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 
-interface Answer {
+interface ScriptedResponse {
   readonly status: number;
   readonly body?: string;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 const files = new Map<string, Buffer>();
-/** Given in this order, before the server does what it should. */
-let answers: Answer[] = [];
+/** Sent in order, before the server resumes its normal behavior. */
+let scriptedResponses: ScriptedResponse[] = [];
 let requests: string[] = [];
-/** What the server makes of the bytes that it gets. */
-let storing = (bytes: Buffer): Buffer => bytes;
+/** Applied to each upload before the server stores it. */
+let transformUpload = (bytes: Buffer): Buffer => bytes;
 
 const server = createServer((request, response) => {
-  void bodyOf(request).then((body) => {
+  void readBody(request).then((body) => {
     const { method = '', url = '' } = request;
     requests.push(`${method} ${url}`);
-    const answer = answers.shift();
-    if (answer !== undefined) {
-      response.writeHead(answer.status, answer.headers).end(answer.body);
+    const scripted = scriptedResponses.shift();
+    if (scripted !== undefined) {
+      response.writeHead(scripted.status, scripted.headers).end(scripted.body);
       return;
     }
-    if (method === 'PUT') files.set(url, storing(body));
+    if (method === 'PUT') files.set(url, transformUpload(body));
     const file = files.get(url);
     const etag = createHash('md5')
       .update(file ?? '')
@@ -39,19 +39,19 @@ const server = createServer((request, response) => {
   });
 });
 
-async function bodyOf(request: IncomingMessage): Promise<Buffer> {
-  const pieces: Buffer[] = [];
-  for await (const piece of request) pieces.push(piece as Buffer);
-  return Buffer.concat(pieces);
+async function readBody(request: IncomingMessage): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  for await (const chunk of request) chunks.push(chunk as Buffer);
+  return Buffer.concat(chunks);
 }
 
 const scratch = directoryForTest('bucket', afterAll);
-let place: BucketStore;
+let store: BucketStore;
 beforeAll(async () => {
   await new Promise<void>((resolve) => {
     server.listen(0, '127.0.0.1', resolve);
   });
-  place = new BucketStore('s3://traces/quorate', scratch, {
+  store = new BucketStore('s3://traces/quorate', scratch, {
     AWS_ENDPOINT_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     AWS_ACCESS_KEY_ID: 'key',
     AWS_SECRET_ACCESS_KEY: 'secret',
@@ -60,28 +60,28 @@ beforeAll(async () => {
 });
 afterAll(() => server.close());
 beforeEach(() => {
-  [answers, requests] = [[], []];
-  storing = (bytes) => bytes;
+  [scriptedResponses, requests] = [[], []];
+  transformUpload = (bytes) => bytes;
 });
 
 const key = 'spans/keep=always/date=2026-12-17/a.parquet';
 
-test('a server that stumbles is asked again', async () => {
-  answers = [{ status: 503 }, { status: 500 }];
-  await place.putBytes(key, Buffer.from('spans'));
+test('retries after transient server errors', async () => {
+  scriptedResponses = [{ status: 503 }, { status: 500 }];
+  await store.putBytes(key, Buffer.from('spans'));
   expect(requests).toEqual([
     ...Array.from({ length: 3 }, () => 'PUT /traces/quorate/spans/keep%3Dalways/date%3D2026-12-17/a.parquet'),
     'HEAD /traces/quorate/spans/keep%3Dalways/date%3D2026-12-17/a.parquet',
   ]);
-  expect(Buffer.from((await place.read(key, 1, 3)) ?? []).toString()).toBe('pa');
+  expect(Buffer.from((await store.read(key, 1, 3)) ?? []).toString()).toBe('pa');
 });
 
 test.for([
-  ['cuts', (bytes: Buffer) => bytes.subarray(1)],
-  ['changes', (bytes: Buffer) => Buffer.from(bytes).fill('x', 2, 3)],
-] as const)('a server that %s what it gets is noticed', async ([, change]) => {
-  storing = change;
-  await expect(place.putBytes(key, Buffer.from('spans'))).rejects.toThrow('with other bytes than it was sent');
+  ['truncates', (bytes: Buffer) => bytes.subarray(1)],
+  ['modifies', (bytes: Buffer) => Buffer.from(bytes).fill('x', 2, 3)],
+] as const)('detects a server that %s an upload', async ([, change]) => {
+  transformUpload = change;
+  await expect(store.putBytes(key, Buffer.from('spans'))).rejects.toThrow('with other bytes than it was sent');
 });
 
 test.for([
@@ -95,28 +95,31 @@ test.for([
   ['InvalidAccessKeyId', '', 'does not know the key in AWS_ACCESS_KEY_ID'],
   ['AccessDenied', '', 'allow the credentials to list, read, write and delete in traces'],
   ['Strange', '<Message>It rains.</Message>', 'the store returned 403 (Strange: It rains)'],
-] as const)('%s is explained', async ([code, more, message]) => {
-  answers = [{ status: 403, body: `<Error><Code>${code}</Code>${more}</Error>` }];
-  await expect(place.read(key, 0, 1)).rejects.toThrow(message);
+] as const)('explains the error %s', async ([code, extraXml, message]) => {
+  scriptedResponses = [{ status: 403, body: `<Error><Code>${code}</Code>${extraXml}</Error>` }];
+  await expect(store.read(key, 0, 1)).rejects.toThrow(message);
   expect(requests).toHaveLength(1);
 });
 
-const versions = (more: string, ...all: readonly (readonly [key: string, id: string])[]): Answer => ({
+const createVersionListing = (
+  extraXml: string,
+  ...entries: readonly (readonly [key: string, id: string])[]
+): ScriptedResponse => ({
   status: 200,
-  body: `<ListVersionsResult>${more}${all.map(([name, id]) => `<Version><Key>quorate/${name}</Key><VersionId>${id}</VersionId></Version>`).join('')}</ListVersionsResult>`,
+  body: `<ListVersionsResult>${extraXml}${entries.map(([name, id]) => `<Version><Key>quorate/${name}</Key><VersionId>${id}</VersionId></Version>`).join('')}</ListVersionsResult>`,
 });
 const isOld = async (name: string): Promise<boolean> => name.startsWith('old');
 
-test('old versions are deleted from all pages of the list, and one that is locked does not keep the others', async () => {
-  const more =
+test('deletes old versions from every page of the listing, even if one version is locked', async () => {
+  const extraXml =
     '<IsTruncated>true</IsTruncated><NextKeyMarker>quorate/new</NextKeyMarker><NextVersionIdMarker>2</NextVersionIdMarker>';
-  answers = [
-    versions(more, ['old-a', '1'], ['new', '2']),
-    versions('', ['old-b', 'x+y']),
+  scriptedResponses = [
+    createVersionListing(extraXml, ['old-a', '1'], ['new', '2']),
+    createVersionListing('', ['old-b', 'x+y']),
     { status: 403 },
     { status: 204 },
   ];
-  await expect(place.removeVersions(isOld, 'new')).rejects.toThrow('refuses to delete 1 old version of a file');
+  await expect(store.removeVersions(isOld, 'new')).rejects.toThrow('refuses to delete 1 old version of a file');
   expect(requests).toEqual([
     'GET /traces/?versions=&prefix=quorate%2F',
     'GET /traces/?versions=&prefix=quorate%2F&key-marker=quorate%2Fnew&version-id-marker=2',
@@ -126,11 +129,11 @@ test('old versions are deleted from all pages of the list, and one that is locke
 });
 
 test.for([403, 501])(
-  'a list of versions that is refused with %i matters only if files have versions',
+  'a version listing that is rejected with %i is an error only if objects have versions',
   async (status) => {
-    answers = [{ status }, { status: 200 }];
-    await place.removeVersions(isOld, 'new');
-    answers = [{ status }, { status: 200, headers: { 'x-amz-version-id': '7' } }];
-    await expect(place.removeVersions(isOld, 'new')).rejects.toThrow('Allow s3:ListBucketVersions');
+    scriptedResponses = [{ status }, { status: 200 }];
+    await store.removeVersions(isOld, 'new');
+    scriptedResponses = [{ status }, { status: 200, headers: { 'x-amz-version-id': '7' } }];
+    await expect(store.removeVersions(isOld, 'new')).rejects.toThrow('Allow s3:ListBucketVersions');
   },
 );

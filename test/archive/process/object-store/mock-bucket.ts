@@ -51,7 +51,7 @@ export const errorResponse = (status: number, code: string): MockResponse => ({
 });
 
 export class MockBucket {
-  /** The oldest first. */
+  /** Oldest first. */
   versions: Version[] = [];
   /** Returns a response to send instead of the correct one, or null. */
   override: (request: MockRequest) => MockResponse | null = () => null;
@@ -71,7 +71,7 @@ export class MockBucket {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** `variables` replace the default ones; undefined removes one. */
+  /** `variables` override the default environment. A value of undefined unsets a variable. */
   async listen(scratch: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketStore> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
     return new BucketStore(location, scratch, {
@@ -132,9 +132,11 @@ export class MockBucket {
       this.put(key, null);
       return { status: 204 };
     }
-    const found = this.versions.find((one) => one.key === key && one.id === query.get(this.#format.selector));
-    this.versions = this.versions.filter((one) => one !== found);
-    return found === undefined ? errorResponse(404, 'NoSuchKey') : { status: 204 };
+    const target = this.versions.find(
+      (version) => version.key === key && version.id === query.get(this.#format.selector),
+    );
+    this.versions = this.versions.filter((version) => version !== target);
+    return target === undefined ? errorResponse(404, 'NoSuchKey') : { status: 204 };
   }
 
   #listObjects(query: URLSearchParams): MockResponse {
@@ -147,21 +149,24 @@ export class MockBucket {
 
   #listVersions(query: URLSearchParams): MockResponse {
     const { root, id, markers, next } = this.#format;
-    const position = (key: string | null, version: string | null): string => `${key ?? ''} ${version ?? ''}`;
-    const left = this.versions
-      .filter((one) => one.key.startsWith(query.get('prefix') ?? '') && (one.bytes !== null || id === 'VersionId'))
-      .filter((one) => position(one.key, one.id) > position(query.get(markers[0]), query.get(markers[1])))
-      .toSorted((a, b) => (position(a.key, a.id) < position(b.key, b.id) ? -1 : 1));
-    const page = left.slice(0, pageSize);
-    const entries = page.map((one) => {
-      const element = one.bytes === null ? 'DeleteMarker' : 'Version';
-      return `<${element}><Key>${one.key}</Key><${id}>${one.id}</${id}></${element}>`;
+    const toSortKey = (key: string | null, versionId: string | null): string => `${key ?? ''} ${versionId ?? ''}`;
+    const remaining = this.versions
+      .filter(
+        (version) =>
+          version.key.startsWith(query.get('prefix') ?? '') && (version.bytes !== null || id === 'VersionId'),
+      )
+      .filter((version) => toSortKey(version.key, version.id) > toSortKey(query.get(markers[0]), query.get(markers[1])))
+      .toSorted((a, b) => (toSortKey(a.key, a.id) < toSortKey(b.key, b.id) ? -1 : 1));
+    const page = remaining.slice(0, pageSize);
+    const entries = page.map((version) => {
+      const element = version.bytes === null ? 'DeleteMarker' : 'Version';
+      return `<${element}><Key>${version.key}</Key><${id}>${version.id}</${id}></${element}>`;
     });
     const last = page.at(-1);
-    const more =
-      left.length > pageSize && last !== undefined
+    const pagination =
+      remaining.length > pageSize && last !== undefined
         ? `<IsTruncated>true</IsTruncated><${next[0]}>${last.key}</${next[0]}><${next[1]}>${last.id}</${next[1]}>`
         : '<IsTruncated>false</IsTruncated>';
-    return { status: 200, body: `<${root}>${more}${entries.join('')}</${root}>` };
+    return { status: 200, body: `<${root}>${pagination}${entries.join('')}</${root}>` };
   }
 }

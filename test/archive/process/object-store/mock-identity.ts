@@ -8,9 +8,9 @@ import type { MockResponse } from './mock-bucket.ts';
 const hourMs = 3_600_000;
 
 export class MockIdentity {
-  /** What each request for credentials presented: a token, or the key that signed it. */
+  /** The proof of identity in each request for credentials: a token, or the ID of the signing key. */
   readonly presented: string[] = [];
-  /** Replaces all responses that would have credentials. */
+  /** If set, replaces every response that would contain credentials. */
   failure: MockResponse | null = null;
   readonly #server = createServer((request, response) => {
     void this.#handle(request).then(({ status, body }) => response.writeHead(status).end(body));

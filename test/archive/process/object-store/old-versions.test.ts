@@ -1,4 +1,4 @@
-/** Expiry and deletion erase the old versions of a file in a versioned bucket, or report that they could not. */
+/** Expiry and deletion remove the old versions of a file from a versioned bucket, or report that they could not. */
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { filterKey, spansKey } from '../../../../src/archive/file-name.ts';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
@@ -10,40 +10,41 @@ import { errorResponse, MockBucket, type MockRequest, type MockResponse } from '
 
 const scratch = directoryForTest('old-versions', afterAll);
 
-/** The files `a`, `a-c1` and `b`, with two versions of each object. */
-async function filledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket: MockBucket; place: BucketStore }> {
+/** Creates a bucket with the files `a`, `a-c1` and `b`, and two versions of each object. */
+async function createFilledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket: MockBucket; store: BucketStore }> {
   const bucket = new MockBucket(format);
   onTestFinished(() => bucket.close());
   for (const name of ['a', 'a', 'a-c1', 'a-c1', 'b', 'b'])
     for (const key of [spansKey(name), filterKey(name)]) bucket.put(key, Buffer.from('spans'));
-  return { bucket, place: await bucket.listen(scratch) };
+  return { bucket, store: await bucket.listen(scratch) };
 }
 
-const expire = (place: BucketStore, ...names: string[]): Promise<string | null> =>
+const expire = (store: BucketStore, ...names: string[]): Promise<string | null> =>
   removeFiles(
-    new VerifiedFiles(place),
+    new VerifiedFiles(store),
     names.map((name) => ({ name }) as ArchivedFile),
     null,
   );
-const keysIn = ({ versions }: MockBucket): string[] => [...new Set(versions.map(({ key }) => key))].toSorted();
-const isOfA = async (key: string): Promise<boolean> => key === spansKey('a') || key === filterKey('a');
+const listDistinctKeys = ({ versions }: MockBucket): string[] =>
+  [...new Set(versions.map(({ key }) => key))].toSorted();
+const belongsToFileA = async (key: string): Promise<boolean> => key === spansKey('a') || key === filterKey('a');
 
 test.for(['s3', 'gcs'] as const)(
-  'expiry leaves no version of its files, and all of the others (%s)',
+  'expiry deletes all versions of its files, and none of other files (%s)',
   async (format) => {
-    const { bucket, place } = await filledBucket(format);
-    expect(await expire(place, 'a', 'b')).toBeNull();
-    const left = bucket.versions.filter(({ bytes }) => bytes !== null || format === 's3');
-    expect(left.map(({ key }) => key).toSorted()).toEqual(
-      [filterKey, filterKey, spansKey, spansKey].map((of) => of('a-c1')),
+    const { bucket, store } = await createFilledBucket(format);
+    expect(await expire(store, 'a', 'b')).toBeNull();
+    const remaining = bucket.versions.filter(({ bytes }) => bytes !== null || format === 's3');
+    expect(remaining.map(({ key }) => key).toSorted()).toEqual(
+      [filterKey, filterKey, spansKey, spansKey].map((toKey) => toKey('a-c1')),
     );
   },
 );
 
 test.for(['s3', 'gcs'] as const)('a sweep deletes versions from every page of the listing (%s)', async (format) => {
-  const { bucket, place } = await filledBucket(format);
-  await place.removeVersions(isOfA, null);
-  expect(keysIn(bucket)).toEqual([filterKey('a-c1'), filterKey('b'), spansKey('a-c1'), spansKey('b')]);
+  const { bucket, store } = await createFilledBucket(format);
+  await store.removeVersions(belongsToFileA, null);
+  expect(listDistinctKeys(bucket)).toEqual([filterKey('a-c1'), filterKey('b'), spansKey('a-c1'), spansKey('b')]);
 });
 
 const onListing =
@@ -74,47 +75,47 @@ const failures: readonly (readonly [string, MockBucket['override'], string])[] =
 ];
 
 test.for(failures)('a deletion fails, and expiry continues with a warning, if %s', async ([, override, message]) => {
-  const { bucket, place } = await filledBucket();
+  const { bucket, store } = await createFilledBucket();
   const selectors: string[] = [];
   bucket.override = (request) => {
     if (request.method === 'DELETE') selectors.push(...request.query.values());
     return override(request);
   };
-  await expect(place.removeVersions(isOfA, null)).rejects.toThrow(message);
-  expect(await expire(place, 'a', 'b')).toContain(message);
+  await expect(store.removeVersions(belongsToFileA, null)).rejects.toThrow(message);
+  expect(await expire(store, 'a', 'b')).toContain(message);
   expect(['a', 'b'].map((name) => bucket.get(spansKey(name)))).toEqual([null, null]);
   expect(selectors).not.toContain('');
 });
 
 test('expiry warns if listing versions is denied, but not if the store has no versioning', async () => {
-  const { bucket, place } = await filledBucket();
+  const { bucket, store } = await createFilledBucket();
   bucket.override = ({ query }) => (query.has('versions') ? errorResponse(403, 'AccessDenied') : null);
-  expect(await expire(place, 'a')).toContain('s3:ListBucketVersions');
+  expect(await expire(store, 'a')).toContain('s3:ListBucketVersions');
   bucket.override = ({ query }) => (query.has('versions') ? errorResponse(501, 'NotImplemented') : null);
-  expect(await expire(place, 'b')).toBeNull();
+  expect(await expire(store, 'b')).toBeNull();
 });
 
 test('a locked version keeps its delete marker, so the file does not reappear', async () => {
-  const { bucket, place } = await filledBucket();
+  const { bucket, store } = await createFilledBucket();
   const locked = bucket.versions[0]?.id;
   bucket.override = ({ query }) => (query.get('versionId') === locked ? errorResponse(403, 'AccessDenied') : null);
-  expect(await expire(place, 'a')).toContain('Object Lock');
+  expect(await expire(store, 'a')).toContain('Object Lock');
   expect(bucket.get(spansKey('a'))).toBeNull();
-  expect(keysIn(bucket)).not.toContain(filterKey('a'));
+  expect(listDistinctKeys(bucket)).not.toContain(filterKey('a'));
 });
 
-test('a file that cannot be deleted is named, and the others are still deleted', async () => {
-  const { bucket, place } = await filledBucket();
+test('reports a file that cannot be deleted, and still deletes the others', async () => {
+  const { bucket, store } = await createFilledBucket();
   bucket.override = ({ key }) => (key === spansKey('a') ? errorResponse(403, 'AccessDenied') : null);
-  await expect(expire(place, 'a', 'b')).rejects.toThrow(spansKey('a'));
-  expect(keysIn(bucket)).not.toContain(spansKey('b'));
+  await expect(expire(store, 'a', 'b')).rejects.toThrow(spansKey('a'));
+  expect(listDistinctKeys(bucket)).not.toContain(spansKey('b'));
 });
 
 test('a truncated listing of objects follows either kind of marker, and fails without one', async () => {
-  const { bucket, place } = await filledBucket();
-  const page = (key: string, more: string): MockResponse => ({
+  const { bucket, store } = await createFilledBucket();
+  const page = (key: string, pagination: string): MockResponse => ({
     status: 200,
-    body: `<ListBucketResult>${more}<Contents><Key>${key}</Key><Size>1</Size></Contents></ListBucketResult>`,
+    body: `<ListBucketResult>${pagination}<Contents><Key>${key}</Key><Size>1</Size></Contents></ListBucketResult>`,
   });
   const truncated = '<IsTruncated>true</IsTruncated>';
   bucket.override = ({ query }) => {
@@ -124,7 +125,7 @@ test('a truncated listing of objects follows either kind of marker, and fails wi
   };
   const listKeys = async (): Promise<string[]> => {
     const keys: string[] = [];
-    for await (const { key } of place.list('spans/')) keys.push(key);
+    for await (const { key } of store.list('spans/')) keys.push(key);
     return keys;
   };
   expect(await listKeys()).toEqual(['1', '2', '3']);

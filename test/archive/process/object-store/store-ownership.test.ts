@@ -1,4 +1,4 @@
-/** Which directories an archive takes for its own. */
+/** Tests which directories a cluster may claim for its archive. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -13,16 +13,16 @@ const directory = directoryForTest('archive-places', afterAll);
 const claim = (name: string): Promise<void> =>
   claimStore(openObjectStore(join(directory, name)), { cluster: 'c1', writer: 'nodes', isNew: true });
 
-test('the root of a file system is empty, also after a first write that was interrupted', async () => {
+test('claims the root of an empty file system, even after an interrupted first write', async () => {
   mkdirSync(join(directory, 'disk', 'lost+found'), { recursive: true });
-  const place = openObjectStore(join(directory, 'disk'));
-  writeFileSync(await place.createTempPath(), 'a part');
+  const store = openObjectStore(join(directory, 'disk'));
+  writeFileSync(await store.createTempPath(), 'a part');
   await claim('disk');
-  expect(await readMarker(place)).toEqual({ cluster: 'c1', writer: 'nodes' });
+  expect(await readMarker(store)).toEqual({ cluster: 'c1', writer: 'nodes' });
 });
 
 test.each(['notes.txt', 'unfinished', 'unfinished/notes.txt'])(
-  'a directory with %s of somebody else is refused',
+  'rejects a directory that contains the foreign file %s',
   async (file) => {
     const name = file.replaceAll('/', '-');
     mkdirSync(join(directory, name, file, '..'), { recursive: true });

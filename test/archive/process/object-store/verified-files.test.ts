@@ -1,4 +1,7 @@
-/** Every reader of archive files, against every kind of fault: none returns or rewrites bytes that the log does not vouch for. */
+/**
+ * Runs every reader of archive files against every kind of fault. No reader may return or rewrite bytes that differ
+ * from the checksums in the log.
+ */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -23,7 +26,7 @@ import { fakeDuckDb } from '../../../support/archived-node.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { type SmallExport, smallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { blockOf, spansOf, streamOf } from '../made-blocks.ts';
+import { buildBlock, toSpanBatches, toAsyncIterable } from '../block-fixtures.ts';
 import { errorResponse, MockBucket } from './mock-bucket.ts';
 
 const scratch = directoryForTest('verified-files', afterAll);
@@ -34,27 +37,31 @@ const [first, second, third] = [2, 3, 4].map((spans) => smallExport(random, { sp
   SmallExport,
   SmallExport,
 ];
-const idOf = ({ traceId }: SmallExport): Buffer => Buffer.from(traceId, 'hex');
+const getTraceId = ({ traceId }: SmallExport): Buffer => Buffer.from(traceId, 'hex');
 const bucket = new MockBucket();
-let place: BucketStore;
-/** `file` has the first two traces, and `other` the third. */
+let store: BucketStore;
+/** `file` contains the first two traces, and `otherFile` the third. */
 let file: ArchivedFile;
-let other: ArchivedFile;
+let otherFile: ArchivedFile;
 let intact: MockBucket['versions'];
 let events: ArchiveEvent[];
 
 async function write(index: number, traces: readonly SmallExport[]): Promise<ArchivedFile> {
-  const payload = blockOf(Buffer.concat(traces.map(({ body }) => body)));
+  const payload = buildBlock(Buffer.concat(traces.map(({ body }) => body)));
   const entry = { index: asIndex(index), kind: 'block', timeMs: 1_797_516_000_000, payload } as const;
   const range = { epoch: '687f40c2', first: entry.index, last: entry.index, keep: [], cleanTo: asIndex(0) };
-  const files = await writeRangeFiles(place, realCodec, { ...range, proofs: true, entries: () => streamOf([entry]) });
+  const files = await writeRangeFiles(store, realCodec, {
+    ...range,
+    proofs: true,
+    entries: () => toAsyncIterable([entry]),
+  });
   return files[0] as ArchivedFile;
 }
 
 beforeAll(async () => {
-  place = await bucket.listen(scratch);
+  store = await bucket.listen(scratch);
   fakeDuckDb(duckdb, [third.traceId]);
-  [file, other] = [await write(1, [first, second]), await write(2, [third])];
+  [file, otherFile] = [await write(1, [first, second]), await write(2, [third])];
   intact = bucket.versions;
 });
 afterAll(() => bucket.close());
@@ -65,71 +72,72 @@ beforeEach(() => {
 });
 
 const open = (digestDirectory?: string): VerifiedFiles =>
-  new VerifiedFiles(place, { listener: (event) => events.push(event), ...(digestDirectory && { digestDirectory }) });
-const readerOf = (files: VerifiedFiles): FileReader => new FileReader({ files, duckdb, scratchDirectory: scratch });
-const reported = (): unknown[] => events.flatMap((event) => (event.kind === 'checked' ? (event.fault ?? []) : []));
-const stored = (key: string): Buffer => bucket.get(key) ?? Buffer.alloc(0);
-const flipped = (bytes: Buffer, at: number): Buffer =>
-  Buffer.from(bytes.map((byte, n) => (n === at ? byte ^ 1 : byte)));
-const rejecting = (status: number, code: string) => (key: string) => {
+  new VerifiedFiles(store, { listener: (event) => events.push(event), ...(digestDirectory && { digestDirectory }) });
+const createReader = (files: VerifiedFiles): FileReader => new FileReader({ files, duckdb, scratchDirectory: scratch });
+const listReportedFaults = (): unknown[] =>
+  events.flatMap((event) => (event.kind === 'checked' ? (event.fault ?? []) : []));
+const getStored = (key: string): Buffer => bucket.get(key) ?? Buffer.alloc(0);
+const flipBit = (bytes: Buffer, offset: number): Buffer =>
+  Buffer.from(bytes.map((byte, n) => (n === offset ? byte ^ 1 : byte)));
+const rejectWith = (status: number, code: string) => (key: string) => {
   bucket.override = (request) => (request.key === key ? errorResponse(status, code) : null);
 };
 
-const damages: readonly { name: string; problem: FileProblem; apply: (key: string) => void }[] = [
-  { name: 'has a flipped bit', problem: 'corrupt', apply: (key) => bucket.put(key, flipped(stored(key), 60)) },
-  { name: 'is cut short', problem: 'truncated', apply: (key) => bucket.put(key, stored(key).subarray(0, 70)) },
+const corruptions: readonly { name: string; problem: FileProblem; apply: (key: string) => void }[] = [
+  { name: 'has a flipped bit', problem: 'corrupt', apply: (key) => bucket.put(key, flipBit(getStored(key), 60)) },
+  { name: 'is truncated', problem: 'truncated', apply: (key) => bucket.put(key, getStored(key).subarray(0, 70)) },
   { name: 'is empty', problem: 'truncated', apply: (key) => bucket.put(key, Buffer.alloc(0)) },
   {
     name: 'has an extra byte',
     problem: 'corrupt',
-    apply: (key) => bucket.put(key, Buffer.concat([stored(key), Buffer.of(0)])),
+    apply: (key) => bucket.put(key, Buffer.concat([getStored(key), Buffer.of(0)])),
   },
   {
     name: 'is replaced by a valid one',
     problem: 'truncated',
-    apply: (key) => bucket.put(key, stored(key.replace(file.name, other.name))),
+    apply: (key) => bucket.put(key, getStored(key.replace(file.name, otherFile.name))),
   },
   { name: 'is missing', problem: 'missing', apply: (key) => bucket.put(key, null) },
-  { name: 'is in cold storage', problem: 'cold', apply: rejecting(403, 'InvalidObjectState') },
-  { name: 'may not be read', problem: 'unreadable', apply: rejecting(403, 'AccessDenied') },
+  { name: 'is in cold storage', problem: 'cold', apply: rejectWith(403, 'InvalidObjectState') },
+  { name: 'is denied by permissions', problem: 'unreadable', apply: rejectWith(403, 'AccessDenied') },
 ];
 
 const deleteFirst = (files: VerifiedFiles): Promise<readonly ArchivedFile[]> =>
-  purgeFile(files, { file, traceIds: idOf(first), cleanTo: asIndex(9) });
+  purgeFile(files, { file, traceIds: getTraceId(first), cleanTo: asIndex(9) });
 const lookUp = (files: VerifiedFiles): Promise<readonly Uint8Array[]> =>
-  readerOf(files).readTrace(idOf(first), [{ file, groups: [0] }]);
+  createReader(files).readTrace(getTraceId(first), [{ file, groups: [0] }]);
 const copyHeld = (files: VerifiedFiles): Promise<readonly ArchivedFile[]> =>
   copyHeldTraces(files, realCodec, file, [first.traceId]);
 const search = (files: VerifiedFiles): ReturnType<FileReader['findCandidates']> =>
-  readerOf(files).findCandidates({
-    files: [file, other],
+  createReader(files).findCandidates({
+    files: [file, otherFile],
     where: 'true',
     limit: 9,
     signal: new AbortController().signal,
   });
 
-describe.each(damages)('a Parquet file that $name', ({ problem, apply }) => {
+describe.each(corruptions)('a Parquet file that $name', ({ problem, apply }) => {
   const fault = (): object => ({ name: spansKey(file.name), problem });
   beforeEach(() => apply(spansKey(file.name)));
 
   test.for([
     ['a lookup', lookUp],
     ['a deletion', deleteFirst],
-    ['the copy of a held trace', copyHeld],
-  ] as const)('fails %s by name, which writes nothing', async ([, read]) => {
+    ['the copying of a held trace', copyHeld],
+  ] as const)('fails %s with an error that names the file, and nothing is written', async ([, read]) => {
     const before = bucket.versions.length;
     await expect(read(open())).rejects.toMatchObject({
       message: expect.stringContaining(spansKey(file.name)) as string,
       details: { skippedFiles: [fault()] },
     });
-    expect(reported()).toMatchObject([fault()]);
+    expect(listReportedFaults()).toMatchObject([fault()]);
     expect(bucket.versions).toHaveLength(before);
     expect(readdirSync(scratch)).toEqual(['duckdb']);
   });
 
-  test('is skipped by a search, and found by a verification', async () => {
+  test('is skipped by a search, and reported by a verification', async () => {
     expect(await search(open())).toMatchObject({ traces: [{ traceId: third.traceId }], skipped: [fault()] });
-    expect([await open().verify(file), await open().verify(other)]).toMatchObject([[fault()], []]);
+    expect([await open().verify(file), await open().verify(otherFile)]).toMatchObject([[fault()], []]);
   });
 
   test('may expire if its filter shows that it has no held trace', async () => {
@@ -137,49 +145,51 @@ describe.each(damages)('a Parquet file that $name', ({ problem, apply }) => {
   });
 });
 
-describe.each(damages)('a filter that $name', ({ problem, apply }) => {
+describe.each(corruptions)('a filter that $name', ({ problem, apply }) => {
   beforeEach(() => apply(filterKey(file.name)));
 
   test('hides no trace from lookups or holds, and is reported', async () => {
-    const filter = new FilterReader(await readerOf(open()).readFilterPrefix(file), 'the filter');
-    const groups = [first, second, third].map((trace) => filter.findGroupsWithTrace(computeFingerprint(idOf(trace))));
+    const filter = new FilterReader(await createReader(open()).readFilterPrefix(file), 'the filter');
+    const groups = [first, second, third].map((trace) =>
+      filter.findGroupsWithTrace(computeFingerprint(getTraceId(trace))),
+    );
     expect(groups).toEqual([[0], [0], []]);
-    expect(reported()).toMatchObject([{ name: filterKey(file.name), problem }]);
+    expect(listReportedFaults()).toMatchObject([{ name: filterKey(file.name), problem }]);
     expect(await copyHeld(open())).toMatchObject([{ spans: 2 }]);
   });
 
-  test('never gives a deletion or a proof other leaves than the log records', async () => {
-    const leaves = await readerOf(open()).readLeaves(file).catch(listSkippedFiles);
-    const cleaned = await deleteFirst(open()).catch(listSkippedFiles);
+  test("never gives a deletion or a proof Merkle leaves that differ from the log's record", async () => {
+    const leaves = await createReader(open()).readLeaves(file).catch(listSkippedFiles);
+    const purged = await deleteFirst(open()).catch(listSkippedFiles);
     const fault = [{ name: filterKey(file.name), problem }];
-    if (leaves instanceof Uint8Array) expect(cleaned).toMatchObject([{ spans: 3, tree: file.tree }]);
+    if (leaves instanceof Uint8Array) expect(purged).toMatchObject([{ spans: 3, tree: file.tree }]);
     else expect(leaves).toMatchObject(fault);
-    // The leaves can come back, so the deletion waits instead of dropping them.
-    if (problem === 'cold' || problem === 'unreadable') expect(cleaned).toMatchObject(fault);
-    else expect(cleaned).toMatchObject([{ spans: 3 }]);
+    // The leaves may become readable again, so the deletion waits instead of dropping them.
+    if (problem === 'cold' || problem === 'unreadable') expect(purged).toMatchObject(fault);
+    else expect(purged).toMatchObject([{ spans: 3 }]);
   });
 });
 
 test('a filter that is derived from a file has the same row groups as the stored one', async () => {
-  const path = await place.createTempPath();
-  const blocks = [first, second, third, first].map(({ body }, counter) => blockOf(body, counter));
-  const written = (await writeParquetFile(path, spansOf(blocks), { maxGroupSpans: 3 })) as WrittenFile;
-  const grouped = await storeFile(place, { ...file, name: 'grouped' }, { path, written });
-  const tracesIn = async (): Promise<(readonly [unknown, number])[]> => [
-    ...new FilterReader(await readerOf(open()).readFilterPrefix(grouped), 'the filter').traces(),
+  const path = await store.createTempPath();
+  const blocks = [first, second, third, first].map(({ body }, counter) => buildBlock(body, counter));
+  const written = (await writeParquetFile(path, toSpanBatches(blocks), { maxGroupSpans: 3 })) as WrittenFile;
+  const grouped = await storeFile(store, { ...file, name: 'grouped' }, { path, written });
+  const listFilterTraces = async (): Promise<(readonly [unknown, number])[]> => [
+    ...new FilterReader(await createReader(open()).readFilterPrefix(grouped), 'the filter').traces(),
   ];
-  const original = await tracesIn();
+  const original = await listFilterTraces();
   expect(original.at(-1)?.[1]).toBeGreaterThan(1);
   bucket.put(filterKey(grouped.name), null);
-  expect(await tracesIn()).toEqual(original);
+  expect(await listFilterTraces()).toEqual(original);
 });
 
-test('an outage fails the whole operation, and blames no file', async () => {
+test('an outage fails the whole operation, and reports no file as faulty', async () => {
   bucket.override = () => errorResponse(403, 'ExpiredToken');
   for (const read of [lookUp, deleteFirst, copyHeld, search]) await expect(read(open())).rejects.toThrow('expired');
   const unmounted = new VerifiedFiles(new DirectoryStore(join(scratch, 'unmounted')));
   await expect(search(unmounted)).rejects.toThrow('Mount its disk');
-  expect(reported()).toEqual([]);
+  expect(listReportedFaults()).toEqual([]);
 });
 
 describe('a file of many blocks', () => {
@@ -189,64 +199,68 @@ describe('a file of many blocks', () => {
     bytes: bytes.length,
     sha256: fullSha256(bytes).toString('hex'),
   };
-  const at = 33 * blockBytes;
-  const readsRight = async (files: VerifiedFiles, start: number, end: number): Promise<boolean> =>
+  const testOffset = 33 * blockBytes;
+  const isReadCorrect = async (files: VerifiedFiles, start: number, end: number): Promise<boolean> =>
     bytes.subarray(start, end).equals(await files.read(object, start, end));
   beforeEach(() => {
     bucket.put(object.key, bytes);
     bucket.bytesServed = 0;
   });
 
-  test('is downloaded once, also for concurrent reads and by the next process', async () => {
+  test('is downloaded in full only once, even across concurrent reads and processes', async () => {
     const digests = directoryForTest('block-digests');
     const files = open(digests);
     const ranges = [
       [0, 1],
-      [at - 1, at + 1],
+      [testOffset - 1, testOffset + 1],
       [bytes.length - 2, bytes.length],
     ] as const;
-    expect(await Promise.all(ranges.map(([start, end]) => readsRight(files, start, end)))).toEqual([true, true, true]);
-    expect(await readsRight(open(digests), at, at + 9)).toBe(true);
+    expect(await Promise.all(ranges.map(([start, end]) => isReadCorrect(files, start, end)))).toEqual([
+      true,
+      true,
+      true,
+    ]);
+    expect(await isReadCorrect(open(digests), testOffset, testOffset + 9)).toBe(true);
     expect(bucket.bytesServed).toBe(bytes.length + 4 * blockBytes + 5);
   });
 
   test('fails a read if it changes after it was verified, until it is restored', async () => {
     const files = open();
-    expect(await readsRight(files, at, at + 9)).toBe(true);
-    bucket.put(object.key, flipped(bytes, at + 3));
-    await expect(files.read(object, at, at + 9)).rejects.toMatchObject({ code: 'damaged' });
-    expect(reported()).toMatchObject([{ name: object.key, problem: 'corrupt' }]);
+    expect(await isReadCorrect(files, testOffset, testOffset + 9)).toBe(true);
+    bucket.put(object.key, flipBit(bytes, testOffset + 3));
+    await expect(files.read(object, testOffset, testOffset + 9)).rejects.toMatchObject({ code: 'damaged' });
+    expect(listReportedFaults()).toMatchObject([{ name: object.key, problem: 'corrupt' }]);
     bucket.put(object.key, bytes);
     await files.copy(object, () => undefined);
-    expect(await readsRight(files, at, at + 9)).toBe(true);
+    expect(await isReadCorrect(files, testOffset, testOffset + 9)).toBe(true);
   });
 
-  test('is not blamed for damaged digests on the node', async () => {
+  test("is not reported as faulty if the node's cached digests are corrupt", async () => {
     const digests = directoryForTest('block-digests');
     await open(digests).prepare(object);
-    for (const damaged of [Buffer.alloc(41 * 32), Buffer.alloc(7)]) {
-      writeFileSync(join(digests, object.sha256), damaged);
-      expect(await readsRight(open(digests), at, at + 9)).toBe(true);
+    for (const corruptDigests of [Buffer.alloc(41 * 32), Buffer.alloc(7)]) {
+      writeFileSync(join(digests, object.sha256), corruptDigests);
+      expect(await isReadCorrect(open(digests), testOffset, testOffset + 9)).toBe(true);
     }
-    expect(reported()).toEqual([]);
+    expect(listReportedFaults()).toEqual([]);
   });
 });
 
 describe('accepting a file', () => {
   const accept = (
-    of: ArchivedFile,
+    target: ArchivedFile,
     sha256: string | null,
     held: readonly SmallExport[],
   ): Promise<readonly ArchivedFile[]> =>
     purgeFile(open(), {
-      ...{ file: of, traceIds: new Uint8Array(0), cleanTo: asIndex(9) },
+      ...{ file: target, traceIds: new Uint8Array(0), cleanTo: asIndex(9) },
       accepted: { sha256, heldTraceIds: held.map(({ traceId }) => traceId) },
     });
 
-  test('keeps the original hash tree, and is rejected if a held trace is gone', async () => {
-    bucket.put(spansKey(file.name), stored(spansKey(other.name)));
-    await expect(accept(file, other.sha256, [second])).rejects.toThrow(`held trace ${second.traceId}`);
-    expect(await accept(file, other.sha256, [third])).toMatchObject([{ spans: 4, tree: file.tree }]);
+  test('keeps the original Merkle tree, and is rejected if a held trace is missing', async () => {
+    bucket.put(spansKey(file.name), getStored(spansKey(otherFile.name)));
+    await expect(accept(file, otherFile.sha256, [second])).rejects.toThrow(`held trace ${second.traceId}`);
+    expect(await accept(file, otherFile.sha256, [third])).toMatchObject([{ spans: 4, tree: file.tree }]);
   });
 
   test('as lost is rejected while it exists, or has a held trace', async () => {
@@ -256,7 +270,7 @@ describe('accepting a file', () => {
     expect(await accept(file, null, [third])).toEqual([]);
   });
 
-  test('that is a held copy leaves it a held copy', async () => {
+  test('that is a held copy yields another held copy', async () => {
     const [copy] = (await copyHeld(open())) as [ArchivedFile];
     bucket.put(filterKey(copy.name), null);
     const [accepted] = (await accept(copy, copy.sha256, [first])) as [ArchivedFile];

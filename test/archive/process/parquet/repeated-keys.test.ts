@@ -1,4 +1,4 @@
-/** A span that repeats an attribute key can be queried, is found by each of its values, and comes back unchanged. */
+/** A span with a repeated attribute key can be queried, matches each of its values, and is read back unchanged. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -10,7 +10,7 @@ import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { exportOf, spanFields, traceIdA } from '../../../otlp/bytes.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
-import { blockOf, spansOf } from '../made-blocks.ts';
+import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
 
 const attribute = (field: number, key: string, value: string): Buffer =>
   messageField(field, [bytesField(1, key), messageField(2, [bytesField(1, value)])]);
@@ -22,14 +22,14 @@ test('the maps of a file have unique keys, and lose no value', async () => {
   const request = exportOf(
     spanFields(attribute(9, 'user', 'ada'), attribute(9, 'user', 'bob'), attribute(9, 'user#2', 'cy'), event),
   );
-  await writeParquetFile(path, spansOf([blockOf(request)]), { maxGroupSpans: 10 });
+  await writeParquetFile(path, toSpanBatches([buildBlock(request)]), { maxGroupSpans: 10 });
 
-  const time = { fromNs: 0n, toNs: 2n ** 64n - 1n };
-  const isFound = ['ada', 'bob', 'fay', 'nobody'].map((text) =>
-    buildSpanSql({ kind: 'attribute', key: 'user', test: { kind: 'equals', text, isString: true } }, time),
+  const timeRange = { fromNs: 0n, toNs: 2n ** 64n - 1n };
+  const predicates = ['ada', 'bob', 'fay', 'nobody'].map((text) =>
+    buildSpanSql({ kind: 'attribute', key: 'user', test: { kind: 'equals', text, isString: true } }, timeRange),
   );
   const keys = ['SpanAttributes', 'Events[1].Attributes'].map((column) => `array_to_string(map_keys(${column}), ' ')`);
-  const sql = `SELECT ${[...keys, ...isFound].join(', ')} FROM '${path}'`;
+  const sql = `SELECT ${[...keys, ...predicates].join(', ')} FROM '${path}'`;
   expect(await runDuckDbQuery({ program: null, sql, directory, signal: new AbortController().signal })).toEqual([
     ['"user user#3 user#2"', '"user user#2"', 'true', 'true', 'true', 'false'],
   ]);
@@ -44,11 +44,11 @@ test('the maps of a file have unique keys, and lose no value', async () => {
 });
 
 test('an error of the bundled DuckDB is reported with its reason', async () => {
-  const question = {
+  const query = {
     program: null,
     sql: 'SELECT no_such_column',
     directory: directoryForTest('duckdb'),
     signal: new AbortController().signal,
   };
-  await expect(runDuckDbQuery(question)).rejects.toThrow(/DuckDB could not search the archive.*no_such_column/);
+  await expect(runDuckDbQuery(query)).rejects.toThrow(/DuckDB could not search the archive.*no_such_column/);
 });

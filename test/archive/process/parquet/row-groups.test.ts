@@ -1,4 +1,4 @@
-/** Which spans are in a row group, and how much of it goes to the Parquet writer at a time. */
+/** Tests how spans are split into row groups, and row groups into batches for the Parquet writer. */
 import { expect, test } from 'vitest';
 import {
   splitIntoBatches,
@@ -12,13 +12,13 @@ import { realCodec as codec } from '../../../../src/platform/real/codec.ts';
 import { type Fingerprint, computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
 import { smallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { blockOf, streamOf } from '../made-blocks.ts';
+import { buildBlock, toAsyncIterable } from '../block-fixtures.ts';
 
 const mib = 1024 * 1024;
 const raw = new Uint8Array(0);
 
-/** The sizes of the batches of rows of so many bytes, whose resource has `resourceBytes`. */
-function sizes(rowBytes: readonly number[], resourceBytes: number): number[] {
+/** Returns the number of rows in each batch, given the size of each row and of the resource that the rows share. */
+function computeBatchSizes(rowBytes: readonly number[], resourceBytes: number): number[] {
   const rows = rowBytes.map((end): Row => ({
     raw,
     start: 0,
@@ -38,36 +38,38 @@ test.each([
   ['small spans of a large resource, which each row repeats twice', Array<number>(9).fill(0), mib / 4, [4, 4, 1]],
   ['a span that is larger than a batch', [1, 3 * mib, 1], 0, [1, 1, 1]],
   ['no spans', [], 0, []],
-])('%s', (_, rowBytes, resourceBytes, expected) => {
-  expect(sizes(rowBytes, resourceBytes)).toEqual(expected);
+])('splits into batches: %s', (_, rowBytes, resourceBytes, expected) => {
+  expect(computeBatchSizes(rowBytes, resourceBytes)).toEqual(expected);
 });
 
-async function groupsOf(
+async function collectRowGroups(
   blocks: readonly Uint8Array[],
   includesTrace: BlockSpanOptions['includesTrace'],
 ): Promise<RowGroup[]> {
   const groups: RowGroup[] = [];
-  const spans = readSpanBatches(streamOf(blocks), { codec, includesTrace });
+  const spans = readSpanBatches(toAsyncIterable(blocks), { codec, includesTrace });
   for await (const group of buildRowGroups(spans, { maxGroupSpans: 10, maxGroupBytes: mib })) groups.push(group);
   return groups;
 }
 
 test.each([
-  ['small spans end with their number', 0, [10, 10, 4]],
-  ['large spans end with their bytes', 0.2 * mib, [4, 4, 4, 4, 4, 4]],
+  ['small spans are limited by span count', 0, [10, 10, 4]],
+  ['large spans are limited by size', 0.2 * mib, [4, 4, 4, 4, 4, 4]],
 ])('row groups of %s', async (_, noiseBytes, expected) => {
   const random = new SeededRandom(1);
-  const blocks = Array.from({ length: 12 }, (__, n) => blockOf(smallExport(random, { spans: 2, noiseBytes }).body, n));
-  const groups = await groupsOf(blocks, null);
+  const blocks = Array.from({ length: 12 }, (__, n) =>
+    buildBlock(smallExport(random, { spans: 2, noiseBytes }).body, n),
+  );
+  const groups = await collectRowGroups(blocks, null);
   expect(groups.map(({ rows }) => rows.length)).toEqual(expected);
 });
 
-test('the row groups of some traces do not hold the others in memory', async () => {
+test('row groups of selected traces do not retain the memory of other traces', async () => {
   const random = new SeededRandom(2);
   const [large, small] = [mib, 0].map((noiseBytes) => smallExport(random, { spans: 1, noiseBytes }));
-  const block = blockOf(Buffer.concat([large?.body ?? raw, small?.body ?? raw]));
-  const meant = computeFingerprint(Buffer.from(small?.traceId ?? '', 'hex'));
-  const takes = (trace: Fingerprint): boolean => trace === meant;
-  const [group] = await groupsOf([block], takes);
+  const block = buildBlock(Buffer.concat([large?.body ?? raw, small?.body ?? raw]));
+  const selected = computeFingerprint(Buffer.from(small?.traceId ?? '', 'hex'));
+  const isSelected = (trace: Fingerprint): boolean => trace === selected;
+  const [group] = await collectRowGroups([block], isSelected);
   expect(group?.rows.map((row) => row.raw.buffer.byteLength < 1_000)).toEqual([true]);
 });

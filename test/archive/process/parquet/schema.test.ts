@@ -1,4 +1,4 @@
-/** The columns of the archive's files, which queries of users name. Columns are only ever added, at the end. */
+/** Users' queries depend on the columns of archive files, so columns may only be appended. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parquetMetadata, type SchemaElement } from 'hyparquet';
@@ -7,21 +7,21 @@ import { writeParquetFile } from '../../../../src/archive/process/parquet/file-w
 import { directoryForTest } from '../../../support/for-test.ts';
 import { smallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { blockOf, spansOf } from '../made-blocks.ts';
+import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
 
 const directory = directoryForTest('archive-schema', afterAll);
 
-function typeOf({ type, logical_type: logical, converted_type: converted }: SchemaElement): string {
+function formatType({ type, logical_type: logical, converted_type: converted }: SchemaElement): string {
   const unit = logical !== undefined && 'unit' in logical ? ` ${logical.unit}` : '';
-  return [type, logical?.type ?? converted].filter((word) => word !== undefined).join(' ') + unit;
+  return [type, logical?.type ?? converted].filter((part) => part !== undefined).join(' ') + unit;
 }
 
-test('names and types are those of every earlier file', async () => {
+test('column names and types match those of all earlier files', async () => {
   const path = join(directory, 'one.parquet');
-  await writeParquetFile(path, spansOf([blockOf(smallExport(new SeededRandom(1), { spans: 1 }).body)]));
+  await writeParquetFile(path, toSpanBatches([buildBlock(smallExport(new SeededRandom(1), { spans: 1 }).body)]));
   const { schema } = parquetMetadata(new Uint8Array(readFileSync(path)).buffer);
-  const isNamed = ({ name }: SchemaElement): boolean => /^[A-Z]/.test(name);
-  expect(schema.filter(isNamed).map((element) => `${element.name} ${typeOf(element)}`)).toEqual([
+  const isColumn = ({ name }: SchemaElement): boolean => /^[A-Z]/.test(name);
+  expect(schema.filter(isColumn).map((element) => `${element.name} ${formatType(element)}`)).toEqual([
     'Timestamp INT64 TIMESTAMP MICROS',
     'TraceId BYTE_ARRAY STRING',
     'SpanId BYTE_ARRAY STRING',

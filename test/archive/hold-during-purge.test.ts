@@ -1,16 +1,16 @@
-/** Another `archive` entry comes while a file is written again without a deleted trace. */
+/** Another `archive` entry is appended while a file is being rewritten without a deleted trace. */
 import { expect, test } from 'vitest';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 import { traceIdOf } from '../store/exports.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 
-const idOf = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
+const toHexTraceId = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
 
-test('a hold that comes while a file is written again leaves no deleted trace behind', async () => {
-  const place = new MemoryWorker();
+test('a hold placed during a purge does not leave the deleted trace in the archive', async () => {
+  const worker = new MemoryWorker();
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
-    archive: { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker: place },
+    archive: { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker },
     tuning: { archiveAroundMs: 1_000 },
   });
   await cluster.start(...cluster.nodes);
@@ -19,19 +19,19 @@ test('a hold that comes while a file is written again leaves no deleted trace be
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3]);
   await cluster.runFor(12_000);
-  const filesWith = (trace: number): string[] =>
-    [...place.files].flatMap(([name, entries]) =>
-      entries.some(({ payload }) => hasTrace(payload, idOf(trace))) ? [name] : [],
+  const findFilesWithTrace = (trace: number): string[] =>
+    [...worker.files].flatMap(([name, entries]) =>
+      entries.some(({ payload }) => hasTrace(payload, toHexTraceId(trace))) ? [name] : [],
     );
-  expect(filesWith(1)).toHaveLength(1);
-  let cleanings = 0;
-  place.delay = async () => {
-    cleanings += 1;
-    if (cleanings > 1) return;
+  expect(findFilesWithTrace(1)).toHaveLength(1);
+  let purgeCount = 0;
+  worker.delay = async () => {
+    purgeCount += 1;
+    if (purgeCount > 1) return;
     const { archive } = node.opened;
     await archive.change({
       what: 'hold',
-      traceId: idOf(3),
+      traceId: toHexTraceId(3),
       ticket: 'case 12',
       by: 'ada',
       seen: archive.latestEntryIndex,
@@ -41,5 +41,5 @@ test('a hold that comes while a file is written again leaves no deleted trace be
     node.opened.deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
   );
   await cluster.runFor(60_000);
-  expect(filesWith(1)).toEqual([]);
+  expect(findFilesWithTrace(1)).toEqual([]);
 });

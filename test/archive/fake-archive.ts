@@ -1,4 +1,7 @@
-/** An archive for tests: its files are ranges of a log, and SQL proposes every trace with a span in the time that it asks for. */
+/**
+ * A fake archive whose files are ranges of a log. Instead of running SQL, a search returns every trace that has a span
+ * in the query's time range.
+ */
 import type {
   ArchiveReader,
   CandidateResult,
@@ -16,34 +19,34 @@ import { naiveSpans, type NaiveSpan } from '../query/naive-search.ts';
 export interface FileRange {
   readonly first: number;
   readonly last: number;
-  /** The times of its entries. */
+  /** The timestamps of the first and last entry. */
   readonly firstMs: number;
   readonly lastMs: number;
-  /** TracesData. */
+  /** Encoded `TracesData` messages. */
   readonly stored: readonly Uint8Array[];
 }
 
-const startOf = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
+const getStartNs = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
 
-export class ArchivedRanges implements ArchiveReader, ReadableArchive {
+export class FakeArchive implements ArchiveReader, ReadableArchive {
   readonly all: readonly ArchivedFile[];
   readonly reader = this;
-  /** What the archive was asked for. */
-  readonly asked: string[] = [];
-  isAway = false;
+  /** The file names of each read or search request, separated by spaces. */
+  readonly requests: string[] = [];
+  isDown = false;
   /** The names of files that fail verification. */
   readonly corrupt = new Set<string>();
   readonly #ranges: ReadonlyMap<string, FileRange & { readonly spans: readonly NaiveSpan[] }>;
 
   constructor(ranges: readonly FileRange[]) {
-    const all = ranges.map((range) => ({
+    const decoded = ranges.map((range) => ({
       ...range,
       spans: range.stored.flatMap((message) => naiveSpans(tracesToJson(message))),
     }));
-    const found = all.filter(({ spans }) => spans.length > 0);
-    this.#ranges = new Map(found.map((range) => [String(range.first), range]));
-    this.all = found.map(({ first, last, firstMs, lastMs, spans, stored }) => {
-      const starts = spans.map(startOf).toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0));
+    const nonEmpty = decoded.filter(({ spans }) => spans.length > 0);
+    this.#ranges = new Map(nonEmpty.map((range) => [String(range.first), range]));
+    this.all = nonEmpty.map(({ first, last, firstMs, lastMs, spans, stored }) => {
+      const starts = spans.map(getStartNs).toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0));
       return {
         ...{ name: String(first), first: asIndex(first), last: asIndex(last), firstMs, lastMs, spans: spans.length },
         earliestNanos: String(starts[0]),
@@ -60,52 +63,55 @@ export class ArchivedRanges implements ArchiveReader, ReadableArchive {
 
   readonly inspect = async (): Promise<null> => null;
 
-  readonly verify = async (file: ArchivedFile): Promise<readonly FileFault[]> => this.#faultsOf(file);
+  readonly verify = async (file: ArchivedFile): Promise<readonly FileFault[]> => this.#getFaults(file);
 
   watch(): void {}
 
-  #faultsOf({ name }: ArchivedFile): readonly FileFault[] {
+  #getFaults({ name }: ArchivedFile): readonly FileFault[] {
     return this.corrupt.has(name) ? [{ name: spansKey(name), problem: 'corrupt', reason: '' }] : [];
   }
 
   /** Each file has one row group. */
   async locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
     const id = Buffer.from(traceId).toString('hex');
-    const places = files.filter(({ name }) => this.#ranges.get(name)?.spans.some((span) => span.traceId === id));
-    return places.map((file) => ({ file, groups: [0] }));
+    const locations = files.filter(({ name }) => this.#ranges.get(name)?.spans.some((span) => span.traceId === id));
+    return locations.map((file) => ({ file, groups: [0] }));
   }
 
-  async readTrace(_traceId: Uint8Array, places: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
-    this.#note(places.map(({ file }) => file));
-    const faults = places.flatMap(({ file }) => this.#faultsOf(file));
+  async readTrace(_traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
+    this.#recordRequest(locations.map(({ file }) => file));
+    const faults = locations.flatMap(({ file }) => this.#getFaults(file));
     if (faults.length > 0) throw new ArchiveFileError(faults.slice(0, 1));
-    return places.flatMap(({ file }) => this.#ranges.get(file.name)?.stored ?? []);
+    return locations.flatMap(({ file }) => this.#ranges.get(file.name)?.stored ?? []);
   }
 
   async findCandidates({ files, where, limit }: CandidateQuery): Promise<CandidateResult> {
-    this.#note(files);
-    const [from = 0n, to = 0n] = [...where.matchAll(/TIMESTAMPTZ '([^']+)'/g)].map(([, text = '']) => microsOf(text));
+    this.#recordRequest(files);
+    const [from = 0n, to = 0n] = [...where.matchAll(/TIMESTAMPTZ '([^']+)'/g)].map(([, text = '']) =>
+      parseMicros(text),
+    );
     const newest = new Map<string, bigint>();
     for (const { name } of files.filter((file) => !this.corrupt.has(file.name)))
       for (const span of this.#ranges.get(name)?.spans ?? []) {
-        const us = startOf(span) / 1_000n;
-        if (us >= from && us <= to && us > (newest.get(span.traceId) ?? -1n)) newest.set(span.traceId, us);
+        const startMicros = getStartNs(span) / 1_000n;
+        if (startMicros >= from && startMicros <= to && startMicros > (newest.get(span.traceId) ?? -1n))
+          newest.set(span.traceId, startMicros);
       }
-    const traces = [...newest].map(([traceId, us]) => ({ traceId, newestNs: us * 1_000n + 999n }));
+    const traces = [...newest].map(([traceId, startMicros]) => ({ traceId, newestNs: startMicros * 1_000n + 999n }));
     return {
       traces: traces.toSorted((a, b) => (a.newestNs > b.newestNs ? -1 : 1)).slice(0, limit),
-      skipped: files.flatMap((file) => this.#faultsOf(file)),
+      skipped: files.flatMap((file) => this.#getFaults(file)),
     };
   }
 
   async close(): Promise<void> {}
 
-  #note(files: readonly ArchivedFile[]): void {
-    if (this.isAway) throw new Error('the bucket cannot be reached');
-    this.asked.push(files.map(({ name }) => name).join(' '));
+  #recordRequest(files: readonly ArchivedFile[]): void {
+    if (this.isDown) throw new Error('the bucket cannot be reached');
+    this.requests.push(files.map(({ name }) => name).join(' '));
   }
 }
 
-/** `2026-12-17T14:00:00.123456+00` */
-const microsOf = (text: string): bigint =>
+/** Parses a timestamp such as `2026-12-17T14:00:00.123456+00` into microseconds since the epoch. */
+const parseMicros = (text: string): bigint =>
   BigInt(Date.parse(`${text.slice(0, 23)}Z`)) * 1_000n + BigInt(text.slice(23, 26));

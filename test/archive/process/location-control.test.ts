@@ -10,7 +10,7 @@ import { getClusterEpoch } from '../../../src/store/epoch.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { exportWithWord } from '../../support/word-in-span.ts';
-import { blockOf, streamOf } from './made-blocks.ts';
+import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
 const directory = directoryForTest('control-location', afterAll);
 const location = join(directory, 'archive');
@@ -25,7 +25,7 @@ const asOf = { epoch, term: 2, index: 17 };
 const traceIds = ['1'.repeat(32), '2'.repeat(32)] as const;
 const entry: Entry = {
   ...{ index: asIndex(5), term: asTerm(1), kind: 'block', timeMs: 1_797_516_000_000 },
-  payload: blockOf(Buffer.concat(traceIds.map((traceId) => exportWithWord(traceId, 'word')))),
+  payload: buildBlock(Buffer.concat(traceIds.map((traceId) => exportWithWord(traceId, 'word')))),
   ...{ previousHash: zeroHash, payloadHash: zeroHash, hash: zeroHash },
 };
 
@@ -37,7 +37,7 @@ const write = (first: number): Promise<readonly ArchivedFile[]> =>
   worker.write({
     ...{ cluster: claim.cluster, isNew: claim.isNew, epoch: getClusterEpoch(claim.cluster), keep: [], proofs: true },
     ...{ first: asIndex(first), last: asIndex(first + 5), cleanTo: asIndex(0) },
-    ...{ blocks: () => streamOf([[entry]]), adjacentBlocks: () => streamOf([]) },
+    ...{ blocks: () => toAsyncIterable([[entry]]), adjacentBlocks: () => toAsyncIterable([]) },
   });
 const listFiles = (): readonly string[] =>
   globSync(['*.json', '{spans,filters}/*/*/*', '{state,fences}/*'], { cwd: location }).toSorted();
@@ -53,7 +53,7 @@ beforeEach(async () => {
 describe('a fenced cluster changes nothing', () => {
   const changes: Record<string, () => Promise<unknown>> = {
     write: () => write(10),
-    clean: () => worker.purge({ file, traceIds: Buffer.from(traceIds[0], 'hex'), cleanTo: asIndex(20) }),
+    purge: () => worker.purge({ file, traceIds: Buffer.from(traceIds[0], 'hex'), cleanTo: asIndex(20) }),
     sweep: () => worker.sweep({ epoch, to: asIndex(99), newest: asIndex(99), names: new Set() }),
     copyTraces: () => worker.copyTraces(file, traceIds),
     remove: () => worker.remove([file], null),
@@ -103,7 +103,7 @@ test('repeating a fence does not undo a later take-over, but a new request does'
   expect(await write(10)).toHaveLength(1);
 });
 
-test('the record of a file is derived from its bytes, also after a rename', async () => {
+test('derives the record of a file from its bytes, even after a rename', async () => {
   const name = toAdoptedName(file.name);
   await control.rename({ from: file.name, to: name });
   expect((await control.survey({ epoch })).names).toEqual([name]);
@@ -113,7 +113,7 @@ test('the record of a file is derived from its bytes, also after a rename', asyn
   expect(BigInt(latestNanos) - BigInt(file.latestNanos)).toBe(999n);
 });
 
-test('published state replaces the earlier one, and corrupt state is reported', async () => {
+test('published state replaces the previous state, and corrupt state is reported', async () => {
   const holds = [{ traceId: traceIds[0], ticket: 'case 12', sinceMs: 1, by: 'ada' }];
   await control.publish({ epoch, state: { kind: 'holds', holds: [], asOf } });
   await control.publish({ epoch, state: { kind: 'holds', holds, asOf } });

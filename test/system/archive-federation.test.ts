@@ -11,7 +11,7 @@ import { archivedNode, fakeDuckDb, silentDuckDb } from '../support/archived-node
 import { directoryForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';
 
-const directory = directoryForTest('archive-join', afterAll);
+const directory = directoryForTest('archive-federation', afterAll);
 const duckdbs = ['duckdb-1', 'duckdb-2'].map((name) => join(directory, name));
 let cells: JoinedCells;
 let traceIds: readonly (readonly string[])[];

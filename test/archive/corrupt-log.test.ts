@@ -1,4 +1,4 @@
-/** An archive whose log or journal is damaged: what another copy mends, and what an operator has to give up. */
+/** Archiving with a corrupt log or journal: what is recovered from another copy, and what an operator must skip. */
 import { expect, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { asIndex } from '../../src/raft/types.ts';
@@ -7,7 +7,7 @@ import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
-async function started(
+async function startCluster(
   logVerifyBytes = 1e6,
 ): Promise<{ readonly cluster: StoreCluster; readonly worker: MemoryWorker }> {
   const worker = new MemoryWorker();
@@ -18,34 +18,34 @@ async function started(
   return { cluster, worker };
 }
 
-test('an entry that no node has is named, and an operator can give up what is not archived up to it', async () => {
-  const { cluster, worker } = await started();
+test('reports an entry that is corrupt on all nodes, and lets an operator skip the unarchived entries up to it', async () => {
+  const { cluster, worker } = await startCluster();
   const [node] = cluster.nodes;
-  const entryOf = await cluster.write(node, [1, 2, 3]);
-  const damaged = entryOf.get(2) ?? 0;
+  const indexByTrace = await cluster.write(node, [1, 2, 3]);
+  const corruptIndex = indexByTrace.get(2) ?? 0;
   await cluster.runFor(1_000);
-  for (const one of cluster.nodes) {
-    one.crash();
-    one.flipEntry(damaged);
+  for (const member of cluster.nodes) {
+    member.crash();
+    member.flipEntry(corruptIndex);
   }
   await cluster.start(...cluster.nodes);
   await cluster.until(() => cluster.leader !== null);
   await cluster.runFor(15_000);
-  const status = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
-  expect(status()?.failure).toContain(`log entry ${damaged} is damaged`);
-  expect(status()?.lagMs).toBeGreaterThan(5_000);
+  const getStatus = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
+  expect(getStatus()?.failure).toContain(`log entry ${corruptIndex} is damaged`);
+  expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
 
-  const expected = status()?.archivedTo ?? node.opened.archive.status?.archivedTo;
+  const expected = getStatus()?.archivedTo ?? node.opened.archive.status?.archivedTo;
   if (expected === undefined) throw new Error('there is an archive');
   await cluster.scheduler.complete(node.opened.archive.change({ what: 'skip', expected }));
   await cluster.runFor(30_000);
-  expect(status()).toMatchObject({ failure: null, lagMs: 0 });
-  expect([...worker.files.values()].flat().map(({ index }) => index)).toEqual([entryOf.get(3)]);
+  expect(getStatus()).toMatchObject({ failure: null, lagMs: 0 });
+  expect([...worker.files.values()].flat().map(({ index }) => index)).toEqual([indexByTrace.get(3)]);
 });
 
-test('a list of files of which the copies are lost is read from the log', async () => {
-  // Otherwise the memory would have it.
-  const { cluster, worker } = await started(1);
+test("reads the file list from the log if the journal's copies are lost", async () => {
+  // Verify almost none of the log at startup, which would load the entries into memory.
+  const { cluster, worker } = await startCluster(1);
   await cluster.write(cluster.nodes[0], [1]);
   await cluster.runFor(30_000);
   expect(worker.files.size).toBe(1);
@@ -54,7 +54,7 @@ test('a list of files of which the copies are lost is read from the log', async 
     for (let index = 1; index < 30; index += 1)
       node.disk.keyValue('log').apply([{ key: toByteKey(journalKey(asIndex(index))), value: undefined }], true);
   }
-  // No other node can send them.
+  // Start only one node, so that no peer can supply the journal entries.
   await cluster.start(cluster.nodes[0]);
   await cluster.runFor(1_000);
   const files = await cluster.scheduler.complete(cluster.nodes[0].opened.archive.loadFiles());

@@ -1,0 +1,206 @@
+/** A held trace stays in the archive until it is released, regardless of the retention rules. */
+import { expect, test } from 'vitest';
+import { parseHeldTraceId } from '../../src/archive/file-name.ts';
+import { toError } from '../../src/common/errors.ts';
+import { asIndex } from '../../src/raft/types.ts';
+import type { Hold } from '../../src/store/log/archive-record.ts';
+import { maxHoldChanges } from '../../src/store/log/hold-list.ts';
+import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
+import { traceIdOf } from '../store/exports.ts';
+import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
+import { hasTrace, MemoryWorker } from './memory-worker.ts';
+
+const everyMs = 5_000;
+const dayMs = 86_400_000;
+const toHexTraceId = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
+
+class HoldCluster extends StoreCluster {
+  readonly worker: MemoryWorker;
+
+  constructor(worker: MemoryWorker, options: Partial<StoreClusterOptions> = {}) {
+    const settings = { everyMs, keep: [{ service: '*', days: 2 }] };
+    super({
+      ...{ logVerifyBytes: 1e6, archive: { location: 'memory', settings, worker } },
+      ...options,
+      tuning: { archiveAroundMs: 1_000, ...options.tuning },
+    });
+    this.worker = worker;
+  }
+
+  async startAll(): Promise<void> {
+    await this.start(...this.nodes);
+    await this.caughtUp();
+    await this.runFor(2_000);
+  }
+
+  get follower(): ClusterNode {
+    return this.nodes.find((node) => node !== this.leader && node.store !== null) as ClusterNode;
+  }
+
+  /** Resolves with the error message if the hold is rejected, or with null on success. */
+  async hold(trace: number, ticket: string, via = this.follower): Promise<string | null> {
+    const { archive } = via.opened;
+    const change = {
+      what: 'hold',
+      traceId: toHexTraceId(trace),
+      ticket,
+      by: 'ada',
+      seen: archive.latestEntryIndex,
+    } as const;
+    return this.scheduler.complete(archive.change(change).then(() => null, getMessage));
+  }
+
+  async release(trace: number, ticket: string | null = null, via = this.follower): Promise<string | null> {
+    const change = { what: 'release', traceId: toHexTraceId(trace), ticket } as const;
+    return this.scheduler.complete(via.opened.archive.change(change).then(() => null, getMessage));
+  }
+
+  /**
+   * Advances all wall clocks. Then writes a trace, which advances the expiry clock, and replaces the leader, because a
+   * new leader checks for expired files immediately.
+   */
+  async advanceDays(days: number, trace: number): Promise<void> {
+    for (const { skew } of this.nodes) skew.offsetMs += days * dayMs;
+    await this.runFor(3_000);
+    await this.write(this.nodes.find(({ store }) => store?.ready === true) as ClusterNode, [trace]);
+    await this.runFor(2 * everyMs + 2_000);
+    const { leader } = this;
+    leader?.crash();
+    await this.until(() => this.leader !== null && this.leader.opened.ready);
+    if (leader !== null) await this.start(leader);
+    await this.caughtUp();
+    await this.runFor(5_000);
+  }
+
+  findFilesWithTrace(trace: number): readonly string[] {
+    return [...this.worker.files].flatMap(([name, entries]) =>
+      entries.some(({ payload }) => hasTrace(payload, toHexTraceId(trace))) ? [name] : [],
+    );
+  }
+}
+
+const getMessage = (error: unknown): string => toError(error).message;
+const listTickets = (holds: readonly Hold[]): string[] => holds.map(({ ticket }) => ticket);
+
+test('a held trace, including its later spans, outlives its files and expires when it is released', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1, 2]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  expect(await cluster.hold(1, 'case 12')).toBeNull();
+  // These spans are not archived yet.
+  await cluster.write(cluster.nodes[0], [1, 3]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  expect(cluster.findFilesWithTrace(1)).toHaveLength(2);
+
+  await cluster.advanceDays(3, 10);
+  expect(cluster.findFilesWithTrace(2)).toEqual([]);
+  await cluster.advanceDays(1, 12);
+  expect(cluster.findFilesWithTrace(3)).toEqual([]);
+  const heldCopies = cluster.findFilesWithTrace(1);
+  expect(heldCopies.map(parseHeldTraceId)).toEqual([toHexTraceId(1), toHexTraceId(1)]);
+  for (const { opened } of cluster.nodes) {
+    const files = await cluster.scheduler.complete(opened.archive.loadFiles());
+    expect(files.map(({ name }) => name)).toEqual(expect.arrayContaining([...heldCopies]));
+    expect(opened.archive.holds).toMatchObject([{ traceId: toHexTraceId(1), ticket: 'case 12', by: 'ada' }]);
+  }
+  await cluster.advanceDays(400, 11);
+  expect(cluster.findFilesWithTrace(1)).toEqual(heldCopies);
+
+  expect(await cluster.release(1)).toBeNull();
+  await cluster.runFor(5_000);
+  expect(cluster.findFilesWithTrace(1)).toEqual([]);
+  expect(cluster.leader?.opened.archive.files.map(({ name }) => name)).toEqual([...cluster.worker.files.keys()]);
+});
+
+test('a trace can be held under several tickets, which are released independently', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  expect(await cluster.hold(1, 'a')).toBeNull();
+  expect(await cluster.hold(1, 'a')).toBeNull();
+  expect(await cluster.hold(1, 'b', cluster.leader as ClusterNode)).toBeNull();
+  const { archive } = cluster.follower.opened;
+  await cluster.runFor(500);
+  expect(listTickets(archive.holds)).toEqual(['a', 'b']);
+  expect(await cluster.release(1)).toContain('is held for "a" and "b"');
+  expect(await cluster.release(1, 'c')).toContain('not held for that ticket, but for "a" and "b"');
+  expect(await cluster.release(1, 'a')).toBeNull();
+  expect(await cluster.release(1)).toBeNull();
+  expect(archive.holds).toEqual([]);
+  expect(await cluster.release(1)).toContain('is not held');
+});
+
+test('rejects a hold without an archive, and suggests --archive', async () => {
+  const cluster = new HoldCluster(new MemoryWorker(), { archive: null });
+  await cluster.startAll();
+  expect(await cluster.hold(1, 'a')).toContain('start all nodes with --archive');
+});
+
+test('keeps an unreadable file until its held traces can be copied', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new HoldCluster(worker);
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  expect(await cluster.hold(1, 'a')).toBeNull();
+  const copy = worker.copyTraces.bind(worker);
+  worker.copyTraces = () => Promise.reject(new Error('the disk is broken'));
+  await cluster.advanceDays(3, 10);
+  expect(cluster.findFilesWithTrace(1).map(parseHeldTraceId)).toEqual([null]);
+  worker.copyTraces = copy;
+  await cluster.advanceDays(1, 11);
+  expect(cluster.findFilesWithTrace(1).map(parseHeldTraceId)).toEqual([toHexTraceId(1)]);
+});
+
+test('rejects a skip or stop that would lose spans of a held trace', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new HoldCluster(worker);
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  expect(await cluster.hold(1, 'case 12')).toBeNull();
+  worker.fault = 'the bucket does not answer';
+  const abandon = async (what: 'skip' | 'stop'): Promise<string | null> => {
+    const { archive } = cluster.follower.opened;
+    const expected = asIndex(archive.status?.archivedTo ?? 0);
+    return cluster.scheduler.complete(archive.change({ what, expected }).then(() => null, getMessage));
+  };
+  await cluster.write(cluster.nodes[0], [2]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  expect(await abandon('skip')).toBeNull();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  expect(await abandon('skip')).toContain('held for "case 12" would lose spans');
+  for (const node of cluster.nodes) {
+    await cluster.scheduler.complete(node.stop());
+    node.archive = null;
+    await cluster.start(node);
+    await cluster.caughtUp();
+  }
+  expect(await abandon('stop')).toContain('held for "case 12" would lose spans');
+  expect(await cluster.release(1)).toBeNull();
+  expect(await abandon('stop')).toBeNull();
+});
+
+test('the journal drops old hold records, and a restarted node still has all active holds', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  const [, , downNode] = cluster.nodes;
+  await cluster.scheduler.complete(downNode.stop());
+  const count = maxHoldChanges + 10;
+  for (let trace = 1; trace <= count; trace += 1) expect(await cluster.hold(trace, `case ${trace}`)).toBeNull();
+  for (let trace = 1; trace <= count; trace += 1) if (trace % 10 > 0) expect(await cluster.release(trace)).toBeNull();
+  await cluster.start(downNode);
+  await cluster.caughtUp();
+  await cluster.runFor(1_000);
+  const remaining = ['case 10', 'case 20', 'case 30', 'case 40', 'case 50', 'case 60', 'case 70'];
+  for (const { opened, disk } of cluster.nodes) {
+    await cluster.scheduler.complete(opened.archive.loadFiles());
+    expect(listTickets(opened.archive.holds)).toEqual(remaining);
+    // Records before the latest full list of holds have been dropped.
+    const copies = disk
+      .entries('log')
+      .filter(([key]) => parseEntryKey(key) === null && key.length === journalKey(asIndex(1)).length);
+    expect(copies.length).toBeLessThan(5);
+  }
+});
