@@ -1,4 +1,4 @@
-/** Which member gets a request, and what happens when it fails. */
+/** Tests which member of a cell receives a request, and what happens when that member fails. */
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Cell, CellRequest } from '../../src/gateway/cell.ts';
@@ -8,7 +8,7 @@ import { silentLogger } from '../../src/common/logger.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { cellOf, FakeMember, unavailable } from './fake-members.ts';
+import { createCell, FakeMember, respondUnavailable } from './fake-members.ts';
 
 let members: [FakeMember, FakeMember, FakeMember];
 let clock: ManualClock;
@@ -16,258 +16,267 @@ let cell: Cell;
 
 beforeEach(async () => {
   members = await Promise.all([FakeMember.start('n1'), FakeMember.start('n2'), FakeMember.start('n3')]);
-  const all = members.map(({ id, url }) => ({ id, http: url }));
-  for (const member of members) member.members = all;
+  const memberList = members.map(({ id, url }) => ({ id, http: url }));
+  for (const member of members) member.members = memberList;
   clock = new ManualClock();
-  cell = cellOf([members[0].url], clock);
-  await knows('n1', 'n2', 'n3');
+  cell = createCell([members[0].url], clock);
+  await waitForHealthy('n1', 'n2', 'n3');
 });
 afterEach(async () => {
   await cell.close();
   await Promise.all(members.map(async (member) => member.stop().catch(() => undefined)));
 });
 
-const answering = (): string[] => cell.members.flatMap(({ isDown, status }) => (isDown ? [] : [status?.id ?? '']));
-const knows = (...ids: readonly string[]): Promise<unknown> =>
-  eventually(`${ids.join(', ')} and no other`, async () => answering().toSorted().join() === ids.join());
+const listHealthyIds = (): string[] => cell.members.flatMap(({ isDown, status }) => (isDown ? [] : [status?.id ?? '']));
+const waitForHealthy = (...ids: readonly string[]): Promise<unknown> =>
+  eventually(`${ids.join(', ')} and no other`, async () => listHealthyIds().toSorted().join() === ids.join());
 
-async function ask(kind: CellRequest['kind'] = 'read'): Promise<string> {
-  const answer = await cell.request({ kind, method: 'GET', path: '/', headers: {}, body: null });
-  return `${answer.status} ${await text(answer.body)}`;
+async function send(kind: CellRequest['kind'] = 'read'): Promise<string> {
+  const response = await cell.request({ kind, method: 'GET', path: '/', headers: {}, body: null });
+  return `${response.status} ${await text(response.body)}`;
 }
-const asked = (): number[] => members.map(({ requests }) => requests);
-const sum = (counts: readonly number[]): number => counts.reduce((all, count) => all + count, 0);
+const getRequestCounts = (): number[] => members.map(({ requestCount }) => requestCount);
+const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
 
-test('one address is enough, and all members get their share', async () => {
-  for (let n = 0; n < 300; n += 1) expect(await ask()).toBe('200 ok');
-  for (const count of asked()) expect(count).toBeGreaterThan(60);
+test('discovers all members from one address, and balances requests across them', async () => {
+  for (let n = 0; n < 300; n += 1) expect(await send()).toBe('200 ok');
+  for (const count of getRequestCounts()) expect(count).toBeGreaterThan(60);
 });
 
-test('a member that is busy gets fewer requests', async () => {
+test('sends fewer requests to a busy member', async () => {
   const [busy] = members;
-  const { answer } = busy;
-  const { promise: end, resolve: finish } = Promise.withResolvers<void>();
-  busy.answer = (_request, response) => void end.then(() => response.end('ok'));
-  const waiting = Array.from({ length: 60 }, async () => ask());
-  await eventually('all requests', async () => sum(asked()) === 60);
-  busy.answer = answer;
-  const before = busy.requests;
+  const { onRequest } = busy;
+  const { promise: unblocked, resolve: unblock } = Promise.withResolvers<void>();
+  busy.onRequest = (_request, response) => void unblocked.then(() => response.end('ok'));
+  const pending = Array.from({ length: 60 }, async () => send());
+  await eventually('all requests', async () => sum(getRequestCounts()) === 60);
+  busy.onRequest = onRequest;
+  const before = busy.requestCount;
   expect(before).toBeGreaterThan(0);
-  for (let n = 0; n < 300; n += 1) await ask();
-  // Both draws must be this member: that is one of nine.
-  expect(busy.requests - before).toBeLessThan(60);
-  finish();
-  await Promise.all(waiting);
+  for (let n = 0; n < 300; n += 1) await send();
+  // It is chosen only if both random choices pick it, which has a probability of 1/9.
+  expect(busy.requestCount - before).toBeLessThan(60);
+  unblock();
+  await Promise.all(pending);
 });
 
-test('a request goes to another member if the first one fails, but a change does not', async () => {
+test('retries a failed export on another member, but never retries a change', async () => {
   const [broken] = members;
-  broken.answer = (request) => void request.socket.destroy();
-  for (let n = 0; n < 20; n += 1) expect(await ask('export')).toBe('200 ok');
-  const before = broken.requests;
+  broken.onRequest = (request) => void request.socket.destroy();
+  for (let n = 0; n < 20; n += 1) expect(await send('export')).toBe('200 ok');
+  const before = broken.requestCount;
   expect(before).toBeGreaterThan(0);
-  const changes = await Promise.allSettled(Array.from({ length: 30 }, async () => ask('change')));
-  expect(changes.filter(({ status }) => status === 'rejected').length).toBe(broken.requests - before);
+  const changes = await Promise.allSettled(Array.from({ length: 30 }, async () => send('change')));
+  expect(changes.filter(({ status }) => status === 'rejected').length).toBe(broken.requestCount - before);
 });
 
-test('without a quorum, all members are asked, none twice for each request, and clients get the 503', async () => {
+test('without a quorum, keeps using all members, limits retries to the budget, and returns the 503', async () => {
   for (const member of members) {
     member.ready = false;
-    member.answer = unavailable;
+    member.onRequest = respondUnavailable;
   }
   const requests = 1_000;
-  for (let n = 0; n < requests; n += 1) expect(await ask('export')).toBe('503 no quorum');
-  expect(answering()).toHaveLength(3);
-  for (const count of asked()) expect(count).toBeGreaterThan(200);
-  expect(sum(asked())).toBeLessThanOrEqual(
+  for (let n = 0; n < requests; n += 1) expect(await send('export')).toBe('503 no quorum');
+  expect(listHealthyIds()).toHaveLength(3);
+  for (const count of getRequestCounts()) expect(count).toBeGreaterThan(200);
+  expect(sum(getRequestCounts())).toBeLessThanOrEqual(
     (requests * (100 + limits.secondTriesPercentMax)) / 100 + limits.secondTriesSaved,
   );
 });
 
-test.each(['node', 'client'])('a busy member (%s) has the last word: no other one is asked', async (busy) => {
+test.each(['node', 'client'])('does not retry on another member after a busy response (%s)', async (busy) => {
   for (const member of members)
-    member.answer = (_request, response) => void response.writeHead(503, { 'quorate-busy': busy }).end('busy');
-  const looks = members.map((member) => member.looks);
-  for (let n = 0; n < 30; n += 1) expect(await ask('export')).toBe('503 busy');
-  expect([sum(asked()), cell.retryCount, members.map((member) => member.looks)]).toEqual([30, 0, looks]);
+    member.onRequest = (_request, response) => void response.writeHead(503, { 'quorate-busy': busy }).end('busy');
+  const probeCounts = members.map((member) => member.probeCount);
+  for (let n = 0; n < 30; n += 1) expect(await send('export')).toBe('503 busy');
+  expect([sum(getRequestCounts()), cell.retryCount, members.map((member) => member.probeCount)]).toEqual([
+    30,
+    0,
+    probeCounts,
+  ]);
 });
 
 test.each([
   ['node', 2],
   ['client', 1],
-])('a busy %s: so many cells are asked for an export: %i', async (busy, count) => {
-  const [one, other] = members;
-  for (const member of [one, other]) {
+])('when the %s is busy, sends an export to %i cell(s)', async (busy, count) => {
+  const [first, second] = members;
+  for (const member of [first, second]) {
     member.members = [{ id: member.id, http: member.url }];
-    member.answer = (_request, response) => void response.writeHead(503, { 'quorate-busy': busy }).end('busy');
+    member.onRequest = (_request, response) => void response.writeHead(503, { 'quorate-busy': busy }).end('busy');
   }
-  const configs = [one, other].map(({ id, url }) => ({ name: id, urls: [url], state: 'write' }) as const);
+  const configs = [first, second].map(({ id, url }) => ({ name: id, urls: [url], state: 'write' }) as const);
   const access = { token: null, ca: null, certificate: null };
   const cells = new Cells(configs, { clock, logger: silentLogger, random: new SeededRandom(7), access });
-  const answer = await cells.request({ kind: 'export', method: 'POST', path: '/', headers: {}, body: null });
-  expect([answer.status, await text(answer.body), sum(asked())]).toEqual([503, 'busy', count]);
+  const result = await cells.request({ kind: 'export', method: 'POST', path: '/', headers: {}, body: null });
+  expect([result.status, await text(result.body), sum(getRequestCounts())]).toEqual([503, 'busy', count]);
   await cells.close();
 });
 
-test('a member that says nothing is out: what waits for it goes to others, until it answers again', async () => {
+test('marks an unresponsive member as down and moves its pending requests to others, until it responds again', async () => {
   const [silent] = members;
-  const { answerLook, answer } = silent;
-  silent.answerLook = silent.answer = () => undefined;
-  const answers = Array.from({ length: 30 }, async () => ask());
-  await eventually('a request that waits', async () => silent.requests > 0);
+  const { onProbe, onRequest } = silent;
+  silent.onProbe = silent.onRequest = () => undefined;
+  const responses = Array.from({ length: 30 }, async () => send());
+  await eventually('a pending request', async () => silent.requestCount > 0);
   clock.pass(limits.memberSilenceMs);
-  await eventually('the question how it is', async () => silent.looks > 1);
+  await eventually('a health probe', async () => silent.probeCount > 1);
   clock.pass(limits.memberAnswerMs);
-  expect(new Set(await Promise.all(answers))).toEqual(new Set(['200 ok']));
-  expect(answering().toSorted()).toEqual(['n2', 'n3']);
-  const before = silent.requests;
-  for (let n = 0; n < 20; n += 1) await ask();
-  expect(silent.requests).toBe(before);
-  Object.assign(silent, { answerLook, answer });
+  expect(new Set(await Promise.all(responses))).toEqual(new Set(['200 ok']));
+  expect(listHealthyIds().toSorted()).toEqual(['n2', 'n3']);
+  const before = silent.requestCount;
+  for (let n = 0; n < 20; n += 1) await send();
+  expect(silent.requestCount).toBe(before);
+  Object.assign(silent, { onProbe, answer: onRequest });
   clock.pass(limits.memberOutMsMin);
-  await knows('n1', 'n2', 'n3');
+  await waitForHealthy('n1', 'n2', 'n3');
 });
 
-test('the only member may be busy: what it works on goes on, unless it says nothing a second time', async () => {
+test('keeps the pending requests of the only member until a second probe fails', async () => {
   const [only] = members;
   for (const member of members) member.members = [{ id: only.id, http: only.url }];
   clock.pass(limits.memberLookMs);
-  await knows('n1');
-  const { answerLook } = only;
+  await waitForHealthy('n1');
+  const { onProbe } = only;
   for (const isBusy of [true, false]) {
-    const { promise: end, resolve: finish } = Promise.withResolvers<void>();
-    only.answer = (_request, response) => void end.then(() => response.end('ok'));
-    only.answerLook = () => undefined;
-    const { looks, requests } = only;
-    const waiting = ask('export').catch((error: unknown) => error);
-    await eventually('the request', async () => only.requests > requests);
+    const { promise: unblocked, resolve: unblock } = Promise.withResolvers<void>();
+    only.onRequest = (_request, response) => void unblocked.then(() => response.end('ok'));
+    only.onProbe = () => undefined;
+    const { probeCount, requestCount } = only;
+    const pending = send('export').catch((error: unknown) => error);
+    await eventually('the request', async () => only.requestCount > requestCount);
     clock.pass(limits.memberSilenceMs);
-    await eventually('the question how it is', async () => only.looks > looks);
+    await eventually('a health probe', async () => only.probeCount > probeCount);
     clock.pass(limits.memberAnswerMs);
-    await knows();
+    await waitForHealthy();
     if (isBusy) {
-      only.answerLook = answerLook;
-      finish();
+      only.onProbe = onProbe;
+      unblock();
     } else {
       clock.pass(limits.memberOutMsMin);
-      await eventually('the next question', async () => only.looks > looks + 1);
+      await eventually('the next probe', async () => only.probeCount > probeCount + 1);
       clock.pass(limits.memberAnswerMs);
     }
-    expect(await waiting).toEqual(isBusy ? '200 ok' : expect.objectContaining({ code: 'unavailable' }));
-    only.answerLook = answerLook;
+    expect(await pending).toEqual(isBusy ? '200 ok' : expect.objectContaining({ code: 'unavailable' }));
+    only.onProbe = onProbe;
     if (!isBusy) clock.pass(limits.memberOutMsMax);
-    await knows('n1');
+    await waitForHealthy('n1');
   }
 });
 
-test('if no member answers, the client is told to come back, and the members are still tried', async () => {
+test('fails with a retryable error if all members are down, and keeps trying them', async () => {
   await Promise.all(members.map(async (member) => member.stop()));
-  await expect(ask()).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(send()).rejects.toMatchObject({ code: 'unavailable' });
   clock.pass(limits.memberLookMs);
-  await knows();
-  await expect(ask()).rejects.toMatchObject({ code: 'unavailable' });
+  await waitForHealthy();
+  await expect(send()).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-test('a member that is out returns as soon as it serves a request, without waiting for its backoff', async () => {
-  const [back] = members;
-  const { answerLook } = back;
-  for (const member of members) member.answer = member.answerLook = (request) => void request.socket.destroy();
+test('a member that is down recovers as soon as it serves a request, without waiting for its backoff', async () => {
+  const [recovering] = members;
+  const { onProbe } = recovering;
+  for (const member of members) member.onRequest = member.onProbe = (request) => void request.socket.destroy();
   clock.pass(limits.memberLookMs);
-  await knows();
-  Object.assign(back, { answerLook, answer: ((_, response) => void response.end('ok')) satisfies typeof answerLook });
-  await eventually('a request that reaches n1', async () => (await ask().catch(() => '')) === '200 ok');
-  await knows('n1');
+  await waitForHealthy();
+  Object.assign(recovering, { onProbe, answer: ((_, response) => void response.end('ok')) satisfies typeof onProbe });
+  await eventually('a request that reaches n1', async () => (await send().catch(() => '')) === '200 ok');
+  await waitForHealthy('n1');
 });
 
-test('a member that last reported that it is not ready is preferred to members that are out', async () => {
+test('prefers a member that is not ready to members that are down', async () => {
   const [starting, ...down] = members;
   starting.ready = false;
   await Promise.all(down.map(async (member) => member.stop()));
   clock.pass(limits.memberLookMs);
-  await knows('n1');
+  await waitForHealthy('n1');
   await eventually('its status', async () => cell.members.every(({ isReady }) => !isReady));
-  for (let request = 0; request < 20; request += 1) expect(await ask('change')).toBe('200 ok');
+  for (let request = 0; request < 20; request += 1) expect(await send('change')).toBe('200 ok');
 });
 
-test('questions about the cluster go to the leader', async () => {
+test('sends requests that prefer the leader to the leader', async () => {
   const [, leader] = members;
   leader.role = 'leader';
   clock.pass(limits.memberLookMs);
-  await eventually('the news', async () => cell.members.some(({ status }) => status?.role === 'leader'));
+  await eventually('the new leader to be reported', async () =>
+    cell.members.some(({ status }) => status?.role === 'leader'),
+  );
   for (let n = 0; n < 20; n += 1) {
     const request = { kind: 'read', method: 'GET', path: '/', headers: {}, body: null, prefersLeader: true } as const;
     (await cell.request(request)).body.resume();
   }
-  expect(asked()).toEqual([0, 20, 0]);
+  expect(getRequestCounts()).toEqual([0, 20, 0]);
 });
 
-test('members come and go', async () => {
+test('follows membership changes', async () => {
   const added = await FakeMember.start('n4');
   const [first, , last] = members;
   for (const member of [...members, added])
     member.members = [first, last, added].map(({ id, url }) => ({ id, http: url }));
   clock.pass(limits.memberLookMs);
-  await knows('n1', 'n3', 'n4');
-  for (let n = 0; n < 50; n += 1) await ask();
-  expect(added.requests).toBeGreaterThan(0);
+  await waitForHealthy('n1', 'n3', 'n4');
+  for (let n = 0; n < 50; n += 1) await send();
+  expect(added.requestCount).toBeGreaterThan(0);
   await added.stop();
 });
 
-test('streams of events have a limit, and take no connection from other requests', async () => {
+test('limits the number of event streams, which do not use the connections of other requests', async () => {
   for (const member of members) {
-    const { answer } = member;
-    member.answer = (request, response) =>
-      request.url === '/api/v1/events' ? response.writeHead(200).flushHeaders() : answer(request, response);
+    const { onRequest } = member;
+    member.onRequest = (request, response) =>
+      request.url === '/api/v1/events' ? response.writeHead(200).flushHeaders() : onRequest(request, response);
   }
-  const follow = (): ReturnType<Cell['request']> =>
+  const openStream = (): ReturnType<Cell['request']> =>
     cell.request({ kind: 'read', method: 'GET', path: '/api/v1/events', headers: {}, body: null });
-  const most = members.length * limits.memberStreamsMax;
-  const streams = await Promise.allSettled(Array.from({ length: most + 50 }, follow));
+  const capacity = members.length * limits.memberStreamsMax;
+  const streams = await Promise.allSettled(Array.from({ length: capacity + 50 }, openStream));
   const open = streams.flatMap((stream) => (stream.status === 'fulfilled' ? [stream.value.body] : []));
   for (const stream of streams)
     if (stream.status === 'rejected') expect(stream.reason).toMatchObject({ code: 'overloaded' });
-  expect(open.length).toBeLessThanOrEqual(most);
-  expect(await ask('export')).toBe('200 ok');
+  expect(open.length).toBeLessThanOrEqual(capacity);
+  expect(await send('export')).toBe('200 ok');
   for (const body of open) body.on('error', () => undefined).destroy();
-  await eventually('their end', async () => cell.inFlight === 0);
-  (await follow()).body.on('error', () => undefined).destroy();
+  await eventually('the streams to close', async () => cell.inFlight === 0);
+  (await openStream()).body.on('error', () => undefined).destroy();
 });
 
-test('a client that leaves while all connections are busy waits no longer', async () => {
-  const { promise: end, resolve: finish } = Promise.withResolvers<void>();
-  for (const member of members) member.answer = (_request, response) => void end.then(() => response.end('ok'));
-  const most = members.length * limits.memberConnectionsMax;
-  const busy = Promise.allSettled(Array.from({ length: 2 * most }, async () => ask('export')));
-  await eventually('the requests', async () => sum(asked()) === most);
-  const control = new AbortController();
+test('aborts a request that is waiting for a connection when its client disconnects', async () => {
+  const { promise: unblocked, resolve: unblock } = Promise.withResolvers<void>();
+  for (const member of members)
+    member.onRequest = (_request, response) => void unblocked.then(() => response.end('ok'));
+  const capacity = members.length * limits.memberConnectionsMax;
+  const busy = Promise.allSettled(Array.from({ length: 2 * capacity }, async () => send('export')));
+  await eventually('the requests', async () => sum(getRequestCounts()) === capacity);
+  const controller = new AbortController();
   const request = { kind: 'export', method: 'GET', path: '/', headers: {}, body: null } as const;
-  const waiting = cell.request({ ...request, signal: control.signal });
-  control.abort();
-  await expect(waiting).rejects.toMatchObject({ name: 'AbortError' });
-  finish();
+  const pending = cell.request({ ...request, signal: controller.signal });
+  controller.abort();
+  await expect(pending).rejects.toMatchObject({ name: 'AbortError' });
+  unblock();
   await busy;
 });
 
-test('a request that waits for a member that is out ends when the member fails again', async () => {
-  for (const member of members) member.answerLook = member.answer = () => undefined;
+test('fails a request to a member that is down when the next probe fails', async () => {
+  for (const member of members) member.onProbe = member.onRequest = () => undefined;
   clock.pass(limits.memberLookMs);
-  await eventually('the questions', async () => members.every(({ looks }) => looks > 1));
+  await eventually('the probes', async () => members.every(({ probeCount }) => probeCount > 1));
   clock.pass(limits.memberAnswerMs);
-  await knows();
-  const before = sum(asked());
-  const waiting = ask('change');
-  waiting.catch(() => undefined);
-  await eventually('the request', async () => sum(asked()) > before);
-  const looks = members.map((member) => member.looks);
+  await waitForHealthy();
+  const before = sum(getRequestCounts());
+  const pending = send('change');
+  pending.catch(() => undefined);
+  await eventually('the request', async () => sum(getRequestCounts()) > before);
+  const probeCounts = members.map((member) => member.probeCount);
   clock.pass(limits.memberOutMsMin);
-  await eventually('more questions', async () => members.every((member, at) => member.looks > (looks[at] ?? 0)));
+  await eventually('more probes', async () =>
+    members.every((member, index) => member.probeCount > (probeCounts[index] ?? 0)),
+  );
   clock.pass(limits.memberAnswerMs);
-  await expect(waiting).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(pending).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-test('a member that answers a request for a WebSocket at length is not listened to', async () => {
+test('rejects an oversized response to a WebSocket upgrade', async () => {
   for (const member of members)
-    member.answer = (_request, response) => void response.end(Buffer.alloc(limits.socketRefusalBytesMax + 1));
+    member.onRequest = (_request, response) => void response.end(Buffer.alloc(limits.socketRefusalBytesMax + 1));
   const request = { method: 'GET', path: '/api/v1/tail', headers: {}, body: null };
   await expect(cell.openSocket(request)).rejects.toMatchObject({ code: 'unavailable' });
 });

@@ -1,4 +1,4 @@
-/** Clients of a gateway with several clusters may do what the file of --auth says, and see no more than on a node. */
+/** A multi-cell gateway enforces the `--auth` file, and exposes no more than a node would. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,28 +8,28 @@ import { OneNode } from '../api/one-node.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { OneGateway } from './one-gateway.ts';
 
-const hashOf = (token: string): string => createHash('sha256').update(token).digest('hex');
+const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
 
-test('a client that may read one service finds its spans in all cells, and no others', async () => {
+test("a client restricted to one service finds that service's spans in all cells, and no others", async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-cells-auth-'));
   const auth = join(directory, 'auth.json');
   const tokens = [
-    { name: 'gateway', sha256: hashOf('own'), roles: ['write', 'read'] },
-    { name: 'shop', sha256: hashOf('all'), roles: ['write', 'read'] },
-    { name: 'cart-team', sha256: hashOf('few'), roles: ['read'], services: ['cart'] },
+    { name: 'gateway', sha256: hashToken('own'), roles: ['write', 'read'] },
+    { name: 'shop', sha256: hashToken('all'), roles: ['write', 'read'] },
+    { name: 'cart-team', sha256: hashToken('few'), roles: ['read'], services: ['cart'] },
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
   const nodes = await Promise.all([OneNode.start({ auth }), OneNode.start({ auth })]);
   const cells = join(directory, 'cells.json');
-  const named = nodes.map(({ url }, at) => ({ name: `c${at}`, state: 'write', urls: [url] }));
-  writeFileSync(cells, JSON.stringify({ cells: named }));
+  const cellConfigs = nodes.map(({ url }, index) => ({ name: `c${index}`, state: 'write', urls: [url] }));
+  writeFileSync(cells, JSON.stringify({ cells: cellConfigs }));
   const gateway = await OneGateway.start({ cells, auth, access: { token: 'own', ca: null, certificate: null } });
   onTestFinished(async () => {
     await gateway.stop();
     await Promise.all(nodes.map((node) => node.stop()));
     rmSync(directory, { recursive: true });
   });
-  const ask = (url: string, token: string | null, body?: object): Promise<Response> =>
+  const send = (url: string, token: string | null, body?: object): Promise<Response> =>
     fetch(url, {
       headers: {
         ...(token === null ? {} : { authorization: `Bearer ${token}` }),
@@ -39,29 +39,32 @@ test('a client that may read one service finds its spans in all cells, and no ot
     });
 
   const traceId = 'a'.repeat(32);
-  for (const [at, service] of ['cart', 'payment', 'cart'].entries()) {
+  for (const [index, service] of ['cart', 'payment', 'cart'].entries()) {
     const attributes = [{ key: 'service.name', value: { stringValue: service } }];
     const spans = [
-      { traceId, spanId: `${at}`.repeat(16).replaceAll('0', 'f'), startTimeUnixNano: '1', endTimeUnixNano: '2' },
+      { traceId, spanId: `${index}`.repeat(16).replaceAll('0', 'f'), startTimeUnixNano: '1', endTimeUnixNano: '2' },
     ];
     const body = { resourceSpans: [{ resource: { attributes }, scopeSpans: [{ spans }] }] };
-    expect((await ask(`${nodes[at % 2]?.url}/v1/traces`, 'all', body)).status).toBe(200);
+    expect((await send(`${nodes[index % 2]?.url}/v1/traces`, 'all', body)).status).toBe(200);
   }
-  const found = async (token: string): Promise<unknown> =>
-    ((await (await ask(`${gateway.url}/api/v1/traces`, token)).json()) as { readonly traces: unknown }).traces;
-  expect(await found('all')).toMatchObject([{ traceId, spans: 3 }]);
-  expect(await found('few')).toMatchObject([{ traceId, spans: 2, services: [['cart', '1', '1']] }]);
-  const refused = [await ask(`${gateway.url}/api/v1/traces`, null), await ask(`${gateway.url}/v1/traces`, 'few', {})];
-  expect(refused.map(({ status }) => status)).toEqual([401, 403]);
+  const searchTraces = async (token: string): Promise<unknown> =>
+    ((await (await send(`${gateway.url}/api/v1/traces`, token)).json()) as { readonly traces: unknown }).traces;
+  expect(await searchTraces('all')).toMatchObject([{ traceId, spans: 3 }]);
+  expect(await searchTraces('few')).toMatchObject([{ traceId, spans: 2, services: [['cart', '1', '1']] }]);
+  const rejected = [
+    await send(`${gateway.url}/api/v1/traces`, null),
+    await send(`${gateway.url}/v1/traces`, 'few', {}),
+  ];
+  expect(rejected.map(({ status }) => status)).toEqual([401, 403]);
 });
 
 test('holds, proofs and deletions across cells need an admin of all services, even if only the gateway has --auth', async () => {
   const directory = directoryForTest('cells-admin');
   const [auth, cells] = [join(directory, 'auth.json'), join(directory, 'cells.json')];
   const tokens = [
-    { name: 'reader', sha256: hashOf('reader'), roles: ['read'] },
-    { name: 'limited', sha256: hashOf('limited'), roles: ['read', 'admin'], services: ['cart'] },
-    { name: 'admin', sha256: hashOf('admin'), roles: ['admin'] },
+    { name: 'reader', sha256: hashToken('reader'), roles: ['read'] },
+    { name: 'limited', sha256: hashToken('limited'), roles: ['read', 'admin'], services: ['cart'] },
+    { name: 'admin', sha256: hashToken('admin'), roles: ['admin'] },
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
   const node = await OneNode.start();
@@ -72,7 +75,7 @@ test('holds, proofs and deletions across cells need an admin of all services, ev
     await node.stop();
   });
   const traceId = 'a'.repeat(32);
-  for (const [method, path, body, allowed] of [
+  for (const [method, path, body, adminStatus] of [
     ['GET', 'cluster/holds', null, 200],
     ['GET', 'cluster/holds?cell=a', null, 200],
     ['POST', 'cluster/holds', { traceId, ticket: 'x' }, 404],
@@ -92,6 +95,6 @@ test('holds, proofs and deletions across cells need an admin of all services, ev
       await response.arrayBuffer();
       statuses.push(response.status);
     }
-    expect(statuses, `${method} ${path}`).toEqual([401, 403, 403, allowed]);
+    expect(statuses, `${method} ${path}`).toEqual([401, 403, 403, adminStatus]);
   }
 });

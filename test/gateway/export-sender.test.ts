@@ -1,4 +1,4 @@
-/** What the client of a gateway is told of its export. */
+/** Tests the result that a gateway returns to its client for an export. */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { busyHeader } from '../../src/api/http/error-responses.ts';
@@ -13,85 +13,91 @@ import { ManualClock } from '../support/manual-clock.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-const mode = { 'quorate-mode': 'cp' };
+const modeHeader = { 'quorate-mode': 'cp' };
 
-/** Sends an export to a member that answers so. */
+/** Sends an export to a member that responds with the given status and headers. */
 async function send(
   status: number,
   headers: Readonly<Record<string, string>>,
   client: { readonly authorization?: string; readonly services?: ReadonlySet<string> } = {},
-): Promise<{ readonly told: unknown; readonly asked: CellRequest | undefined }> {
-  let asked: CellRequest | undefined;
+): Promise<{ readonly result: unknown; readonly upstreamRequest: CellRequest | undefined }> {
+  let upstreamRequest: CellRequest | undefined;
   const sender = new ExportSender({
     clock: new ManualClock(),
     token: 'own',
     cells: {
       request: async (request) => {
-        asked = request;
+        upstreamRequest = request;
         return { status, headers, body: Readable.from([]) };
       },
     },
   });
-  const told = await sender.write(new Uint8Array(1), { quota: null, ...client }).then(
+  const result = await sender.write(new Uint8Array(1), { quota: null, ...client }).then(
     (acknowledgement) => acknowledgement.mode,
     (error: unknown) => (error instanceof QuorateError ? error.code : error),
   );
-  return { told, asked };
+  return { result, upstreamRequest };
 }
 
 test.each([
-  ['a node has acknowledged the spans', 200, mode, {}, 'cp'],
-  ['something else answered', 200, {}, {}, 'unavailable'],
-  ['the node refuses the client', 401, {}, { authorization: 'Bearer x' }, 'unauthenticated'],
-  ['the node refuses the gateway, which speaks for the client', 401, {}, {}, 'unavailable'],
-  ['the same for a wrong role', 403, {}, {}, 'unavailable'],
-])('%s', async (_, status, headers, client, told) => {
-  expect((await send(status, headers, client)).told).toBe(told);
+  ['succeeds when a node acknowledges the spans', 200, modeHeader, {}, 'cp'],
+  ['is unavailable when the responder is not a node', 200, {}, {}, 'unavailable'],
+  [
+    "is unauthenticated when the node rejects the client's token",
+    401,
+    {},
+    { authorization: 'Bearer x' },
+    'unauthenticated',
+  ],
+  ["is unavailable when the node rejects the gateway's token", 401, {}, {}, 'unavailable'],
+  ["is unavailable when the gateway's token lacks the role", 403, {}, {}, 'unavailable'],
+])('an export %s', async (_, status, headers, client, result) => {
+  expect((await send(status, headers, client)).result).toBe(result);
 });
 
-test('a client that may read some services can write', async () => {
-  const { told, asked } = await send(200, mode, { services: new Set(['cart']) });
-  expect([told, asked?.headers['authorization']]).toEqual(['cp', 'Bearer own']);
+test('a client whose reads are restricted to some services can still write', async () => {
+  const { result, upstreamRequest } = await send(200, modeHeader, { services: new Set(['cart']) });
+  expect([result, upstreamRequest?.headers['authorization']]).toEqual(['cp', 'Bearer own']);
 });
 
-test('a slower cell is not waited for', async () => {
-  expect((await send(200, mode)).asked?.signal?.aborted).toBe(true);
+test('aborts the request to a slower cell after the first acknowledgement', async () => {
+  expect((await send(200, modeHeader)).upstreamRequest?.signal?.aborted).toBe(true);
 });
 
-test('small exports are sent together only if their clients show the same token', async () => {
-  const asked: CellRequest[] = [];
+test('batches small exports only if their clients present the same token', async () => {
+  const requests: CellRequest[] = [];
   const clock = new ManualClock();
-  const request = async (one: CellRequest): Promise<never> => {
-    asked.push(one);
+  const request = async (cellRequest: CellRequest): Promise<never> => {
+    requests.push(cellRequest);
     return new Promise<never>(() => undefined);
   };
   const sender = new ExportSender({ clock, token: 'own', cells: { request } });
   const random = new SeededRandom(24);
-  const newExport = (): Buffer => smallExport(random, { spans: 1 }).body;
+  const createExport = (): Buffer => smallExport(random, { spans: 1 }).body;
   const clients = [undefined, 'Bearer x', 'Bearer y'];
   const write = (body: Buffer, authorization: string | undefined): void =>
     void sender.write(body, { quota: null, ...(authorization !== undefined && { authorization }) });
-  // The first export of each goes at once. The next two wait for its answer, and then go together.
-  for (const client of clients) write(newExport(), client);
-  const next = [...clients, ...clients].map((client) => ({ client, body: newExport() }));
+  // Each client's first export is sent immediately. Its next two wait for the response, and then form a batch.
+  for (const client of clients) write(createExport(), client);
+  const next = [...clients, ...clients].map((client) => ({ client, body: createExport() }));
   for (const { client, body } of next) write(body, client);
   clock.pass(limits.joinMsMax);
-  expect(asked.splice(0, clients.length)).toHaveLength(clients.length);
-  expect(asked.map(({ headers, body }) => [headers['authorization'], body])).toEqual(
+  expect(requests.splice(0, clients.length)).toHaveLength(clients.length);
+  expect(requests.map(({ headers, body }) => [headers['authorization'], body])).toEqual(
     clients.map((client) => [
       client ?? 'Bearer own',
-      Buffer.concat(next.filter((one) => one.client === client).map(({ body }) => body)),
+      Buffer.concat(next.filter((queued) => queued.client === client).map(({ body }) => body)),
     ]),
   );
 });
 
-test('an export that comes again says so, because another cell may have it', async () => {
+test('marks a resent export, because another cell may already have stored it', async () => {
   const clock = new ManualClock();
-  const asked: boolean[] = [];
-  let headers: Readonly<Record<string, string>> = mode;
-  const request = async (one: CellRequest): Promise<MemberResponse> => {
-    asked.push(one.headers[failoverHeader] === '1');
-    return { status: headers === mode ? 200 : 503, headers, body: Readable.from([]) };
+  const resendFlags: boolean[] = [];
+  let headers: Readonly<Record<string, string>> = modeHeader;
+  const request = async (cellRequest: CellRequest): Promise<MemberResponse> => {
+    resendFlags.push(cellRequest.headers[failoverHeader] === '1');
+    return { status: headers === modeHeader ? 200 : 503, headers, body: Readable.from([]) };
   };
   const sender = new ExportSender({
     clock,
@@ -100,21 +106,25 @@ test('an export that comes again says so, because another cell may have it', asy
     resendDetector: new ResendDetector(clock),
   });
   const random = new SeededRandom(35);
-  const [one, other, refused] = [1, 2, 3].map(() => smallExport(random, { spans: 1 }).body) as [Buffer, Buffer, Buffer];
+  const [first, second, rejected] = [1, 2, 3].map(() => smallExport(random, { spans: 1 }).body) as [
+    Buffer,
+    Buffer,
+    Buffer,
+  ];
   const write = async (body: Buffer): Promise<boolean | undefined> => {
-    // Each is answered before the next one.
+    // Complete each export before sending the next.
     const writing = sender.write(body, { quota: null }).catch(() => undefined);
     clock.pass(limits.joinMsMax);
     await writing;
-    return asked.at(-1);
+    return resendFlags.at(-1);
   };
-  expect([await write(one), await write(other), await write(one)]).toEqual([false, false, true]);
+  expect([await write(first), await write(second), await write(first)]).toEqual([false, false, true]);
   headers = { [busyHeader]: 'node' };
-  await write(refused);
-  headers = mode;
-  expect(await write(refused)).toBe(false);
+  await write(rejected);
+  headers = modeHeader;
+  expect(await write(rejected)).toBe(false);
   clock.pass(2 * limits.repeatedExportMs + 2);
-  await write(refused);
+  await write(rejected);
   clock.pass(limits.repeatedExportMs + 1);
-  expect(await write(one)).toBe(false);
+  expect(await write(first)).toBe(false);
 });

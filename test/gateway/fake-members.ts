@@ -1,4 +1,4 @@
-/** Members that do what a test says, for tests of how a gateway chooses. */
+/** Scriptable cluster members, for testing how a gateway balances and retries requests. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -7,12 +7,12 @@ import { silentLogger as logger } from '../../src/common/logger.ts';
 import type { Clock } from '../../src/platform/clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
-const ok: Answer = (_request, response) => void response.end('ok');
+const respondOk: RequestHandler = (_request, response) => void response.end('ok');
 
-/** Without a quorum, a node answers exports so. */
-export const unavailable: Answer = (_request, response) => {
+/** The response of a node without a quorum. */
+export const respondUnavailable: RequestHandler = (_request, response) => {
   response.writeHead(503, { 'retry-after': '1' }).end('no quorum');
 };
 
@@ -20,17 +20,17 @@ export class FakeMember {
   readonly id: string;
   ready = true;
   role = 'follower';
-  /** Ids and URLs of all members, as it tells them. */
+  /** The member list that this member reports. */
   members: readonly { readonly id: string; readonly http: string }[] = [];
-  /** How it answers requests, and the question how it is. */
-  answer: Answer = ok;
-  answerLook: Answer = (_request, response) => {
+  /** Handles every request except health probes. */
+  onRequest: RequestHandler = respondOk;
+  onProbe: RequestHandler = (_request, response) => {
     const { id, ready, role, members } = this;
     response.end(JSON.stringify({ id, mode: 'cp', ready, role, disk: null, members }));
   };
-  /** Requests that it got, without the questions. */
-  requests = 0;
-  looks = 0;
+  /** Excludes health probes. */
+  requestCount = 0;
+  probeCount = 0;
   readonly #server: Server;
 
   private constructor(id: string) {
@@ -38,11 +38,11 @@ export class FakeMember {
     this.#server = createServer((request, response) => {
       request.resume();
       if (request.url === '/api/v1/cluster') {
-        this.looks += 1;
-        this.answerLook(request, response);
+        this.probeCount += 1;
+        this.onProbe(request, response);
       } else {
-        this.requests += 1;
-        this.answer(request, response);
+        this.requestCount += 1;
+        this.onRequest(request, response);
       }
     });
   }
@@ -65,7 +65,7 @@ export class FakeMember {
   }
 }
 
-export const cellOf = (urls: readonly string[], clock: Clock): Cell =>
+export const createCell = (urls: readonly string[], clock: Clock): Cell =>
   new Cell({
     name: '',
     state: 'write',

@@ -1,4 +1,4 @@
-/** A real gateway in front of a real node: clients get what the node would have answered. */
+/** A real gateway in front of a real node. Clients receive the same responses as from the node itself. */
 import { once } from 'node:events';
 import { createServer, get } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
@@ -36,13 +36,13 @@ const send = (url: string, spans: readonly object[]): Promise<Response> =>
     body: JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] }),
   });
 
-test('an export over HTTP is on the node, and the gateway shows it', async () => {
-  const answer = await send(gateway.url, [span]);
-  expect([answer.status, answer.headers.get('quorate-mode'), await answer.json()]).toEqual([200, 'cp', {}]);
+test('stores an HTTP export on the node, and serves the trace through the gateway', async () => {
+  const response = await send(gateway.url, [span]);
+  expect([response.status, response.headers.get('quorate-mode'), await response.json()]).toEqual([200, 'cp', {}]);
   for (const { url } of [node, gateway]) expect((await fetch(`${url}/api/v1/traces/${span.traceId}`)).status).toBe(200);
 });
 
-test('an export over gRPC', async () => {
+test('stores a gRPC export on the node', async () => {
   const client = new GrpcClient(gateway.grpcAddress);
   const { body, traceId } = smallExport(random, { spans: 3 });
   expect(await client.export(body)).toMatchObject({ code: 0, message: '' });
@@ -51,12 +51,12 @@ test('an export over gRPC', async () => {
 });
 
 test.each([
-  ['one bad span', [span, { ...span, traceId: '00' }]],
-  ['no good span', [{ ...span, spanId: '' }]],
-])('%s: the answer of the node', async (_, spans) => {
-  const [own, passed] = await Promise.all([node, gateway].map(async ({ url }) => (await send(url, spans)).json()));
-  expect(own).toHaveProperty('partialSuccess');
-  expect(passed).toEqual(own);
+  ['one invalid span', [span, { ...span, traceId: '00' }]],
+  ['no valid span', [{ ...span, spanId: '' }]],
+])("returns the node's response to an export with %s", async (_, spans) => {
+  const [direct, proxied] = await Promise.all([node, gateway].map(async ({ url }) => (await send(url, spans)).json()));
+  expect(direct).toHaveProperty('partialSuccess');
+  expect(proxied).toEqual(direct);
 });
 
 test.each([
@@ -65,14 +65,14 @@ test.each([
   '/api/v1/traces?q=name:a',
   '/jaeger/api/services',
   '/tempo/api/echo',
-])('GET %s is passed on', async (path) => {
-  const answers = await Promise.all([node, gateway].map(({ url }) => fetch(url + path)));
-  const [own, passed] = answers.map(({ status, headers }) => [status, headers.get('content-type')]);
-  expect(passed).toEqual(own);
-  expect(answers[0]?.status).toBe(200);
+])('proxies GET %s', async (path) => {
+  const responses = await Promise.all([node, gateway].map(({ url }) => fetch(url + path)));
+  const [direct, proxied] = responses.map(({ status, headers }) => [status, headers.get('content-type')]);
+  expect(proxied).toEqual(direct);
+  expect(responses[0]?.status).toBe(200);
 });
 
-test('events come through a WebSocket and as a stream', async () => {
+test('proxies events over WebSocket and server-sent events', async () => {
   const socket = new WebSocket(`${gateway.url.replace('http', 'ws')}/api/v1/events`);
   await once(socket, 'open');
   const stream = await fetch(`${gateway.url}/api/v1/events`, { headers: { accept: 'text/event-stream' } });
@@ -82,34 +82,34 @@ test('events come through a WebSocket and as a stream', async () => {
   socket.close();
 });
 
-test('a client that leaves before the answer is no fault of the gateway', async () => {
+test('logs no error when a client disconnects before the response', async () => {
   const inFlight = (): Promise<number> =>
     metric(gateway.url, `quorate_gateway_requests_in_flight{member="${node.url}"}`);
   const before = await inFlight();
   const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1');
   socket.write('GET /api/v1/events?timeout=30s HTTP/1.1\r\nhost: gateway\r\n\r\n');
-  await eventually('the question', async () => (await inFlight()) > before);
+  await eventually('the request to start', async () => (await inFlight()) > before);
   socket.resetAndDestroy();
-  await eventually('its end', async () => (await inFlight()) <= before);
+  await eventually('the request to finish', async () => (await inFlight()) <= before);
   expect(errors).toEqual([]);
 });
 
-test('agents ask through /mcp', async () => {
-  const ask = async ({ url }: { readonly url: string }): Promise<unknown[]> => {
-    const answer = await fetch(`${url}/mcp`, {
+test('proxies /mcp', async () => {
+  const query = async ({ url }: { readonly url: string }): Promise<unknown[]> => {
+    const response = await fetch(`${url}/mcp`, {
       method: 'POST',
       headers: { 'content-type': 'application/json', accept: 'application/json, text/event-stream' },
       body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/list', params: {} }),
     });
-    return [answer.status, await answer.text()];
+    return [response.status, await response.text()];
   };
-  const own = await ask(node);
-  expect(own).toEqual([200, expect.stringContaining('inputSchema')]);
-  expect(await ask(gateway)).toEqual(own);
+  const direct = await query(node);
+  expect(direct).toEqual([200, expect.stringContaining('inputSchema')]);
+  expect(await query(gateway)).toEqual(direct);
 });
 
-test('a wrong query for a WebSocket gets the answer of the node', async () => {
-  const ask = ({ url }: { readonly url: string }): Promise<string> =>
+test("returns the node's error for an invalid WebSocket query", async () => {
+  const query = ({ url }: { readonly url: string }): Promise<string> =>
     new Promise((resolve, reject) => {
       const headers = {
         connection: 'upgrade',
@@ -120,58 +120,58 @@ test('a wrong query for a WebSocket gets the answer of the node', async () => {
       get(
         `${url}/api/v1/tail?q=((`,
         { headers },
-        (answer) => void text(answer).then((body) => resolve(`${answer.statusCode} ${body}`), reject),
+        (response) => void text(response).then((body) => resolve(`${response.statusCode} ${body}`), reject),
       ).on('error', reject);
     });
-  const own = await ask(node);
-  expect(own).toMatch(/^400 /);
-  expect(await ask(gateway)).toBe(own);
+  const direct = await query(node);
+  expect(direct).toMatch(/^400 /);
+  expect(await query(gateway)).toBe(direct);
 });
 
-test('a request that names WebSockets, but cannot become one, is answered as any other', async () => {
-  const ask = ({ url }: { readonly url: string }, headers = {}): Promise<unknown> =>
+test('treats an incomplete WebSocket upgrade as an ordinary request', async () => {
+  const query = ({ url }: { readonly url: string }, headers = {}): Promise<unknown> =>
     new Promise((resolve, reject) => {
-      get(`${url}/api/v1/events?after=0`, { headers }, (answer) => {
-        answer.destroy();
-        resolve({ status: answer.statusCode, type: answer.headers['content-type'] });
+      get(`${url}/api/v1/events?after=0`, { headers }, (response) => {
+        response.destroy();
+        resolve({ status: response.statusCode, type: response.headers['content-type'] });
       }).on('error', reject);
     });
-  for (const one of [node, gateway]) {
-    const usual = await ask(one);
-    expect(usual).toEqual({ status: 200, type: 'application/cloudevents-batch+json; charset=utf-8' });
-    expect(await ask(one, { upgrade: 'websocket' })).toEqual(usual);
+  for (const target of [node, gateway]) {
+    const baseline = await query(target);
+    expect(baseline).toEqual({ status: 200, type: 'application/cloudevents-batch+json; charset=utf-8' });
+    expect(await query(target, { upgrade: 'websocket' })).toEqual(baseline);
   }
 });
 
-test('JSON without spans is told so', async () => {
-  const ask = async ({ url }: { readonly url: string }): Promise<unknown> => {
+test("returns the node's warning for a JSON export without spans", async () => {
+  const query = async ({ url }: { readonly url: string }): Promise<unknown> => {
     const headers = { 'content-type': 'application/json' };
     return (await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: '{"resourceLogs":[{}]}' })).json();
   };
-  const own = await ask(node);
-  expect(own).toMatchObject({ partialSuccess: { errorMessage: expect.stringContaining('held no spans') } });
-  expect(await ask(gateway)).toEqual(own);
+  const direct = await query(node);
+  expect(direct).toMatchObject({ partialSuccess: { errorMessage: expect.stringContaining('held no spans') } });
+  expect(await query(gateway)).toEqual(direct);
 });
 
 describe('metrics and logs', () => {
-  const taken: string[] = [];
-  const other = createServer((request, response) => {
+  const received: string[] = [];
+  const backend = createServer((request, response) => {
     void text(request).then((body) => {
-      taken.push(`${request.method} ${request.url} ${request.headers['content-type']} ${body}`);
+      received.push(`${request.method} ${request.url} ${request.headers['content-type']} ${body}`);
       if (request.url === '/otlp/v1/logs') response.writeHead(503, { 'retry-after': '7' });
       response.end('answer');
     });
   });
-  let signals: OneGateway;
+  let signalGateway: OneGateway;
   beforeAll(async () => {
-    other.listen(0, '127.0.0.1');
-    await once(other, 'listening');
-    const url = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;
-    signals = await OneGateway.start({ members: [node.url], signals: { metrics: url, logs: `${url}/otlp` } });
+    backend.listen(0, '127.0.0.1');
+    await once(backend, 'listening');
+    const url = `http://127.0.0.1:${(backend.address() as AddressInfo).port}`;
+    signalGateway = await OneGateway.start({ members: [node.url], signals: { metrics: url, logs: `${url}/otlp` } });
   });
   afterAll(async () => {
-    await signals.stop();
-    other.close();
+    await signalGateway.stop();
+    backend.close();
   });
   const exportTo = (url: string, signal: string): Promise<Response> =>
     fetch(`${url}/v1/${signal}`, {
@@ -180,31 +180,31 @@ describe('metrics and logs', () => {
       body: signal,
     });
 
-  test('go to endpoints of their own, with their answers', async () => {
-    expect(await (await exportTo(signals.url, 'metrics')).text()).toBe('answer');
-    const refused = await exportTo(signals.url, 'logs');
-    expect([refused.status, refused.headers.get('retry-after')]).toEqual([503, '7']);
-    expect(taken.splice(0)).toEqual([
+  test('are forwarded to their own endpoints, whose responses are returned', async () => {
+    expect(await (await exportTo(signalGateway.url, 'metrics')).text()).toBe('answer');
+    const rejected = await exportTo(signalGateway.url, 'logs');
+    expect([rejected.status, rejected.headers.get('retry-after')]).toEqual([503, '7']);
+    expect(received.splice(0)).toEqual([
       'POST /v1/metrics application/x-protobuf metrics',
       'POST /otlp/v1/logs application/x-protobuf logs',
     ]);
   });
 
-  test('over gRPC, too', async () => {
-    const client = new GrpcClient(signals.grpcAddress);
+  test('are also forwarded when they arrive over gRPC', async () => {
+    const client = new GrpcClient(signalGateway.grpcAddress);
     const path = (signal: string, service: string): string =>
       `/opentelemetry.proto.collector.${signal}.v1.${service}/Export`;
-    const answer = await client.call(path('metrics', 'MetricsService'), Buffer.from('metrics'));
-    expect([answer.code, String(answer.body)]).toEqual([0, 'answer']);
+    const result = await client.call(path('metrics', 'MetricsService'), Buffer.from('metrics'));
+    expect([result.code, String(result.body)]).toEqual([0, 'answer']);
     expect(await client.call(path('logs', 'LogsService'), Buffer.from('logs'))).toMatchObject({ code: 14 });
     client.close();
-    expect(taken.splice(0)).toEqual([
+    expect(received.splice(0)).toEqual([
       'POST /v1/metrics application/x-protobuf metrics',
       'POST /otlp/v1/logs application/x-protobuf logs',
     ]);
   });
 
-  describe('the answers of other products', () => {
+  describe('backend responses', () => {
     let status = 200;
     let type = 'text/plain';
     const seen: unknown[] = [];
@@ -215,32 +215,35 @@ describe('metrics and logs', () => {
         response.end(status === 204 ? undefined : 'a sentence');
       });
     });
-    let passing: OneGateway;
+    let lokiGateway: OneGateway;
     beforeAll(async () => {
       loki.listen(0, '127.0.0.1');
       await once(loki, 'listening');
       const url = `http://127.0.0.1:${(loki.address() as AddressInfo).port}`;
       const headers = { metrics: {}, logs: { 'x-scope-orgid': 'shop' } };
-      const nobody = 'http://127.0.0.1:1';
-      passing = await OneGateway.start({ members: [node.url], signals: { metrics: nobody, logs: url, headers } });
+      const unreachableUrl = 'http://127.0.0.1:1';
+      lokiGateway = await OneGateway.start({
+        members: [node.url],
+        signals: { metrics: unreachableUrl, logs: url, headers },
+      });
     });
     afterAll(async () => {
-      await passing.stop();
+      await lokiGateway.stop();
       loki.close();
     });
 
-    test('no answer at all is one that exporters understand', async () => {
-      const answer = await exportTo(passing.url, 'metrics');
-      const head = ['content-type', 'retry-after'].map((name) => answer.headers.get(name));
-      expect([answer.status, ...head]).toEqual([503, 'application/x-protobuf', null]);
-      expect(await answer.text()).toContain('check --metrics-to');
+    test('an unreachable backend yields a retryable OTLP error', async () => {
+      const response = await exportTo(lokiGateway.url, 'metrics');
+      const headerValues = ['content-type', 'retry-after'].map((name) => response.headers.get(name));
+      expect([response.status, ...headerValues]).toEqual([503, 'application/x-protobuf', null]);
+      expect(await response.text()).toContain('check --metrics-to');
     });
 
-    // The HTTP and gRPC status that exporters get. They repeat 503 and 14.
+    // The backend's status, and the HTTP and gRPC statuses that exporters receive. Exporters retry on 503 and 14.
     test.each([
       [200, 200, 0],
       [202, 200, 0],
-      // Loki.
+      // Loki responds with 204.
       [204, 200, 0],
       [301, 301, 3],
       [400, 400, 3],
@@ -253,39 +256,42 @@ describe('metrics and logs', () => {
       [501, 501, 13],
       [502, 502, 14],
       [503, 503, 14],
-    ])('%i is %i over HTTP, and %i over gRPC', async (given, http, grpc) => {
-      status = given;
+    ])('status %i becomes %i over HTTP and %i over gRPC', async (backendStatus, http, grpc) => {
+      status = backendStatus;
       type = 'text/plain';
-      const answer = await fetch(`${passing.url}/v1/logs`, {
+      const response = await fetch(`${lokiGateway.url}/v1/logs`, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: '{}',
         redirect: 'manual',
       });
-      expect([answer.status, await answer.text()]).toEqual([http, http === 200 ? '{}' : 'a sentence']);
-      const client = new GrpcClient(passing.grpcAddress);
+      expect([response.status, await response.text()]).toEqual([http, http === 200 ? '{}' : 'a sentence']);
+      const client = new GrpcClient(lokiGateway.grpcAddress);
       const path = '/opentelemetry.proto.collector.logs.v1.LogsService/Export';
-      const called = await client.call(path, Buffer.from('logs'));
+      const grpcResult = await client.call(path, Buffer.from('logs'));
       client.close();
-      expect(called).toMatchObject({ code: grpc, message: grpc === 0 ? '' : 'a sentence', body: Buffer.alloc(0) });
+      expect(grpcResult).toMatchObject({ code: grpc, message: grpc === 0 ? '' : 'a sentence', body: Buffer.alloc(0) });
       expect(seen.splice(0)).toEqual(['shop', 'shop']);
     });
   });
 
-  test('are refused by a gateway that does not know where to', async () => {
-    const answer = await exportTo(gateway.url, 'metrics');
-    expect([answer.status, await answer.text()]).toEqual([404, expect.stringContaining('OTEL_METRICS_EXPORTER=none')]);
+  test('are rejected by a gateway that has no endpoint for them', async () => {
+    const response = await exportTo(gateway.url, 'metrics');
+    expect([response.status, await response.text()]).toEqual([
+      404,
+      expect.stringContaining('OTEL_METRICS_EXPORTER=none'),
+    ]);
   });
 });
 
-test('small exports that come together: each client gets its own answer, and every stored span is shown once', async () => {
-  // The gateway does not know this limit, so it joins exports that the node will not take whole.
+test('each client of a batch receives its own response, and every stored span is returned once', async () => {
+  // The gateway is unaware of this limit, so it batches exports that the node partially rejects.
   const strict = await OneNode.start({ attributesMax: 1 });
   const strictGateway = await OneGateway.start({ members: [strict.url] });
-  const sendSome = async (name: number): Promise<void> => {
-    const client = new QuorateClient({ id: `client ${name}`, url: strictGateway.url });
+  const runClient = async (clientIndex: number): Promise<void> => {
+    const client = new QuorateClient({ id: `client ${clientIndex}`, url: strictGateway.url });
     for (let sent = 0; sent < 6; sent += 1) {
-      const hasNames = name === 0 && sent >= 4;
+      const hasNames = clientIndex === 0 && sent >= 4;
       const { body, traceId, spanIds } = smallExport(random, { spans: 2, hasNames });
       const { outcome, why } = await client.export(body);
       expect([outcome, why]).toEqual(hasNames ? ['unknown', expect.stringContaining('attributes')] : ['ok', '200 ']);
@@ -293,12 +299,12 @@ test('small exports that come together: each client gets its own answer, and eve
     }
     client.close();
   };
-  await Promise.all(Array.from({ length: 8 }, (_, name) => sendSome(name)));
+  await Promise.all(Array.from({ length: 8 }, (_, clientIndex) => runClient(clientIndex)));
   await strictGateway.stop();
   await strict.stop();
 });
 
-test('a gateway refuses another one, which names it as a member', async () => {
-  const answer = await fetch(`${gateway.url}/api/v1/cluster`, { headers: { 'quorate-gateway': '1' } });
-  expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('--members')]);
+test('rejects requests from another gateway that lists it as a member', async () => {
+  const response = await fetch(`${gateway.url}/api/v1/cluster`, { headers: { 'quorate-gateway': '1' } });
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('--members')]);
 });

@@ -1,4 +1,4 @@
-/** One gateway in this process, on ports of its own, for tests of what clients see. */
+/** An in-process gateway on ephemeral ports, for testing client-visible behavior. */
 import type { GatewayConfig } from '../../src/config/gateway-flags.ts';
 import { type RunningGateway, startGateway } from '../../src/gateway.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -18,7 +18,7 @@ export class OneGateway {
     this.#leaks = leaks;
   }
 
-  /** Resolves when a member answers it. */
+  /** Resolves once the gateway has reached a member. */
   static async start(config: Partial<GatewayConfig>, logger?: Logger): Promise<OneGateway> {
     extendRequestDeadlines();
     const leaks = new LeakWatch();
@@ -42,9 +42,9 @@ export class OneGateway {
       },
       logger ?? leaks.logger,
     );
-    const one = new OneGateway(gateway, config.tls ? 'https' : 'http', leaks);
-    await eventually('a member', async () => (await fetch(`${one.url}/readyz`)).status === 200);
-    return one;
+    const started = new OneGateway(gateway, config.tls ? 'https' : 'http', leaks);
+    await eventually('a member', async () => (await fetch(`${started.url}/readyz`)).status === 200);
+    return started;
   }
 
   get url(): string {

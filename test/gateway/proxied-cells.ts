@@ -29,7 +29,7 @@ export async function call(url: string, method: string, path: string, body?: obj
 let lastId = 0;
 export const createTraceId = (): string => (lastId += 1).toString(16).padStart(32, '0');
 
-/** An OTLP/JSON export with one span for each trace. */
+/** Creates an OTLP/JSON export with one span for each trace. */
 export function createExport(traceIds: readonly string[], attributes: Readonly<Record<string, string>> = {}): object {
   const time = `${Date.now()}000000`;
   const spans = traceIds.map((traceId) => ({
@@ -123,7 +123,7 @@ export class ProxiedCells<Name extends string> {
     this.cells = cells;
   }
 
-  /** `archives`: by cell name; null for a cell without an archive. */
+  /** `archives` has the archive settings of each cell by name, or null for a cell without an archive. */
   static async start<Name extends string>(archives: Record<Name, ArchiveOverrides>): Promise<ProxiedCells<Name>> {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-proxied-cells-'));
     const cells = await Promise.all(
@@ -135,7 +135,7 @@ export class ProxiedCells<Name extends string> {
     return new ProxiedCells(directory, Object.fromEntries(cells) as Record<Name, ProxiedCell>);
   }
 
-  /** Starts a gateway whose cells file has these cells, and resolves with it. */
+  /** Starts a gateway whose cells file lists the given cells. */
   async startGateway(states: Partial<Record<Name, CellState>>): Promise<OneGateway> {
     const file = join(this.directory, `cells-${this.#gateways.length}.json`);
     const cells = Object.entries(states).map(([name, state]) => ({
@@ -160,7 +160,7 @@ export class ProxiedCells<Name extends string> {
   }
 }
 
-/** What a release that lacks the route responds. */
+/** The response of a release that lacks the route. */
 export const noSuchPath: JsonResponse = { status: 404, body: { error: { code: 'no-such-path', message: 'no route' } } };
 
 /** Matches an error response that names exactly these cells. */

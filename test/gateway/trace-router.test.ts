@@ -1,4 +1,4 @@
-/** How a gateway splits exports by trace ID, and what it does when a cell fails. */
+/** Tests how a gateway splits exports by trace ID, and how it fails over when a cell fails. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { Meters } from '../../src/api/metrics/meters.ts';
@@ -17,14 +17,17 @@ const stored: Acknowledgement = { mode: 'cp', rejectedSpans: 0, message: '' };
 const unavailable = new QuorateError('unavailable', 'no quorum');
 
 const toTraceId = (number: number): Buffer => Buffer.from(number.toString(16).padStart(32, '0'), 'hex');
-const createNumbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
+const createNumbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1);
 
 function assign(weights: Readonly<Record<string, number>>, traces: readonly number[]): string[] {
   const select = createCellSelector<WeightedCell>(Object.entries(weights).map(([name, weight]) => ({ name, weight })));
   return traces.map((trace) => select(computeFingerprint(toTraceId(trace))).name);
 }
 
-/** Two resources with two scopes each, and a span of every trace in each scope. Trace 0 is invalid. */
+/**
+ * Creates an export with two resources, two scopes per resource, and a span of every trace in each scope. Trace 0 is
+ * invalid.
+ */
 function createExport(traces: readonly number[]): Buffer {
   const spans = traces.map((trace) =>
     messageField(2, [bytesField(1, toTraceId(trace)), bytesField(2, '12345678'), bytesField(99, 'unknown')]),
@@ -33,7 +36,7 @@ function createExport(traces: readonly number[]): Buffer {
   return Buffer.concat(['p', 'q'].map((schema) => messageField(1, [...scopes, bytesField(3, schema)])));
 }
 
-/** Each valid span with its resource and scope. */
+/** Returns each valid span, with the bytes of its resource and scope. */
 function listSpans(request: Uint8Array): { trace: number; bytes: string }[] {
   const { spanCount, scopes, spans } = walkExportSync(request, limits);
   return Array.from({ length: spanCount }, (_, row) => {
@@ -62,16 +65,16 @@ function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledge
     cells: { writable },
     executor: { run: async (job) => runSync(job) },
   });
-  const sent: { cell: string; part: Uint8Array; isSecondTry: boolean }[] = [];
+  const sent: { cell: string; part: Uint8Array; isFailover: boolean }[] = [];
   return {
     clock,
     sent,
     write: (request: Uint8Array) =>
-      router.write(request, async (part, { name }, isSecondTry) => {
-        sent.push({ cell: name, part, isSecondTry });
+      router.write(request, async (part, { name }, isFailover) => {
+        sent.push({ cell: name, part, isFailover });
         return respond[name]?.() ?? stored;
       }),
-    /** The cells other than `skipped` that got each trace. */
+    /** Returns the names of the cells, other than `skipped`, that received each trace. */
     locate: (traces: readonly number[], skipped = ''): string[] =>
       traces.map((trace) =>
         sent
@@ -95,9 +98,9 @@ test('the assignment is fixed, because gateways of different versions must agree
 test('cells get traces in proportion to their weights, and an added cell takes only its own share', () => {
   const many = createNumbers(20_000);
   const [before, after] = [assign({ a: 1, b: 3 }, many), assign({ a: 1, b: 3, c: 4 }, many)];
-  const shares = ['a', 'b', 'c'].map((name) => after.filter((one) => one === name).length / many.length);
+  const shares = ['a', 'b', 'c'].map((name) => after.filter((owner) => owner === name).length / many.length);
   expect(shares).toEqual([0.125, 0.375, 0.5].map((share) => expect.closeTo(share, 1.5) as number));
-  expect(after.filter((name, at) => name !== 'c' && name !== before[at])).toEqual([]);
+  expect(after.filter((name, index) => name !== 'c' && name !== before[index])).toEqual([]);
 });
 
 test('each cell gets the spans of its traces once, byte for byte, under their resource and scope', async () => {
@@ -121,7 +124,7 @@ test.each([
   ['is empty', Buffer.alloc(0)],
   ['is truncated', createExport(traces).subarray(0, -1)],
   ['has only invalid spans', createExport([0])],
-])('an export that %s is left to a node', async (_, request) => {
+])('an export that %s is not split, so that a node handles it', async (_, request) => {
   const { write, sent } = createRouter();
   expect([await write(request), sent]).toEqual([null, []]);
 });
@@ -147,14 +150,14 @@ test.each([
   ['hangs', () => createRouter({ b: () => new Promise(() => undefined) }), true],
 ])(
   'when the owner %s, each of its traces fails over to one fixed cell and is counted',
-  async (_, create, isSecondTry) => {
+  async (_, create, isFailover) => {
     const { write, clock, sent, locate, countFailovers } = create();
     const writing = write(createExport(traces));
     await nextTurn();
     clock.pass(limits.cellPatienceMs);
     expect(await writing).toEqual(stored);
     expect(locate(traces, 'b')).toEqual(assign({ a: 1, c: 1 }, traces));
-    expect(sent.some((one) => one.isSecondTry)).toBe(isSecondTry);
+    expect(sent.some((attempt) => attempt.isFailover)).toBe(isFailover);
     expect(await countFailovers()).toBe(4 * owners.filter((name) => name === 'b').length);
   },
 );
@@ -162,13 +165,13 @@ test.each([
 test.each([
   new QuorateError('forbidden', 'wrong role'),
   new QuorateError('overloaded', 'over its allowance', { client: 'shop' }),
-])('an error of the client ($message) fails the export without a failover', async (rejection) => {
+])('a client error ($message) fails the export without a failover', async (rejection) => {
   const { write, countFailovers } = createRouter({ b: () => Promise.reject(rejection) });
   await expect(write(createExport(traces))).rejects.toBe(rejection);
   expect(await countFailovers()).toBe(0);
 });
 
-test('an export is not acknowledged if one part is stored nowhere, and the client is told to retry', async () => {
+test('fails an export with a retryable error if no cell stores one of its parts', async () => {
   const fail = (): Promise<never> => Promise.reject(unavailable);
   const { write } = createRouter({ b: fail, c: fail });
   await expect(write(createExport(traces))).rejects.toBe(unavailable);

@@ -1,4 +1,7 @@
-/** A gateway learns from its cells when to route by trace ID, and then does so for every ingest protocol. */
+/**
+ * A gateway determines from its cells' retention rules whether to route by trace ID, and does so for every ingest
+ * protocol.
+ */
 import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { GrpcClient } from '../support/grpc-client.ts';
@@ -6,7 +9,7 @@ import { ManualClock } from '../support/manual-clock.ts';
 import { metric } from '../support/metrics.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { cellOf, FakeMember } from './fake-members.ts';
+import { createCell, FakeMember } from './fake-members.ts';
 import type { OneGateway } from './one-gateway.ts';
 import { call, createExport, createTraceId, ProxiedCells } from './proxied-cells.ts';
 
@@ -59,7 +62,7 @@ const protocols: Readonly<Record<string, (traceIds: readonly string[]) => Promis
     ),
 };
 
-/** For each trace, the names of the cells that have it. */
+/** Returns the concatenated names of the cells that store each trace. */
 const locate = (traceIds: readonly string[]): Promise<string[]> =>
   Promise.all(
     traceIds.map(async (id) => {
@@ -76,11 +79,11 @@ test('each trace stays in one writable cell, whichever protocol and gateway its 
     expect(await send(traceIds), name).toBe(true);
     expect(new Set(await locate(traceIds)), name).toEqual(new Set(['a', 'b']));
   }
-  const other = await setup.startGateway({ b: 'write', a: 'write' });
-  expect((await call(other.url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
+  const otherGateway = await setup.startGateway({ b: 'write', a: 'write' });
+  expect((await call(otherGateway.url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
   expect(new Set(await locate(traceIds))).toEqual(new Set(['a', 'b']));
-  const found = await call(gateway.url, 'GET', `/api/v1/traces/${traceIds[0]}`);
-  expect(JSON.stringify(found.body).match(/"spanId"/g)).toHaveLength(Object.keys(protocols).length + 1);
+  const lookup = await call(gateway.url, 'GET', `/api/v1/traces/${traceIds[0]}`);
+  expect(JSON.stringify(lookup.body).match(/"spanId"/g)).toHaveLength(Object.keys(protocols).length + 1);
   expect(await metric(gateway.url, 'quorate_gateway_trace_routing')).toBe(1);
 });
 
@@ -96,7 +99,7 @@ test('the spans of a cell that is down fail over, and the metric counts them', a
   expect(await metric(gateway.url, 'quorate_gateway_failover_spans_total{cell="b"}')).toBe(split.length);
 });
 
-test('without per-service rules in a writable cell, an export goes whole to one cell', async () => {
+test('without per-service rules in a writable cell, a whole export goes to one cell', async () => {
   const { url } = await setup.startGateway({ a: 'read', b: 'write', c: 'write' });
   await eventually('the rules of both cells', async () => (await metric(url, 'quorate_gateway_trace_routing')) === 0);
   const traceIds = Array.from({ length: 24 }, createTraceId);
@@ -112,13 +115,13 @@ test.each<[string, object | null, boolean]>([
   ['runs without --archive in a cluster that has one', { archive: { holdsBack: true, settings: null } }, true],
   ['has not joined its cluster yet', { ready: false, archive: null }, true],
   ['rejects the token of the gateway', null, true],
-])('whether a cell may have per-service rules if its node %s', async (_, status, expected) => {
+])('determines whether a cell may have per-service rules when its node %s', async (_, status, expected) => {
   const member = await FakeMember.start('n1');
-  member.answerLook = (_request, response) =>
+  member.onProbe = (_request, response) =>
     void response
       .writeHead(status === null ? 401 : 200)
       .end(JSON.stringify({ id: 'n1', ready: true, members: [], ...status }));
-  const cell = cellOf([member.url], new ManualClock());
+  const cell = createCell([member.url], new ManualClock());
   onTestFinished(async () => {
     await cell.close();
     await member.stop();

@@ -6,14 +6,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { JoinedCells } from '../gateway/federation/federated-cells.ts';
+import { FederatedCells } from '../gateway/federation/federated-cells.ts';
 import { archivedNode, fakeDuckDb, silentDuckDb } from '../support/archived-node.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';
 
 const directory = directoryForTest('archive-federation', afterAll);
 const duckdbs = ['duckdb-1', 'duckdb-2'].map((name) => join(directory, name));
-let cells: JoinedCells;
+let cells: FederatedCells;
 let traceIds: readonly (readonly string[])[];
 
 beforeAll(async () => {
@@ -23,7 +23,7 @@ beforeAll(async () => {
     ),
   );
   traceIds = archived.map((cell) => cell.traceIds);
-  cells = await JoinedCells.of([...archived.map(({ node }) => node), await OneNode.start()]);
+  cells = await FederatedCells.fromNodes([...archived.map(({ node }) => node), await OneNode.start()]);
 }, 200_000);
 afterAll(async () => cells.stop());
 

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
 import type { CountAccuracy, GroupsResponse, MapEdge } from '../../../src/common/api-types.ts';
-import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
+import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -97,9 +97,9 @@ async function send(url: string, spans: readonly Span[], more: Readonly<Record<s
 }
 
 let one: OneNode;
-let cells: JoinedCells;
+let cells: FederatedCells;
 beforeAll(async () => {
-  [one, cells] = await Promise.all([OneNode.start(), JoinedCells.start(2)]);
+  [one, cells] = await Promise.all([OneNode.start(), FederatedCells.start(2)]);
   const cellOf = new Map(exports.map((spans) => [spans, random.pick(cells.nodes).url]));
   for (const [spans, url] of cellOf) await Promise.all([one.url, url].map((each) => send(each, spans)));
   for (const spans of again) {

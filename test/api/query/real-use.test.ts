@@ -1,9 +1,9 @@
 /** Lists, limits and timestamps at the sizes and in the forms that real deployments have. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
+import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf } from '../../support/json-spans.ts';
 
-let cells: JoinedCells;
+let cells: FederatedCells;
 let url = '';
 const nowMs = Date.now();
 const dayMs = 86_400_000;
@@ -11,7 +11,7 @@ const services = Array.from({ length: 1_200 }, (_, at) => `warehouse.eu-west-inv
 const at = (ms: number): Pick<JsonSpan, 'startNs' | 'endNs'> => ({ startNs: toNs(ms), endNs: toNs(ms + 5) });
 
 beforeAll(async () => {
-  cells = await JoinedCells.start(1);
+  cells = await FederatedCells.start(1);
   url = cells.nodes[0]?.url ?? '';
   const call = {
     trace: 'old',

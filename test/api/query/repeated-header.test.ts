@@ -1,10 +1,10 @@
 /** APIs of other tools have no place for `counted`. A header says that an export came again, and may count twice. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
+import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 
 const nowMs = Date.now();
 const services = ['shop', 'bank'];
-let cells: JoinedCells;
+let cells: FederatedCells;
 
 function exportOf(service: string, spans: number): string {
   const idOf = (span: number, length: number): string =>
@@ -18,7 +18,7 @@ function exportOf(service: string, spans: number): string {
 }
 
 beforeAll(async () => {
-  cells = await JoinedCells.start(2);
+  cells = await FederatedCells.start(2);
   const headers = { 'content-type': 'application/json' };
   for (const [service, spans] of [
     ['shop', 3],

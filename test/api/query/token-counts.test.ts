@@ -2,13 +2,13 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import { JoinedCells } from '../../gateway/federation/federated-cells.ts';
+import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf, type Values } from '../../support/json-spans.ts';
 
-let cells: JoinedCells;
+let cells: FederatedCells;
 let url = '';
 beforeAll(async () => {
-  cells = await JoinedCells.start(2);
+  cells = await FederatedCells.start(2);
   url = cells.nodes[0]?.url ?? '';
 });
 afterAll(() => cells.stop());

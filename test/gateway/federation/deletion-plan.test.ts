@@ -14,8 +14,8 @@ import {
   ProxiedCells,
 } from '../proxied-cells.ts';
 
-const path = '/api/v1/deletions';
-const holds = '/api/v1/cluster/holds';
+const deletionsPath = '/api/v1/deletions';
+const holdsPath = '/api/v1/cluster/holds';
 let setup: ProxiedCells<'a' | 'b' | 'added'>;
 let a: ProxiedCell;
 let b: ProxiedCell;
@@ -29,12 +29,15 @@ beforeAll(async () => {
 afterEach(() => setup.clearFaults());
 afterAll(() => setup.stop());
 
-const isErase = ({ method, url: target = '' }: IncomingMessage): boolean =>
-  method === 'POST' && target.startsWith(`${path}?`);
+const isDeleteRequest = ({ method, url: target = '' }: IncomingMessage): boolean =>
+  method === 'POST' && target.startsWith(`${deletionsPath}?`);
 const internalError: JsonResponse = { status: 500, body: { error: { code: 'internal', message: 'failed' } } };
-const failErase: Fault = (request) => (isErase(request) ? internalError : null);
+const failDeleteRequests: Fault = (request) => (isDeleteRequest(request) ? internalError : null);
 
-/** Stores one trace for each cell of `matchingIn`, which matches there and has a span that does not match in the other cell. */
+/**
+ * Stores one trace for each cell in `matchingIn`. The trace has a matching span in that cell, and a non-matching span
+ * in the other.
+ */
 async function storeTraces(...matchingIn: readonly ProxiedCell[]): Promise<{ where: string; traceIds: string[] }> {
   const user = `u${createTraceId()}`;
   const traceIds: string[] = [];
@@ -47,37 +50,44 @@ async function storeTraces(...matchingIn: readonly ProxiedCell[]): Promise<{ whe
   return { where: `user.id=${user}`, traceIds };
 }
 
-/** For each trace, the names of the cells that have it. */
+/** Returns the concatenated names of the cells that store each trace. */
 const locate = (traceIds: readonly string[]): Promise<string[]> =>
   Promise.all(traceIds.map(async (id) => `${(await a.has(id)) ? 'a' : ''}${(await b.has(id)) ? 'b' : ''}`));
 
 test('a hold in the last cell prevents the deletion in all cells, by condition and by ID', async () => {
   const { where, traceIds } = await storeTraces(a, b);
   const traceId = traceIds[1];
-  expect((await call(url, 'POST', `${holds}?cell=b`, { traceId, ticket: 'case 12' })).status).toBe(200);
+  expect((await call(url, 'POST', `${holdsPath}?cell=b`, { traceId, ticket: 'case 12' })).status).toBe(200);
   for (const body of [{ where, confirm: 2 }, { traceId }])
-    expect(await call(url, 'POST', path, body)).toMatchObject({
+    expect(await call(url, 'POST', deletionsPath, body)).toMatchObject({
       status: 409,
       body: { error: { message: expect.stringMatching(/case 12.*cell b/) } },
     });
   expect(await locate(traceIds)).toEqual(['ab', 'ab']);
-  await call(url, 'DELETE', `${holds}/${traceId}?cell=b`);
-  expect(await call(url, 'POST', path, { where, confirm: 2 })).toMatchObject({ status: 200, body: { complete: true } });
+  await call(url, 'DELETE', `${holdsPath}/${traceId}?cell=b`);
+  expect(await call(url, 'POST', deletionsPath, { where, confirm: 2 })).toMatchObject({
+    status: 200,
+    body: { complete: true },
+  });
   expect(await locate(traceIds)).toEqual(['', '']);
 });
 
 test.each<[string, Fault, number]>([
   ['is down', () => 'drop', 503],
   ['predates deletion', () => noSuchPath, 409],
-  ['cannot list its holds', ({ url: target }) => (target?.startsWith(holds) === true ? internalError : null), 500],
-  ['cannot search', ({ url: target }) => (target === `${path}/found` ? internalError : null), 500],
+  ['cannot list its holds', ({ url: target }) => (target?.startsWith(holdsPath) === true ? internalError : null), 500],
+  ['cannot search', ({ url: target }) => (target === `${deletionsPath}/found` ? internalError : null), 500],
 ])('nothing is deleted while a cell %s, and the cell is named', async (_, fault, status) => {
   const { where, traceIds } = await storeTraces(a);
   b.fault = fault;
   for (const body of [{ where, confirm: 1 }, { traceId: traceIds[0] }])
-    expect(await call(url, 'POST', path, body)).toMatchObject(failedIn(status, ['b']));
+    expect(await call(url, 'POST', deletionsPath, body)).toMatchObject(failedIn(status, ['b']));
   const headers = { 'content-type': 'application/json', accept: 'application/x-ndjson' };
-  const streamed = await fetch(`${url}${path}/found`, { method: 'POST', headers, body: JSON.stringify({ where }) });
+  const streamed = await fetch(`${url}${deletionsPath}/found`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify({ where }),
+  });
   expect({ status: streamed.status, body: await streamed.json() }).toMatchObject(failedIn(status, ['b']));
   expect(await locate(traceIds)).toEqual(['ab']);
 });
@@ -89,27 +99,27 @@ test.each([
   ['all traces still match', () => [b, b], 2],
 ])('another gateway resumes a partial deletion when %s', async (_, getCells, confirm) => {
   const { where, traceIds } = await storeTraces(...getCells());
-  b.fault = failErase;
+  b.fault = failDeleteRequests;
   for (let attempt = 0; attempt < 2; attempt += 1)
-    expect(await call(url, 'POST', path, { where, confirm: 2, ticket: 'DSR-1' })).toMatchObject(
+    expect(await call(url, 'POST', deletionsPath, { where, confirm: 2, ticket: 'DSR-1' })).toMatchObject(
       failedIn(500, ['b'], { deletedIn: ['a'] }),
     );
   expect(await locate(traceIds)).toEqual(['b', 'b']);
   b.fault = null;
-  const other = await setup.startGateway({ a: 'write', b: 'write' });
-  expect((await call(other.url, 'POST', path, { where, confirm: 3 })).status).toBe(409);
-  expect(await call(other.url, 'POST', path, { where, confirm })).toMatchObject({
+  const otherGateway = await setup.startGateway({ a: 'write', b: 'write' });
+  expect((await call(otherGateway.url, 'POST', deletionsPath, { where, confirm: 3 })).status).toBe(409);
+  expect(await call(otherGateway.url, 'POST', deletionsPath, { where, confirm })).toMatchObject({
     status: 200,
     body: { traces: 2, ticket: 'DSR-1', complete: true },
   });
   expect(await locate(traceIds)).toEqual(['', '']);
-  expect((await call(other.url, 'POST', path, { where, confirm })).status).toBe(404);
+  expect((await call(otherGateway.url, 'POST', deletionsPath, { where, confirm })).status).toBe(404);
 });
 
 test('the command reports an unfinished deletion instead of "nothing to delete", and resumes it', async () => {
   const { where, traceIds } = await storeTraces(a);
   const command = ['trace', 'delete', '--where', where, '--url', url];
-  b.fault = failErase;
+  b.fault = failDeleteRequests;
   expect(await run([...command, '--confirm', '1'])).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('cell b'),
@@ -125,49 +135,51 @@ test('a hold placed during a deletion keeps the remaining spans until it is rele
   const { where, traceIds } = await storeTraces(a, a);
   const traceId = traceIds[1];
   a.fault = async (request) => {
-    if (isErase(request)) await b.call('POST', holds, { traceId, ticket: 'late' });
+    if (isDeleteRequest(request)) await b.call('POST', holdsPath, { traceId, ticket: 'late' });
     return null;
   };
-  const order = { where, confirm: 2 };
-  expect(await call(url, 'POST', path, order)).toMatchObject(failedIn(409, ['b'], { deletedIn: ['a'] }));
+  const deletion = { where, confirm: 2 };
+  expect(await call(url, 'POST', deletionsPath, deletion)).toMatchObject(failedIn(409, ['b'], { deletedIn: ['a'] }));
   a.fault = null;
-  expect((await call(url, 'POST', path, order)).status).toBe(409);
+  expect((await call(url, 'POST', deletionsPath, deletion)).status).toBe(409);
   expect(await locate(traceIds)).toEqual(['b', 'b']);
 
-  // Other deletions proceed, and complete what is not held.
+  // Other deletions proceed, and also finish deleting the trace that is not held.
   const [byCondition, byId] = [await storeTraces(a), await storeTraces(a)];
-  expect(await call(url, 'POST', path, { where: byCondition.where, confirm: 1 })).toMatchObject({
+  expect(await call(url, 'POST', deletionsPath, { where: byCondition.where, confirm: 1 })).toMatchObject({
     status: 200,
     body: { complete: false, gaps: expect.arrayContaining([expect.objectContaining({ reason: 'cell', cell: 'b' })]) },
   });
-  expect((await call(url, 'POST', path, { traceId: byId.traceIds[0] })).body).toMatchObject({ complete: true });
+  expect((await call(url, 'POST', deletionsPath, { traceId: byId.traceIds[0] })).body).toMatchObject({
+    complete: true,
+  });
   expect(await locate([...traceIds, ...byCondition.traceIds, ...byId.traceIds])).toEqual(['', 'b', '', '']);
 
-  await call(url, 'DELETE', `${holds}/${traceId}`);
-  expect((await call(url, 'POST', path, order)).status).toBe(200);
+  await call(url, 'DELETE', `${holdsPath}/${traceId}`);
+  expect((await call(url, 'POST', deletionsPath, deletion)).status).toBe(200);
   expect(await locate(traceIds)).toEqual(['', '']);
 });
 
 test('a lost connection during the deletion is retried', async () => {
   const { where, traceIds } = await storeTraces(a);
   b.fault = (request) => {
-    if (!isErase(request)) return null;
+    if (!isDeleteRequest(request)) return null;
     b.fault = null;
     return 'drop';
   };
-  expect((await call(url, 'POST', path, { where, confirm: 1 })).status).toBe(200);
+  expect((await call(url, 'POST', deletionsPath, { where, confirm: 1 })).status).toBe(200);
   expect(await locate(traceIds)).toEqual(['']);
 });
 
-test('a gone cell makes the deletion incomplete, and catches up when it returns', async () => {
+test('a cell marked as gone makes the deletion incomplete, and catches up when it returns', async () => {
   const { where, traceIds } = await storeTraces(a);
   const gateway = await setup.startGateway({ a: 'write', b: 'gone' });
-  expect(await call(gateway.url, 'POST', path, { where, confirm: 1 })).toMatchObject({
+  expect(await call(gateway.url, 'POST', deletionsPath, { where, confirm: 1 })).toMatchObject({
     status: 200,
     body: { complete: false, gaps: expect.arrayContaining([expect.objectContaining({ reason: 'cell', cell: 'b' })]) },
   });
   expect(await locate(traceIds)).toEqual(['b']);
-  expect((await call(url, 'POST', path, { where, confirm: 1 })).status).toBe(200);
+  expect((await call(url, 'POST', deletionsPath, { where, confirm: 1 })).status).toBe(200);
   expect(await locate(traceIds)).toEqual(['']);
 });
 
@@ -177,10 +189,10 @@ test('the gaps of each cell are reported with its name', async () => {
   const respond =
     (body: JsonResponse['body']): Fault =>
     (request) =>
-      request.url === `${path}/found` ? { status: 200, body } : null;
+      request.url === `${deletionsPath}/found` ? { status: 200, body } : null;
   a.fault = respond({ ...totals, gaps: [gap] });
   b.fault = respond(totals);
-  expect((await call(url, 'POST', `${path}/found`, { where: 'user.id=nobody' })).body).toMatchObject({
+  expect((await call(url, 'POST', `${deletionsPath}/found`, { where: 'user.id=nobody' })).body).toMatchObject({
     complete: false,
     gaps: [
       { ...gap, cell: 'a' },
@@ -192,20 +204,22 @@ test('the gaps of each cell are reported with its name', async () => {
 test('the first deletion after a cell is added gives it all earlier deletions', async () => {
   const { added } = setup.cells;
   const [earlier, later] = [await storeTraces(a), await storeTraces(b)];
-  await call(url, 'POST', path, { where: earlier.where, confirm: 1 });
+  await call(url, 'POST', deletionsPath, { where: earlier.where, confirm: 1 });
   const gateway = await setup.startGateway({ a: 'write', b: 'write', added: 'write' });
-  expect((await call(gateway.url, 'POST', path, { where: later.where, confirm: 1 })).body).toMatchObject({ traces: 1 });
+  expect((await call(gateway.url, 'POST', deletionsPath, { where: later.where, confirm: 1 })).body).toMatchObject({
+    traces: 1,
+  });
   expect((await added.call('POST', '/v1/traces', createExport(earlier.traceIds))).body).toMatchObject({
     partialSuccess: { rejectedSpans: '1' },
   });
-  expect((await added.call('GET', path)).body['deletions']).toHaveLength(2);
+  expect((await added.call('GET', deletionsPath)).body['deletions']).toHaveLength(2);
 });
 
 test('a backup through the gateway gets the deletions of its cell', async () => {
   const { traceIds } = await storeTraces(a);
-  await call(url, 'POST', path, { traceId: traceIds[0] });
+  await call(url, 'POST', deletionsPath, { traceId: traceIds[0] });
   for (const query of ['', '?cell=b']) {
-    const list = await fetch(`${url}${path}/traces${query}`);
+    const list = await fetch(`${url}${deletionsPath}/traces${query}`);
     expect(Buffer.from(await list.arrayBuffer()).toString('hex')).toContain(traceIds[0]);
   }
 });

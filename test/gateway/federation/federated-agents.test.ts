@@ -1,4 +1,6 @@
-/** The turns of a conversation lie in two cells, and the gateway answers about agents as if they were one. */
+/**
+ * The turns of a conversation are spread over two cells, and the gateway serves agent queries as if they were in one.
+ */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, UsageResponse } from '../../../src/common/api-types.ts';
@@ -6,56 +8,57 @@ import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { model } from '../../support/agents/forms.ts';
 import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { JoinedCells } from './federated-cells.ts';
+import { FederatedCells } from './federated-cells.ts';
 
-let cells: JoinedCells;
+let cells: FederatedCells;
 const talk = new Talk('semconv', new SeededRandom(5), { startMs: Date.now() - 600_000 });
 let traces: readonly TurnTrace[];
 
 beforeAll(async () => {
-  cells = await JoinedCells.start(2);
+  cells = await FederatedCells.start(2);
   traces = talk.all();
-  for (const [at, { body }] of traces.entries()) {
+  for (const [index, { body }] of traces.entries()) {
     const headers = { 'content-type': 'application/json' };
-    const url = `${cells.nodes[at % 2]?.url}/v1/traces`;
+    const url = `${cells.nodes[index % 2]?.url}/v1/traces`;
     expect((await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })).status).toBe(200);
   }
 });
 afterAll(() => cells.stop());
 
 test('usage is the sum of all cells', async () => {
-  const answer = await fetch(`${cells.url}/api/v1/usage?q=last:1h`);
-  const { usage, overTime } = (await answer.json()) as UsageResponse;
-  const sum = (fact: 'calls' | 'input' | 'output'): number => traces.reduce((all, { truth }) => all + truth[fact], 0);
+  const response = await fetch(`${cells.url}/api/v1/usage?q=last:1h`);
+  const { usage, overTime } = (await response.json()) as UsageResponse;
+  const sum = (field: 'calls' | 'input' | 'output'): number =>
+    traces.reduce((total, { truth }) => total + truth[field], 0);
   expect(usage).toMatchObject([{ value: model, calls: sum('calls'), read: sum('input'), written: sum('output') }]);
-  expect(overTime.calls.reduce((all, calls) => all + calls, 0)).toBe(sum('calls'));
+  expect(overTime.calls.reduce((total, calls) => total + calls, 0)).toBe(sum('calls'));
   expect(usage[0]?.overTime).toEqual(overTime);
   expect(await (await fetch(`${cells.url}/api/v1/prices?model=${model}`)).json()).toEqual({ prices: [] });
 });
 
-test('a conversation has the turns of all cells, in their order', async () => {
+test('the read_conversation tool returns the turns of all cells in order', async () => {
   const client = new Client({ name: 'test', version: '1' });
   await client.connect(new StreamableHTTPClientTransport(new URL(`${cells.url}/mcp`)));
-  const asked = { name: 'read_conversation', arguments: { conversation: talk.session } };
-  const [first] = (await client.callTool(asked)).content;
+  const toolCall = { name: 'read_conversation', arguments: { conversation: talk.session } };
+  const [first] = (await client.callTool(toolCall)).content;
   await client.close();
   const text = first?.type === 'text' ? first.text : '';
   expect(Array.from(text.matchAll(/^Trace (\w+)/gm), ([, id]) => id)).toEqual(traces.map(({ traceId }) => traceId));
   expect(text).toContain('The history was rewritten');
 });
 
-test('so has the page of its turns', async () => {
-  const answer = await fetch(`${cells.url}/api/v1/turns?q=conversation:${talk.session}`);
-  const { turns, next } = (await answer.json()) as TurnsResponse;
+test('the turns route returns the turns of all cells in order', async () => {
+  const response = await fetch(`${cells.url}/api/v1/turns?q=conversation:${talk.session}`);
+  const { turns, next } = (await response.json()) as TurnsResponse;
   expect([turns.map(({ traceId }) => traceId), next]).toEqual([traces.map(({ traceId }) => traceId), null]);
 });
 
-test('a list says what was asked in each of them', async () => {
-  const answer = await fetch(`${cells.url}/api/v1/traces?q=conversation:${talk.session}&turns=true`);
-  const { traces: found } = (await answer.json()) as { traces: { traceId: string; turn: TurnOverview }[] };
-  expect(found.map(({ traceId }) => traceId)).toEqual(traces.map(({ traceId }) => traceId).toReversed());
-  expect(found.map(({ turn }) => turn.asked?.slice(0, 8))).toEqual(['Thanks! ', 'Fine, do', 'Then I w', 'My order']);
-  const by = await fetch(`${cells.url}/api/v1/usage?q=last:1h&by=trace`);
-  const { usage } = (await by.json()) as UsageResponse;
+test('a trace list includes the prompt of each turn, and usage can be grouped by trace', async () => {
+  const response = await fetch(`${cells.url}/api/v1/traces?q=conversation:${talk.session}&turns=true`);
+  const { traces: listed } = (await response.json()) as { traces: { traceId: string; turn: TurnOverview }[] };
+  expect(listed.map(({ traceId }) => traceId)).toEqual(traces.map(({ traceId }) => traceId).toReversed());
+  expect(listed.map(({ turn }) => turn.asked?.slice(0, 8))).toEqual(['Thanks! ', 'Fine, do', 'Then I w', 'My order']);
+  const byTrace = await fetch(`${cells.url}/api/v1/usage?q=last:1h&by=trace`);
+  const { usage } = (await byTrace.json()) as UsageResponse;
   expect(new Set(usage.map(({ value }) => value))).toEqual(new Set(traces.map(({ traceId }) => traceId)));
 });

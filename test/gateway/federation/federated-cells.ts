@@ -1,4 +1,4 @@
-/** Real nodes, each a cell of its own, behind the joined routes of a gateway. */
+/** Real single-node cells behind a gateway's federated routes. */
 import Fastify, { type FastifyInstance } from 'fastify';
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,14 +14,14 @@ import { realCodec as codec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { OneNode } from '../../api/one-node.ts';
 
-const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {}, fatal: () => {} };
+const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {}, fatal: () => {} };
 
-export class JoinedCells {
+export class FederatedCells {
   readonly nodes: readonly OneNode[];
-  /** Those that do not answer. */
-  readonly silent = new Set<number>();
-  /** Changes the answers of a cell. */
-  readonly changes = new Map<number, (body: Buffer) => Buffer>();
+  /** Indexes of the cells whose requests fail. */
+  readonly downCells = new Set<number>();
+  /** Functions that rewrite a cell's response bodies, by cell index. */
+  readonly responseTransforms = new Map<number, (body: Buffer) => Buffer>();
   readonly #server: FastifyInstance;
   readonly #json: JsonCodec;
 
@@ -31,46 +31,46 @@ export class JoinedCells {
     this.#json = json;
   }
 
-  static async start(count: number): Promise<JoinedCells> {
-    return this.of(await Promise.all(Array.from({ length: count }, () => OneNode.start())));
+  static async start(count: number): Promise<FederatedCells> {
+    return this.fromNodes(await Promise.all(Array.from({ length: count }, () => OneNode.start())));
   }
 
-  static async of(nodes: readonly OneNode[]): Promise<JoinedCells> {
+  static async fromNodes(nodes: readonly OneNode[]): Promise<FederatedCells> {
     const executor = openRealExecutor();
-    const json = new JsonCodec({ clock, executor, logger: silent });
+    const json = new JsonCodec({ clock, executor, logger });
     const server = Fastify({ routerOptions: { maxParamLength: 1_000 } });
-    const cells = new JoinedCells(nodes, server, json);
-    server.setErrorHandler((error, _request, reply) => sendError(reply, error, silent));
+    const cells = new FederatedCells(nodes, server, json);
+    server.setErrorHandler((error, _request, reply) => sendError(reply, error, logger));
     server.decorateRequest('principal');
     server.decorateRequest('span', null);
     server.addHook('onRequest', async (request) => {
       request.principal = allowAllAuthorizer.authorize(request.raw, 'read');
     });
-    const asked = nodes.map((node, at): ReadTarget => ({
-      name: `c${at + 1}`,
+    const targets = nodes.map((node, index): ReadTarget => ({
+      name: `c${index + 1}`,
       request: async ({ path, headers, signal = null }) => {
-        if (cells.silent.has(at)) {
-          // Mostly, the others have answered by then.
+        if (cells.downCells.has(index)) {
+          // Fail late, so that the other cells usually respond first.
           await delay(200);
           throw new Error('it does not answer');
         }
-        // As a gateway asks. Then the length of an answer is known.
-        const plain = { ...headers, 'accept-encoding': 'identity' };
-        const answer = await fetch(node.url + path, { headers: plain, signal });
-        const answered = { status: answer.status, headers: Object.fromEntries(answer.headers) };
-        const change = cells.changes.get(at);
-        if (change !== undefined)
-          return { ...answered, body: Readable.from([change(Buffer.from(await answer.arrayBuffer()))]) };
-        const body = Readable.fromWeb(answer.body ?? new ReadableStream());
+        // Like a real gateway, request an uncompressed response, so that its length is known.
+        const identityHeaders = { ...headers, 'accept-encoding': 'identity' };
+        const response = await fetch(node.url + path, { headers: identityHeaders, signal });
+        const responseHead = { status: response.status, headers: Object.fromEntries(response.headers) };
+        const transform = cells.responseTransforms.get(index);
+        if (transform !== undefined)
+          return { ...responseHead, body: Readable.from([transform(Buffer.from(await response.arrayBuffer()))]) };
+        const body = Readable.fromWeb(response.body ?? new ReadableStream());
         // See `Member.send`.
         body.on('error', () => undefined);
-        return { ...answered, body };
+        return { ...responseHead, body };
       },
     }));
     await server.register(federatedRoutes, {
-      ...createFederationOptions({ clock, codec, executor, cells: () => asked, lookupTargets: () => asked }),
+      ...createFederationOptions({ clock, codec, executor, cells: () => targets, lookupTargets: () => targets }),
       json,
-      logger: silent,
+      logger,
       meters: new Meters(),
       getCredentials: () => ({}),
     });

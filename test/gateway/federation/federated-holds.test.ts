@@ -31,7 +31,7 @@ async function storeIn(...cells: readonly ProxiedCell[]): Promise<string> {
   return traceId;
 }
 
-/** The tickets of a trace in cells a and b. */
+/** Returns the tickets under which a trace is held in cells a and b. */
 const listTickets = (traceId: string): Promise<string[][]> =>
   Promise.all(
     [a, b].map(async (cell) => {
@@ -53,13 +53,13 @@ test.each([
   });
   expect(await listTickets(traceId)).toEqual([['case 1&2'], ['case 1&2']]);
   const listed = (await call(url, 'GET', path)).body['holds'] as { traceId: string }[];
-  expect(listed.filter((one) => one.traceId === traceId)).toEqual([hold]);
+  expect(listed.filter((listedHold) => listedHold.traceId === traceId)).toEqual([hold]);
   expect(await call(url, 'DELETE', `${path}/${traceId}`)).toEqual({ status: 200, body: { holds: [] } });
   expect(await listTickets(traceId)).toEqual([[], []]);
   expect((await call(url, 'DELETE', `${path}/${traceId}`)).status).toBe(404);
 });
 
-test('an unknown trace or a malformed request is rejected, and holds nothing', async () => {
+test('rejects an unknown trace or a malformed request, and places no hold', async () => {
   const traceId = createTraceId();
   expect((await call(url, 'POST', path, { traceId, ticket: 'x' })).status).toBe(404);
   expect((await call(url, 'POST', path, { traceId })).status).toBe(400);
@@ -107,7 +107,7 @@ test('a release that fails in one cell can be repeated', async () => {
   expect(await listTickets(traceId)).toEqual([[], []]);
 });
 
-test('a gone cell is named, and the other cells are still held, listed and released', async () => {
+test('a cell marked as gone is named, and holds are still placed, listed and released in the others', async () => {
   const gateway = await setup.startGateway({ a: 'write', b: 'gone' });
   const traceId = await storeIn(a, b);
   expect(await call(gateway.url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(failedIn(409, ['b']));
@@ -125,7 +125,7 @@ test('a cell without an archive fails a hold only if it has spans of the trace o
   const { plain } = setup.cells;
   const writing = await setup.startGateway({ a: 'write', plain: 'write' });
   const draining = await setup.startGateway({ a: 'write', plain: 'read' });
-  const hold = (at: string, traceId: string) => call(at, 'POST', path, { traceId, ticket: 'x' });
+  const hold = (gatewayUrl: string, traceId: string) => call(gatewayUrl, 'POST', path, { traceId, ticket: 'x' });
   expect(await hold(writing.url, await storeIn(a))).toMatchObject(failedIn(409, ['plain']));
   expect(await hold(draining.url, await storeIn(a, plain))).toMatchObject(failedIn(409, ['plain']));
   expect((await hold(draining.url, await storeIn(a))).status).toBe(200);

@@ -1,4 +1,7 @@
-/** How a gateway merges the checkpoints and proofs of its cells. test/system/cell-lifecycle.test.ts verifies real ones. */
+/**
+ * Tests how a gateway merges the checkpoints and proofs of its cells. test/system/cell-lifecycle.test.ts verifies real
+ * ones.
+ */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { CellAdmin } from '../../../src/gateway/federation/cell-admin.ts';
@@ -28,7 +31,7 @@ function connect(responses: Readonly<Record<string, JsonResponse | 'gone'>>): Ce
 
 const prove = (responses: Parameters<typeof connect>[0]): Promise<unknown> =>
   proveTrace(connect(responses), '1'.repeat(32), new AbortController().signal);
-const proven = (proof: string): JsonResponse => ok({ proof, unproven: 0, provableFromMs: 9 });
+const createProofResponse = (proof: string): JsonResponse => ok({ proof, unproven: 0, provableFromMs: 9 });
 
 test('a checkpoint has one line for each cell with proofs, and names the others', async () => {
   const admin = connect({ a: ok({ checkpoint: 'one' }), b: notFound, c: ok({ checkpoint: 'two' }) });
@@ -36,7 +39,7 @@ test('a checkpoint has one line for each cell with proofs, and names the others'
 });
 
 test('a proof has the proofs of all cells that store the trace', async () => {
-  expect(await prove({ a: proven('one\n'), b: notFound, c: proven('two\n') })).toMatchObject({
+  expect(await prove({ a: createProofResponse('one\n'), b: notFound, c: createProofResponse('two\n') })).toMatchObject({
     proof: 'one\ntwo\n',
     unproven: 0,
   });
@@ -48,10 +51,13 @@ test.each([
 ])('spans that a cell can prove only from %s on are reported', async (provableFromMs, expected) => {
   const b = ok({ proof: null, unproven: 2, provableFromMs });
   const c = ok({ proof: 'two\n', unproven: 1, provableFromMs: 3 });
-  expect(await prove({ a: proven('one\n'), b, c })).toMatchObject({ unproven: 3, provableFromMs: expected });
+  expect(await prove({ a: createProofResponse('one\n'), b, c })).toMatchObject({
+    unproven: 3,
+    provableFromMs: expected,
+  });
 });
 
-test('the result is not-found only if every cell says so', async () => {
+test('returns not-found only if every cell does', async () => {
   await expect(prove({ a: notFound, b: notFound })).rejects.toMatchObject({ code: 'not-found' });
   await expect(createCheckpoint(connect({ a: notFound, b: notFound }))).rejects.toMatchObject({ code: 'not-found' });
 });
@@ -62,7 +68,7 @@ test.each([
   ['gone', 'gone', 'conflict'],
 ] as const)('a cell that is %s fails checkpoints and proofs, and is named', async (_, b, code) => {
   const cells = [{ cell: 'b' }];
-  for (const a of [proven('one\n'), notFound])
+  for (const a of [createProofResponse('one\n'), notFound])
     await expect(prove({ a, b })).rejects.toMatchObject({ code, details: { cells } });
   await expect(createCheckpoint(connect({ a: ok({ checkpoint: 'one' }), b }))).rejects.toMatchObject({
     code,

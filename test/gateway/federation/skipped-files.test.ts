@@ -4,8 +4,8 @@ import { run } from '../../cli/run-quorate.ts';
 import { call, createTraceId, type JsonResponse, type ProxiedCell, ProxiedCells } from '../proxied-cells.ts';
 
 const fault = { name: 'spans/keep=always/date=2026-01-01/x.parquet', problem: 'corrupt', reason: 'wrong hash' };
-const located = { ...fault, reason: 'in cell b: wrong hash' };
-const damaged: JsonResponse = {
+const faultInCell = { ...fault, reason: 'in cell b: wrong hash' };
+const corruptResponse: JsonResponse = {
   status: 503,
   body: { error: { code: 'damaged', message: 'corrupt', skippedFiles: [fault] } },
 };
@@ -24,7 +24,7 @@ afterEach(() => setup.clearFaults());
 afterAll(() => setup.stop());
 
 function failLookups(): void {
-  b.fault = (request) => (/^\/api\/v1\/traces\/[\da-f]{32}/.test(request.url ?? '') ? damaged : null);
+  b.fault = (request) => (/^\/api\/v1\/traces\/[\da-f]{32}/.test(request.url ?? '') ? corruptResponse : null);
 }
 
 const search = async (query: string): Promise<JsonResponse['body']> =>
@@ -45,27 +45,27 @@ test.each(['', '?consistency=stale'])('a trace that no other cell has is an erro
   failLookups();
   expect(await call(url, 'GET', `/api/v1/traces/${createTraceId()}${query}`)).toMatchObject({
     status: 503,
-    body: { error: { code: 'damaged', skippedFiles: [located] } },
+    body: { error: { code: 'damaged', skippedFiles: [faultInCell] } },
   });
 });
 
 test('a search reports the files that the search of a cell skipped', async () => {
   const page = { traces: [], searchedTo: null, next: null, skippedFiles: [fault] };
   b.fault = (request) => (request.url?.startsWith('/api/v1/traces?') === true ? { status: 200, body: page } : null);
-  expect(await search('user.id=nobody')).toMatchObject({ traces: [], skippedFiles: [located] });
+  expect(await search('user.id=nobody')).toMatchObject({ traces: [], skippedFiles: [faultInCell] });
 });
 
 test('a partial trace matches a search only if the missing spans cannot change the result', async () => {
   const excluding = '{user.id=ada} !{error}';
   expect(await search(excluding)).toMatchObject({ traces: [{ traceId }] });
   failLookups();
-  expect(await search('user.id=ada')).toMatchObject({ traces: [{ traceId }], skippedFiles: [located] });
-  expect(await search(excluding)).toMatchObject({ traces: [], skippedFiles: [located] });
+  expect(await search('user.id=ada')).toMatchObject({ traces: [{ traceId }], skippedFiles: [faultInCell] });
+  expect(await search(excluding)).toMatchObject({ traces: [], skippedFiles: [faultInCell] });
 });
 
 test('a cell that cannot look up a trace still holds it', async () => {
   const path = '/api/v1/cluster/holds';
-  b.fault = (request) => (request.url === path ? damaged : null);
+  b.fault = (request) => (request.url === path ? corruptResponse : null);
   expect((await call(url, 'POST', path, { traceId, ticket: 'x' })).body).toMatchObject({
     holds: [{ cells: ['a', 'b'] }],
   });

@@ -1,4 +1,4 @@
-/** A gateway and a node with the same file of `--auth`, and TLS everywhere. */
+/** A gateway and a node that share an `--auth` file, with TLS on every connection. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { OneGateway } from './one-gateway.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'quorate-locked-'));
+const directory = mkdtempSync(join(tmpdir(), 'quorate-auth-and-tls-'));
 const authority = await TestAuthority.create();
 const random = new SeededRandom(3);
 let node: OneNode;
@@ -39,35 +39,37 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-const headersOf = (name: string): Record<string, string> =>
+const getAuthHeaders = (name: string): Record<string, string> =>
   name === '' ? {} : { authorization: `Bearer ${testToken(name)}` };
 
 test.each([
   ['', 401],
   ['viewer', 403],
   ['shop', 200],
-])('an export of "%s": %i', async (name, status) => {
-  const headers = { ...headersOf(name), 'content-type': 'application/x-protobuf' };
+])('an export by client "%s" returns %i', async (name, status) => {
+  const headers = { ...getAuthHeaders(name), 'content-type': 'application/x-protobuf' };
   const body = new Uint8Array(smallExport(random, { spans: 1 }).body);
   expect((await fetch(`${gateway.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(status);
 });
 
-test('the node knows the client by its token', async () => {
-  const answer = await fetch(`${node.url}/metrics`, { headers: headersOf('gateway') });
-  expect(await answer.text()).toMatch(/quorate_client_received_bytes_total\{name="shop"\} [1-9]/);
+test('the node identifies the client by its forwarded token', async () => {
+  const response = await fetch(`${node.url}/metrics`, { headers: getAuthHeaders('gateway') });
+  expect(await response.text()).toMatch(/quorate_client_received_bytes_total\{name="shop"\} [1-9]/);
 });
 
-test('a client that may read one service gets no other spans', async () => {
+test("a client restricted to one service cannot read other services' spans", async () => {
   const { body, traceId } = smallExport(random, { spans: 1 });
   const client = new GrpcClient(gateway.grpcAddress, { own: await authority.client('unknown') });
-  expect(await client.export(body, { headers: headersOf('shop') })).toMatchObject({ code: 0 });
+  expect(await client.export(body, { headers: getAuthHeaders('shop') })).toMatchObject({ code: 0 });
   client.close();
-  const statusFor = async (name: string): Promise<number> =>
-    (await fetch(`${gateway.url}/api/v1/traces/${traceId}`, { headers: headersOf(name) })).status;
-  expect([await statusFor('viewer'), await statusFor('gateway'), await statusFor('')]).toEqual([404, 200, 401]);
+  const getLookupStatus = async (name: string): Promise<number> =>
+    (await fetch(`${gateway.url}/api/v1/traces/${traceId}`, { headers: getAuthHeaders(name) })).status;
+  expect([await getLookupStatus('viewer'), await getLookupStatus('gateway'), await getLookupStatus('')]).toEqual([
+    404, 200, 401,
+  ]);
 });
 
-test('the gateway speaks for a client that it knows by a certificate', async () => {
+test('the gateway exports on behalf of a client that authenticates with a certificate', async () => {
   const client = new GrpcClient(gateway.grpcAddress, { own: await authority.client('cart') });
   expect(await client.export(smallExport(random, { spans: 1 }).body)).toMatchObject({ code: 0, message: '' });
   client.close();

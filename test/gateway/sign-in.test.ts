@@ -1,4 +1,4 @@
-/** A gateway in front of a node, for people whom an identity provider knows: the node itself knows who asks. */
+/** Users sign in with OIDC at a gateway, and the node behind it still identifies them. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { importJWK, SignJWT } from 'jose';
@@ -33,29 +33,29 @@ afterAll(async () => {
   rmSync(files.directory, { recursive: true });
 });
 
-/** The line of the node for this request. */
-const lineOf = (request: string): Promise<unknown> =>
+/** Waits for the node's audit line for the request. */
+const findAuditLine = (request: string): Promise<unknown> =>
   eventually(request, async () => {
     const lines = readFileSync(audit, 'utf8').split('\n');
-    const line = lines.find((one) => one.includes(JSON.stringify(request)));
+    const line = lines.find((candidate) => candidate.includes(JSON.stringify(request)));
     return line !== undefined && (JSON.parse(line) as unknown);
   });
-const ben = { audit: 'read', client: 'ben@example.com', status: 200 };
+const expectedAudit = { audit: 'read', client: 'ben@example.com', status: 200 };
 
-test('somebody signs in at the gateway, and the audit of the node names them', async () => {
+test("the node's audit log names a user who signed in at the gateway", async () => {
   const visitor = new Visitor('ben');
   expect((await visitor.follow(`${gateway.url}/sign-in`)).url).toBe(`${gateway.url}/ui/`);
   expect((await visitor.ask(`${gateway.url}/api/v1/services`)).status).toBe(200);
-  expect(await lineOf('GET /api/v1/services')).toMatchObject({ ...ben, issuer: provider.url });
+  expect(await findAuditLine('GET /api/v1/services')).toMatchObject({ ...expectedAudit, issuer: provider.url });
 
-  const asked = { jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'list_services', arguments: {} } };
+  const toolCall = { jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'list_services', arguments: {} } };
   const headers = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
-  const answer = await visitor.ask(`${gateway.url}/mcp`, { method: 'POST', headers, body: JSON.stringify(asked) });
-  expect(answer.status).toBe(200);
-  expect(await lineOf('POST /mcp')).toMatchObject(ben);
+  const response = await visitor.ask(`${gateway.url}/mcp`, { method: 'POST', headers, body: JSON.stringify(toolCall) });
+  expect(response.status).toBe(200);
+  expect(await findAuditLine('POST /mcp')).toMatchObject(expectedAudit);
 });
 
-test('Grafana passes on the token of its user', async () => {
+test("accepts a user's token forwarded by Grafana", async () => {
   const claims = { email: 'ben@example.com', groups: ['shop'], sub: 'ben', aud: audience, iss: provider.url };
   const token = await new SignJWT(claims)
     .setProtectedHeader({ alg: 'ES256', kid: String(key['kid']) })
@@ -63,5 +63,5 @@ test('Grafana passes on the token of its user', async () => {
     .sign(await importJWK(key as never, 'ES256'));
   const headers = { authorization: `Bearer ${token}` };
   expect((await fetch(`${gateway.url}/tempo/api/search`, { headers })).status).toBe(200);
-  expect(await lineOf('GET /tempo/api/search')).toMatchObject(ben);
+  expect(await findAuditLine('GET /tempo/api/search')).toMatchObject(expectedAudit);
 });

@@ -1,4 +1,4 @@
-/** A gateway with a door, in front of a node without one. */
+/** A gateway with `--auth` in front of a node without it. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
@@ -6,8 +6,8 @@ import { directoryForTest } from '../support/for-test.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { OneGateway } from './one-gateway.ts';
 
-test('a stream ends with the token of its client', async () => {
-  const path = join(directoryForTest('ended-rights'), 'auth.json');
+test("closes a stream when its client's token is revoked", async () => {
+  const path = join(directoryForTest('stream-authorization'), 'auth.json');
   const auth = writeAuthFile(path, { tokens: [tokenEntry('ops', ['read'])] });
   const node = await OneNode.start();
   const gateway = await OneGateway.start({ auth, members: [node.url] });
@@ -16,9 +16,9 @@ test('a stream ends with the token of its client', async () => {
     await node.stop();
   });
   const headers = { accept: 'text/event-stream', authorization: `Bearer ${testToken('ops')}` };
-  const answer = await fetch(`${gateway.url}/api/v1/events`, { headers });
-  expect(answer.status).toBe(200);
+  const response = await fetch(`${gateway.url}/api/v1/events`, { headers });
+  expect(response.status).toBe(200);
   writeAuthFile(path, { tokens: [tokenEntry('other', ['read'])] });
-  await expect(answer.text()).rejects.toThrow('terminated');
+  await expect(response.text()).rejects.toThrow('terminated');
   expect((await fetch(`${gateway.url}/api/v1/events`, { headers })).status).toBe(401);
 });
