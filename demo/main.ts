@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { styleText } from 'node:util';
-import { agreedLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
+import { waitForLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
 import { FailoverExporter } from './failover-exporter.ts';
 import type { Ack } from './failover-exporter.ts';
 import { Ledger } from './ledger.ts';
@@ -33,7 +33,7 @@ await runDemo(async (prepare) => {
   const cluster = await prepare();
   await cluster.startAll();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
-  const leader = await agreedLeader(clients);
+  const leader = await waitForLeader(clients);
   printStep('3 nodes started', cluster.nodes.map(({ id, http }) => `${id} ${dim(http)}`).join('  '));
   printStep(`${leader.id} leads`, `elected in term ${leader.term}; the other two follow its log`);
 
@@ -74,7 +74,7 @@ await runDemo(async (prepare) => {
       'No span was acknowledged after the leader was killed. Run the demo again when this machine is less busy.',
     );
   const survivors = clients.filter(({ id }) => id !== leader.id);
-  const successor = await agreedLeader(survivors);
+  const successor = await waitForLeader(survivors);
   const resent = exporters.reduce((sum, [, exporter]) => sum + exporter.resent, 0);
   printStep(
     `${failover.ms.toFixed(0)} ms later`,

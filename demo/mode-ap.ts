@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { styleText } from 'node:util';
 import { LinkProxies } from '../test/support/link-proxies.ts';
-import { agreedLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
+import { waitForLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
 import { FailoverExporter } from './failover-exporter.ts';
 import { Ledger, type Verification } from './ledger.ts';
 import { Shop } from './shop.ts';
@@ -45,7 +45,7 @@ await runDemo(async (prepare) => {
   await cluster.startAll();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const [n1, n2, n3] = clients as [QuorateClient, QuorateClient, QuorateClient];
-  await agreedLeader(clients);
+  await waitForLeader(clients);
   printStep('3 nodes started', cluster.nodes.map(({ id, http }) => `${id} ${dim(http)}`).join('  '));
 
   for (const peer of [n1, n2]) {
@@ -88,7 +88,7 @@ await runDemo(async (prepare) => {
   const { shop, ledger, flush } = createShop(clients);
   const ordering = placeOrders(shop, ledger, 2);
   const switched = await n2.admin('POST', '/api/v1/cluster/mode', { mode: 'cp' });
-  if (switched.status !== 200) throw new Error(`The mode was not switched: ${JSON.stringify(switched.answer)}`);
+  if (switched.status !== 200) throw new Error(`The mode was not switched: ${JSON.stringify(switched.json)}`);
   printStep(
     'quorate cluster mode',
     'cp, while a shop is open: from now on a majority has each span before it is acked',

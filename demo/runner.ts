@@ -9,7 +9,7 @@ import type { LocalNode } from '../cluster/local-node.ts';
 import { runSteadyLoad } from '../cluster/sample/sample-load.ts';
 import { createSampleShop } from '../cluster/sample/sample-traces.ts';
 import { SupportAgent } from '../cluster/sample/support-agent.ts';
-import { agreedLeader, QuorateClient } from '../test/support/quorate-client.ts';
+import { waitForLeader, QuorateClient } from '../test/support/quorate-client.ts';
 import { SeededRandom } from '../test/support/seeded-random.ts';
 import type { Ledger, Verification } from './ledger.ts';
 import type { Shop } from './shop.ts';
@@ -165,7 +165,7 @@ async function restartNode(node: LocalNode, { nodes }: LocalCluster, isShuttingD
 async function findLeader(nodes: readonly LocalNode[]): Promise<LocalNode> {
   const clients = nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   try {
-    const { id } = await agreedLeader(clients);
+    const { id } = await waitForLeader(clients);
     return nodes.find((node) => node.id === id) as LocalNode;
   } finally {
     for (const client of clients) client.close();

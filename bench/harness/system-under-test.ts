@@ -1,7 +1,7 @@
 /** The interface of a system under test, and its implementation for Quorate. The baseline is in etcd-cluster.ts. */
 import type { LocalCluster } from '../../cluster/local-cluster.ts';
 import { HttpClient } from '../../test/support/http.ts';
-import { metric } from '../../test/support/metrics.ts';
+import { fetchMetric } from '../../test/support/metrics.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import type { Credentials, LoadSpec, LoadResult, QuorateTarget } from '../load/load-messages.ts';
 
@@ -102,6 +102,6 @@ export class QuorateUnderTest implements SystemUnderTest {
   }
 
   async takeLoopDelayP99Ms(id: string): Promise<number> {
-    return 1_000 * (await metric(this.cluster.node(id).http, 'quorate_event_loop_delay_p99_seconds'));
+    return 1_000 * (await fetchMetric(this.cluster.node(id).http, 'quorate_event_loop_delay_p99_seconds'));
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { HttpClient } from '../../test/support/http.ts';
-import { randomFilter, type TwoForms } from '../../test/support/random-filter.ts';
+import { randomFilter, type FilterPair } from '../../test/support/random-filter.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { readCpuUs } from '../harness/measure.ts';
@@ -31,7 +31,7 @@ export interface GrafanaResult {
   readonly firstPage: Timing;
   readonly pages: readonly Timing[];
   /** The filters whose native search finished in time. */
-  readonly filters: readonly (TwoForms & { readonly inTraceql: Timing; readonly inNative: Timing })[];
+  readonly filters: readonly (FilterPair & { readonly inTraceql: Timing; readonly inNative: Timing })[];
   /** The filters for which the two languages returned different traces. */
   readonly wrong: readonly string[];
   /** Number of filters that timed out in TraceQL only (`late`), and in both languages (`lateInBoth`). */

@@ -9,8 +9,8 @@ import { Meters } from '../../src/api/metrics/meters.ts';
 import { silentLogger as logger } from '../../src/common/logger.ts';
 import { realClock as clock } from '../../src/platform/real/clock.ts';
 import { IdentityProvider } from '../../test/support/identity-provider.ts';
-import { testToken } from '../../test/support/secrets.ts';
-import { writeFiles } from '../../test/support/signed-in.ts';
+import { deriveTestToken } from '../../test/support/secrets.ts';
+import { writeOidcFiles } from '../../test/support/oidc-files.ts';
 import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
 
@@ -27,7 +27,7 @@ const uncachedRequests = 2_000;
 
 export async function measureAuthorization(rounds: number): Promise<AuthorizationResult> {
   const provider = await IdentityProvider.start();
-  const files = writeFiles(provider.url, provider.url);
+  const files = writeOidcFiles(provider.url, provider.url);
   const warnings = { warn: () => undefined };
   const { authorizer } = await openAuth(files, { clock, logger, meters: new Meters(), warnings });
   if (authorizer === null) throw new Error('there is no door');
@@ -36,8 +36,8 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
     return { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
   };
   const [staticRequest, signedRequest] = [
-    createRequest(testToken('shop')),
-    createRequest(await provider.programToken()),
+    createRequest(deriveTestToken('shop')),
+    createRequest(await provider.fetchClientToken()),
   ];
   const measureMeanUs = async (count: number, authorize: () => unknown): Promise<number> => {
     const startedMs = performance.now();

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { currentProgram } from '../../cluster/local-process.ts';
 import type { DeletionPreview, Deletion } from '../../src/common/api-types.ts';
 import { nsPerMs } from '../../src/common/units.ts';
-import { smallExport } from '../../test/support/otlp-workload.ts';
+import { createSmallExport } from '../../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
@@ -114,7 +114,7 @@ async function runProbes(
   isDone: () => boolean,
 ): Promise<Pick<DeletionResult, 'meanwhile' | 'memoryMiB'>> {
   const random = new SeededRandom(41);
-  const probeTrace = smallExport(random, { spans: 1 });
+  const probeTrace = createSmallExport(random, { spans: 1 });
   await client.export(probeTrace.body);
   let memory = 0;
   const probe = async (label: string, pauseMs: number, attempt: () => Promise<boolean>): Promise<Probe> => {
@@ -134,7 +134,11 @@ async function runProbes(
     return (await response.text()).includes('"shop"');
   };
   const meanwhile = await Promise.all([
-    probe('export', 100, async () => (await client.export(smallExport(random, { spans: 1 }).body)).outcome === 'ok'),
+    probe(
+      'export',
+      100,
+      async () => (await client.export(createSmallExport(random, { spans: 1 }).body)).outcome === 'ok',
+    ),
     probe('lookup', 100, async () => (await client.spanIds(probeTrace.traceId)).length === 1),
     probe('statistics of all spans', 5_000, queryServices),
   ]);
@@ -146,8 +150,8 @@ async function verifyDeletion(
   targeted: readonly string[],
   unrelated: readonly string[],
 ): Promise<void> {
-  const { answer } = await client.admin('POST', '/api/v1/deletions/found', { where: userFilter });
-  if ((answer as DeletionPreview).traces !== 0) throw new Error(`${client.id} still finds ${JSON.stringify(answer)}`);
+  const { json } = await client.admin('POST', '/api/v1/deletions/found', { where: userFilter });
+  if ((json as DeletionPreview).traces !== 0) throw new Error(`${client.id} still finds ${JSON.stringify(json)}`);
   for (const id of targeted)
     if ((await client.spanIds(id)).length > 0) throw new Error(`${client.id} shows trace ${id}`);
   for (const id of unrelated) if ((await client.spanIds(id)).length !== 1) throw new Error(`${client.id} lacks ${id}`);

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
-import { smallExport } from '../../test/support/otlp-workload.ts';
+import { createSmallExport } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { logProgress } from '../harness/command-line.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
@@ -93,7 +93,7 @@ async function measurePairs(
 ): Promise<Pair[]> {
   const pairs: Pair[] = [];
   const timeExport = async (client: HttpClient): Promise<number> => {
-    const { body } = smallExport(random, { spans: probeSpans });
+    const { body } = createSmallExport(random, { spans: probeSpans });
     const startedMs = performance.now();
     const status = await postExport(client, body, 15_000);
     return status === 200 ? performance.now() - startedMs : Number.NaN;

@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
-import { smallExport, type SmallExport } from '../../test/support/otlp-workload.ts';
-import { agreedLeader, eventually, QuorateClient } from '../../test/support/quorate-client.ts';
+import { createSmallExport, type SmallExport } from '../../test/support/otlp-workload.ts';
+import { waitForLeader, eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 
 /** Pause between the background exports to each node. */
@@ -28,7 +28,7 @@ export async function killLeaders(
   const load = Promise.all(
     clients.map(async (client) => {
       while (!isDone) {
-        const sent = smallExport(random, { spans: random.between(1, 3) });
+        const sent = createSmallExport(random, { spans: random.between(1, 3) });
         if ((await client.export(sent.body)).outcome === 'ok') ledger.recordAck(sent);
         await delay(exportPauseMs);
       }
@@ -37,7 +37,7 @@ export async function killLeaders(
   const rounds: Failover[] = [];
   try {
     while (rounds.length < kills) {
-      const { id, term } = await agreedLeader(clients);
+      const { id, term } = await waitForLeader(clients);
       // Wait a random time, so that the kill can land anywhere between two heartbeats.
       await delay(300 + random.below(300));
       const node = cluster.node(id);
@@ -95,7 +95,7 @@ async function measureOneFailover(
   const firstExportMs = new Map<string, number>();
 
   const exportUntilAcked = async (client: QuorateClient): Promise<void> => {
-    const sent = smallExport(random, { spans: random.between(1, 3) });
+    const sent = createSmallExport(random, { spans: random.between(1, 3) });
     while (getElapsedMs() < timeoutMs) {
       const { outcome } = await client.export(sent.body);
       if (outcome === 'ok') {

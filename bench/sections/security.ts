@@ -5,8 +5,8 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { TestAuthority, trustForTests, writeCertificates } from '../../test/support/certificates.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
+import { TestAuthority, trustAuthorities, writeCertificates } from '../../test/support/certificates.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
 import { logProgress } from '../harness/command-line.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
@@ -70,7 +70,7 @@ export async function measureSecurity(
   let rejected = 0;
   let greedyCores = 0;
   try {
-    const target = secured.getTarget(testToken('greedy'));
+    const target = secured.getTarget(deriveTestToken('greedy'));
     await greedy.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
     for (let round = 1; round <= rounds; round += 1)
       for (const [n, { name, spec }] of goodputLoads.entries())
@@ -96,15 +96,15 @@ export async function measureSecurity(
 
 async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> {
   const authority = await TestAuthority.create();
-  trustForTests(authority);
+  trustAuthorities(authority);
   const directory = join(testbed.directory, 'lock');
   mkdirSync(directory);
   const getCertificatePath = (id: string): string => join(directory, id);
   for (const id of testbed.ids)
-    writeCertificates(getCertificatePath(id), await authority.node(id), authority.certificate);
+    writeCertificates(getCertificatePath(id), await authority.issueNodeCertificate(id), authority.certificate);
   const tokens = [
-    tokenEntry('shop', ['write']),
-    tokenEntry('greedy', ['write'], { bytesPerSecond: `${limitBytesPerSecond / 1e6}MB` }),
+    createTokenEntry('shop', ['write']),
+    createTokenEntry('greedy', ['write'], { bytesPerSecond: `${limitBytesPerSecond / 1e6}MB` }),
   ];
   // The benchmark reads the cluster status and metrics without a token.
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, anonymous: ['read', 'metrics'] });
@@ -112,7 +112,7 @@ async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> 
     (id) => ({ QUORATE_TLS: getCertificatePath(id), QUORATE_PEER_TLS: getCertificatePath(id), QUORATE_AUTH: auth }),
     {
       name: 'locked',
-      credentials: { token: testToken('shop'), caCertificate: authority.certificate },
+      credentials: { token: deriveTestToken('shop'), caCertificate: authority.certificate },
     },
   );
 }

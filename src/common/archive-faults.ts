@@ -69,7 +69,7 @@ export function listSkippedFiles(error: unknown): readonly FileFault[] {
   return Array.isArray(listed) ? (listed as readonly FileFault[]) : [];
 }
 
-/** The value of the `Quorate-Skipped-Files` header: `NAME; problem=corrupt, …`, for the first few files. */
+/** The value of the `Quorate-Skipped-OidcFiles` header: `NAME; problem=corrupt, …`, for the first few files. */
 export const formatSkippedHeader = (faults: readonly FileFault[]): string =>
   faults
     .slice(0, maxListedFiles)

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { type HttpAnswer, HttpClient, type HttpRequest } from '../support/http.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { OneNode, shopOrigin } from './one-node.ts';
@@ -38,7 +38,7 @@ const encodeJsonExport = (traceId: string, spanId: string, overrides: object = {
 
 describe('POST /v1/traces', () => {
   test('responds to protobuf with 200 and an empty protobuf message', async () => {
-    const response = await post(smallExport(random, { spans: 3 }).body, protobuf);
+    const response = await post(createSmallExport(random, { spans: 3 }).body, protobuf);
     expect([response.status, response.headers.get('content-type'), (await response.arrayBuffer()).byteLength]).toEqual([
       200,
       'application/x-protobuf',
@@ -54,7 +54,7 @@ describe('POST /v1/traces', () => {
   });
 
   test('accepts a gzip-compressed body', async () => {
-    const { body, traceId } = smallExport(random, { spans: 2 });
+    const { body, traceId } = createSmallExport(random, { spans: 2 });
     expect((await post(gzipSync(body), { ...protobuf, 'content-encoding': 'gzip' })).status).toBe(200);
     expect((await fetch(`${url}/api/v1/traces/${traceId}`)).status).toBe(200);
   });
@@ -214,7 +214,7 @@ describe('GET /api/v1/traces/:traceId', () => {
   });
 
   test('returns the original bytes if the client accepts protobuf', async () => {
-    const { body, traceId: sentTraceId } = smallExport(random, { spans: 1 });
+    const { body, traceId: sentTraceId } = createSmallExport(random, { spans: 1 });
     await post(body, protobuf);
     const response = await fetch(`${url}/api/v1/traces/${sentTraceId}`, {
       headers: { accept: 'application/x-protobuf' },
@@ -432,7 +432,7 @@ describe('cross-origin requests', () => {
   });
 
   test('exposes every quorate-* header to an allowed origin', async () => {
-    const { body, traceId } = smallExport(random, { spans: 1 });
+    const { body, traceId } = createSmallExport(random, { spans: 1 });
     await post(body, protobuf);
     const { headers } = await send({ path: `/api/v1/traces/${traceId}`, headers: { origin: shopOrigin } });
     const exposed = headers['access-control-expose-headers']?.toString().split(', ');
@@ -476,7 +476,7 @@ describe('cross-origin requests', () => {
 
 describe('monitoring', () => {
   test('reports disk space, queues and leadership transfers', async () => {
-    const { body } = smallExport(new SeededRandom(77), { spans: 1 });
+    const { body } = createSmallExport(new SeededRandom(77), { spans: 1 });
     await fetch(`${url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/x-protobuf' }, body });
     const cluster = (await (await fetch(`${url}/api/v1/cluster`)).json()) as Record<string, unknown>;
     expect(cluster).toMatchObject({

@@ -7,9 +7,9 @@ import { type ClientLimits, defaultFreeSpaceMin, limits, type RetentionLimits } 
 import type { Logger } from '../../src/common/logger.ts';
 import { type RunningNode, startNode } from '../../src/node.ts';
 import type { Mode } from '../../src/raft/types.ts';
-import { metric } from '../support/metrics.ts';
+import { fetchMetric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { LeakWatch } from '../support/secrets.ts';
+import { LeakDetector } from '../support/secrets.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
 
 /** The origin that the node allows through CORS. */
@@ -19,10 +19,10 @@ export class OneNode {
   readonly node: RunningNode;
   /** The data directory. */
   readonly data: string;
-  readonly #leaks: LeakWatch;
+  readonly #leaks: LeakDetector;
   readonly #scheme: 'http' | 'https';
 
-  private constructor(node: RunningNode, directory: string, scheme: 'http' | 'https', leaks: LeakWatch) {
+  private constructor(node: RunningNode, directory: string, scheme: 'http' | 'https', leaks: LeakDetector) {
     this.#scheme = scheme;
     this.#leaks = leaks;
     this.node = node;
@@ -73,7 +73,7 @@ export class OneNode {
     retention: RetentionLimits = { ageMs: null, bytes: null },
   ): Promise<OneNode> {
     extendRequestDeadlines();
-    const leaks = new LeakWatch();
+    const leaks = new LeakDetector();
     const anyPort = { host: '127.0.0.1', port: 0 };
     const node = await startNode(
       {
@@ -119,7 +119,7 @@ export class OneNode {
 
   /** Returns the current value of a series in `/metrics`. */
   async metric(series: string): Promise<number> {
-    return metric(this.url, series);
+    return fetchMetric(this.url, series);
   }
 
   /** Stops the node, and throws if it has logged a secret. */

@@ -8,7 +8,7 @@ import { encodeReference } from '../otlp/reference.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { testHashKey } from '../support/secrets.ts';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { OneNode } from './one-node.ts';
 
 const hidden = ['ada@lovelace.example', 'hunter2', 'acme-tenant', '4111111111111111', '5500 0000 0000 0004'];
@@ -85,7 +85,7 @@ async function storeAndSearch(mode: Mode, rules: RedactionRules | null): Promise
   // Resource 1, scope 2, span 8, for each export.
   expect(await node.metric('quorate_redactions_total{what="cards"}')).toBe(rules === null ? 0 : 4 * 11);
   await node.stopAndKeepData();
-  const found = await wordsStored(node.data, hidden);
+  const found = await findStoredKeywords(node.data, hidden);
   rmSync(node.data, { recursive: true });
   return { found, answer };
 }

@@ -1,8 +1,8 @@
 /** End-to-end tests of the views for AI agent conversations, and of span links. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { Talk } from '../support/agents/talk.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { tearDown } from './fixtures.ts';
 
@@ -24,14 +24,16 @@ beforeAll(async () => {
 afterAll(() => tearDown(browser, node));
 
 test("navigates from an agent's trace to its conversation, and on to all its turns", async () => {
-  const turns = new Talk('openinference', new SeededRandom(1), { startMs: Date.now() - 300_000 }).all();
+  const turns = new ConversationGenerator('openinference', new SeededRandom(1), {
+    startMs: Date.now() - 300_000,
+  }).all();
   for (const { body } of turns) await exportJson(body);
   const page = await browser.open(`${node.url}/ui/trace/${turns[2]?.traceId}`);
   await page.getByRole('button', { name: 'Read what was said' }).click();
   const conversation = page.getByRole('region', { name: 'Conversation' });
   await conversation.getByText('The card did not work, so here is a voucher').waitFor();
   expect(new URL(page.url()).searchParams.get('view')).toBe('conversation');
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
 
   // The details panel and the waterfall both select the span of the current step.
   await page.keyboard.press('End');
@@ -51,7 +53,7 @@ test("navigates from an agent's trace to its conversation, and on to all its tur
   await page.getByRole('heading', { name: 'support answered 4 times' }).waitFor();
   await page.getByText('Before turn 4 the history was rewritten').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(4);
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Enter');
   await conversation.getByText('My order 4711 has not arrived').waitFor();
 });

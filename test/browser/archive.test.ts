@@ -2,12 +2,12 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { OneNode } from '../api/one-node.ts';
-import { archivedNode, fakeDuckDb } from '../support/archived-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { tearDown } from './fixtures.ts';
 
-const directory = directoryForTest('archive-button', afterAll);
+const directory = createTestDirectory('archive-button', afterAll);
 let node: OneNode;
 let traceIds: readonly string[];
 let browser: TestBrowser;
@@ -15,8 +15,8 @@ let browser: TestBrowser;
 beforeAll(async () => {
   const duckdb = join(directory, 'duckdb');
   browser = await TestBrowser.start();
-  ({ node, traceIds } = await archivedNode({ location: join(directory, 'archive'), duckdb }));
-  fakeDuckDb(duckdb, traceIds);
+  ({ node, traceIds } = await startArchivedNode({ location: join(directory, 'archive'), duckdb }));
+  writeFakeDuckDb(duckdb, traceIds);
 }, 120_000);
 afterAll(() => tearDown(browser, node));
 
@@ -29,7 +29,7 @@ test.each([1_280, 360])(
     const hint = await page.locator('p', { has: button }).innerText();
     expect(hint).toMatch(/Search the archive It reads at most [\d.]+ KB in 1 file\./);
     expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
-    expect(await barriersOn(page)).toEqual([]);
+    expect(await findAccessibilityViolations(page)).toEqual([]);
     await button.click();
     const row = page.getByRole('list', { name: /^Traces/ }).getByText('from the archive');
     await row.waitFor();

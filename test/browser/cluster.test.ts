@@ -1,6 +1,6 @@
 /** Tests what the web UI shows while nodes are down. */
 import { expect, onTestFinished, test } from 'vitest';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
@@ -33,7 +33,7 @@ test('reports the loss of quorum, and offers a stale read from the local node', 
   await page.getByText('A majority is there again').waitFor();
   await page.getByRole('button', { name: 'show everything' }).click();
   await page.getByText('Complete: all spans that arrived').waitFor();
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
 });
 
 test('keeps the trace list while its node is down, links to other nodes, and recovers automatically', async () => {
@@ -69,7 +69,7 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
   await alert.waitFor({ state: 'detached' });
   await trace.waitFor();
   await servicesPage.getByRole('heading', { name: 'services' }).waitFor();
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
 });
 
 /** Sends traces serially until `stop` is called. `acked` returns the number acknowledged so far. */
@@ -112,7 +112,7 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await page.keyboard.press('5');
   await page.getByRole('heading', { name: `${firstLeaderId} leads since` }).waitFor();
   await page.getByText('when 2 of 3 nodes have it on disk').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   const getMemberRow = (id: string) =>
     page.getByRole('list', { name: 'Members' }).getByRole('listitem').filter({ hasText: id });
 
@@ -144,9 +144,9 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await cluster.node(otherNode.id).kill('SIGKILL');
   await page.getByText(`Reads show what ${pageNode.id} has`).waitFor();
   await page.getByText(/[\d.]+ s without an acknowledgement/).waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.emulateMedia({ colorScheme: 'light' });
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
 
   await cluster.startAll();
   await page.getByText('One more node may fail').waitFor();
@@ -159,5 +159,5 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await page.keyboard.press('Enter');
   await page.getByRole('heading', { name: 'leads since' }).waitFor();
   expect(page.url()).not.toContain(pageNode.url);
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
 });

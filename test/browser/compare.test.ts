@@ -1,7 +1,7 @@
 /** End-to-end test of the trace comparison view. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
@@ -56,7 +56,7 @@ test.each(['light', 'dark'] as const)(
       .getByRole('tree', { name: 'The place in B' })
       .getByRole('treeitem', { name: /^postgres SELECT/, selected: true })
       .waitFor();
-    expect(await barriersOn(page)).toEqual([]);
+    expect(await findAccessibilityViolations(page)).toEqual([]);
     // The selection is stored in the URL.
     await page.reload();
     await treeA.waitFor();

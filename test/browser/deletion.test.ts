@@ -3,24 +3,24 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createGap } from '../../src/api/deletion/gaps.ts';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { tearDown } from './fixtures.ts';
 
-const directory = directoryForTest('delete-button', afterAll);
+const directory = createTestDirectory('delete-button', afterAll);
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 let node: OneNode;
 let browser: TestBrowser;
 
 const fetchAsAdmin = (path: string, body?: object): Promise<Response> =>
   fetch(node.url + path, {
-    headers: { authorization: `Bearer ${testToken('ada')}`, 'content-type': 'application/json' },
+    headers: { authorization: `Bearer ${deriveTestToken('ada')}`, 'content-type': 'application/json' },
     ...(body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }),
   });
 
 beforeAll(async () => {
-  const tokens = [tokenEntry('ada', ['admin', 'read', 'write']), tokenEntry('bob', ['read'])];
+  const tokens = [createTokenEntry('ada', ['admin', 'read', 'write']), createTokenEntry('bob', ['read'])];
   browser = await TestBrowser.start();
   node = await OneNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
   const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
@@ -31,7 +31,7 @@ afterAll(() => tearDown(browser, node));
 
 async function openAs(client: string, width: number) {
   const page = await browser.open(`${node.url}/ui/trace/${traceId}`, 'light', { width, height: 740 });
-  await page.getByLabel('Token').fill(testToken(client));
+  await page.getByLabel('Token').fill(deriveTestToken(client));
   await page.getByRole('button', { name: 'use this token' }).click();
   await page.getByRole('treeitem').first().waitFor();
   return page;
@@ -61,7 +61,7 @@ test('deletes a trace with a ticket once the user confirms the span count', asyn
   await page.getByRole('button', { name: 'delete' }).click();
   const dialog = page.getByRole('dialog', { name: 'Delete this trace' });
   await dialog.getByText('All 2 spans of this trace will be deleted').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
   const button = dialog.getByRole('button', { name: 'Delete' });
   await dialog.getByLabel('Ticket').fill('DSR-812');

@@ -15,5 +15,5 @@ export async function exportSpans(url: string, spans: SampleSpans): Promise<void
 export async function tearDown(browser: TestBrowser, node: OneNode): Promise<void> {
   await browser.close();
   await node.stop();
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
 }

@@ -1,7 +1,7 @@
 /** Tests the group-by table on data in which one tenant is slower than the others. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
@@ -43,7 +43,7 @@ test('navigates from a span attribute to the slowest tenant, and from a group to
   expect(await rows.first().textContent()).toMatch(/^elm48/);
   await page.getByRole('button', { name: 'Half within' }).click();
   await rows.first().filter({ hasText: 'kestrel' }).waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   // The generated query must escape the quotes in this tenant's name.
   await rows.filter({ hasText: 'a "b"' }).getByRole('link').first().click();
   await page.getByText(/^12 traces in the last hour/).waitFor();

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-saved-'));
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
@@ -49,7 +49,7 @@ afterAll(async () => {
   await browser.close();
   await node.stop();
   rmSync(directory, { recursive: true });
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
 });
 
 test('opens a saved trace offline, and does not execute markup from its spans', async () => {
@@ -80,7 +80,7 @@ test('opens a saved trace offline, and does not execute markup from its spans', 
   await details.getByText(xssPayload).nth(8).waitFor();
   expect(await saved.locator('img').count()).toBe(0);
   expect(await saved.title()).toBe(`${xssPayload} · Quorate`);
-  expect(await barriersOn(saved)).toEqual([]);
+  expect(await findAccessibilityViolations(saved)).toEqual([]);
   expect(requests.filter((url) => !url.startsWith('file:'))).toEqual([]);
 
   // Printing includes all rows, not only the visible ones.

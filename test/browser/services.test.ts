@@ -2,7 +2,7 @@
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { spanKindCodes } from '../support/shop-model.ts';
@@ -52,7 +52,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await browser.close();
   await Promise.all(nodes.map((node) => node.stop()));
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
 });
 
 test('names the failing service in the headline, and opens it by keyboard', async () => {
@@ -143,7 +143,7 @@ test('lists each exception with its message and service, and links to its traces
   const page = await browser.open(`${populatedNode.url}/ui/services`);
   await page.getByRole('link', { name: 'All exceptions' }).click();
   await page.getByRole('row', { name: /^UpstreamError no money bank 5/ }).waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await press(page, 'Enter');
   await page.getByRole('listitem').filter({ hasText: 'web POST /order' }).first().waitFor();
   expect(new URL(page.url()).searchParams.get('q')).toBe('service:bank exception.type=UpstreamError last:1h');
@@ -222,6 +222,6 @@ describe.each(['light', 'dark'] as const)('has no accessibility violations in th
     const page = await browser.open(populatedNode.url + path, theme);
     await page.getByText('bank').first().waitFor();
     await page.getByRole('heading', { name: /since/ }).waitFor();
-    expect(await barriersOn(page)).toEqual([]);
+    expect(await findAccessibilityViolations(page)).toEqual([]);
   });
 });

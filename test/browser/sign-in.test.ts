@@ -4,17 +4,17 @@ import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
-import { testToken } from '../support/secrets.ts';
+import { deriveTestToken } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { freePort, writeFiles } from '../support/signed-in.ts';
+import { findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
 
 test('signs in, searches, restores the view after the session expires, and signs out', async () => {
-  const port = await freePort();
+  const port = await findFreePort();
   const url = `http://127.0.0.1:${port}`;
   const provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
-  const files = writeFiles(url, provider.url);
+  const files = writeOidcFiles(url, provider.url);
   const [node, browser] = await Promise.all([
     OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } }),
     TestBrowser.start(),
@@ -24,12 +24,12 @@ test('signs in, searches, restores the view after the session expires, and signs
     await node.stop();
     await provider.stop();
     rmSync(files.directory, { recursive: true });
-    expect(browser.complaints).toEqual([]);
+    expect(browser.pageErrors).toEqual([]);
   });
   const shop = createSampleShop(new SeededRandom(9));
   const spans: SampleSpans = new Map();
   shop.encode(shop.checkout(), Date.now(), spans);
-  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
+  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) })).status).toBe(
     200,
   );
@@ -46,7 +46,7 @@ test('signs in, searches, restores the view after the session expires, and signs
   };
   const traceRow = page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first();
   await page.getByText('Sign in to see this cluster.').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await saveScreenshots(page, 'asked');
   await logIn();
   await traceRow.waitFor();
@@ -56,7 +56,7 @@ test('signs in, searches, restores the view after the session expires, and signs
     'session',
   );
   await page.getByText('ada@example.com').first().click();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await saveScreenshots(page, 'who');
 
   // Expire the session while the page is open.

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
@@ -37,7 +37,7 @@ test('treats a trace as slow only relative to other traces of the same operation
   expect(await rows.count()).toBe(4);
   await rows.first().filter({ hasText: '1.50 s' }).waitFor();
   await rows.first().getByText('slower than 99 % of 100 such calls in that hour').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await rows.first().click();
   await page.getByRole('heading', { name: 'Pay' }).first().waitFor();
   await page.keyboard.press('j');

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 
 const xssPayload = '<img src=x onerror="document.title=1">';
 const minuteMs = 60_000;
@@ -72,7 +72,7 @@ afterAll(async () => {
   await node.stop();
   logServer.close();
   // The browser itself logs an error when CORS blocks a response.
-  expect(browser.complaints.filter((complaint) => !complaint.includes('CORS policy'))).toEqual([]);
+  expect(browser.pageErrors.filter((complaint) => !complaint.includes('CORS policy'))).toEqual([]);
 });
 
 test('lists individual spans with custom columns, a CSV download and a shareable URL', async () => {
@@ -90,7 +90,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   const rows = page.getByRole('list', { name: 'Spans, longest first' }).getByRole('listitem');
   await rows.first().getByText('39.0 ms').waitFor();
   await rows.first().getByText('card29').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByText('searches', { exact: true }).click();
   await page.keyboard.press('Escape');
   expect(await page.getByText('keep this search').isVisible()).toBe(false);
@@ -111,7 +111,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
 test("marks a service's releases on its chart", async () => {
   const page = await browser.open(`${node.url}/ui/?q=service:shop`);
   await page.getByRole('list', { name: 'Releases of shop' }).getByText('7.33.0', { exact: true }).waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
 });
 
 test("shows a span's logs as plain text, or explains why they are unavailable", async () => {
@@ -127,7 +127,7 @@ test("shows a span's logs as plain text, or explains why they are unavailable", 
   expect(new URL(requestedUrls[0] ?? '', 'http://logs').searchParams.get('query')).toBe(
     `{app="shop"} |= "${'1'.padStart(32, '0')}"`,
   );
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   isCorsEnabled = false;
   await page.reload();
   await panel.getByText(`does not let pages of ${node.url} read its answers (CORS)`).waitFor();

@@ -3,7 +3,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { DetectedChange, ChangesResponse } from '../../src/common/api-types.ts';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
 
 const minuteMs = 60_000;
@@ -69,7 +69,7 @@ test('shows databases and external services on the map, with rates based on span
   // The rate is 40 calls over 50 minutes, not over the one second in which they were ingested.
   await page.getByRole('link', { name: 'web calls pg.shop.svc: 0.01/s, none failed' }).waitFor();
   await page.getByRole('link', { name: /^push\.example sends no spans/ }).waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('link', { name: /^web calls push\.example: .* 25 % failed/ }).click();
   await page.getByText('These are all.').waitFor();
   expect(await getTraceRows(page).count()).toBe(orderCount / 4);
@@ -109,7 +109,7 @@ test('shows a loading message and then the detected changes, each linked to its 
   const line = page.getByRole('link', { name: 'web calls push.example, which fails: 25 % of 40 calls instead of 0 %' });
   await line.waitFor();
   await page.getByText('This node looked for changes in 50 % of the spans').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await line.click();
   await page.getByText('These are all.').waitFor();
   expect(await getTraceRows(page).count()).toBe(10);

@@ -1,6 +1,6 @@
 /** Tests the live tail against a real cluster. */
 import { expect, onTestFinished, test } from 'vitest';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -27,7 +27,7 @@ test('streams new traces, buffers them while paused, and resumes on another node
   const rows = page.getByRole('listitem');
   await exportTrace(otherNode.url, 'first');
   await rows.filter({ hasText: 'first' }).waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
 
   await page.keyboard.press(' ');
   await exportTrace(otherNode.url, 'second');
@@ -42,5 +42,5 @@ test('streams new traces, buffers them while paused, and resumes on another node
   await page.keyboard.press('Enter');
   await rows.filter({ hasText: 'third' }).waitFor();
   expect(new URL(page.url()).port).not.toBe(new URL(url).port);
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
 });

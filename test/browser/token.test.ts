@@ -4,28 +4,28 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 test('prompts for a token once per tab, sends it in a header, and prompts again when it is revoked', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-ui-'));
-  const shopEntry = tokenEntry('shop', ['write']);
-  const team = tokenEntry('team', ['read'], { services: ['warehouse'] });
-  const tokens = [tokenEntry('old', ['read']), tokenEntry('new', ['read', 'admin']), shopEntry, team];
+  const shopEntry = createTokenEntry('shop', ['write']);
+  const team = createTokenEntry('team', ['read'], { services: ['warehouse'] });
+  const tokens = [createTokenEntry('old', ['read']), createTokenEntry('new', ['read', 'admin']), shopEntry, team];
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens });
   const [node, browser] = await Promise.all([OneNode.start({ auth }), TestBrowser.start()]);
   onTestFinished(async () => {
     await browser.close();
     await node.stop();
     rmSync(directory, { recursive: true });
-    expect(browser.complaints).toEqual([]);
+    expect(browser.pageErrors).toEqual([]);
   });
   const shop = createSampleShop(new SeededRandom(9));
   const spans: SampleSpans = new Map();
   const traceId = shop.encode(shop.checkout(), Date.now(), spans);
-  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
+  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
   expect(exported.status).toBe(200);
 
@@ -33,7 +33,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   const requestedUrls: string[] = [];
   page.on('request', (request) => requestedUrls.push(request.url()));
   const enterToken = async (name: string): Promise<void> => {
-    await page.getByLabel('Token').fill(testToken(name));
+    await page.getByLabel('Token').fill(deriveTestToken(name));
     await page.keyboard.press('Enter');
   };
   await page.getByText('This cluster needs a token').waitFor();
@@ -56,10 +56,10 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   // A new tab starts without a token.
   const otherTab = await browser.open(`${node.url}/ui/`);
   await otherTab.getByText('This cluster needs a token').waitFor();
-  expect(await barriersOn(otherTab)).toEqual([]);
+  expect(await findAccessibilityViolations(otherTab)).toEqual([]);
 
   // A token without access to the shop reveals nothing about it, and the page does not claim that the store is empty.
-  await otherTab.getByLabel('Token').fill(testToken('team'));
+  await otherTab.getByLabel('Token').fill(deriveTestToken('team'));
   await otherTab.keyboard.press('Enter');
   await otherTab.getByRole('heading', { name: 'No spans yet that your token may see' }).waitFor();
   expect(await otherTab.getByText(/checkout|frontend/).count()).toBe(0);

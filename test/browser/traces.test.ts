@@ -1,7 +1,7 @@
 /** End-to-end tests of the trace list and its chart. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
@@ -73,7 +73,7 @@ test.each(['mouse', 'keyboard'])('filters the list to a chart area selected by %
   await rows.filter({ hasText: 'Pay 1500' }).waitFor();
   await rows.filter({ hasText: 'Pay 20' }).first().waitFor({ state: 'detached' });
   expect(await rows.count()).toBe(1);
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   const { searchParams } = new URL(page.url());
   expect(BigInt(searchParams.get('from') ?? '') % 60_000_000_000n).toBe(0n);
   // The selection is stored in the URL.
@@ -93,7 +93,7 @@ test('accepts a custom time range, and restores the previous one on Back', async
   await page.waitForLoadState('networkidle');
   await page.getByText('other time').click();
   await page.getByLabel('to', { exact: true }).fill('2026-01-05T06:30');
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('button', { name: 'show', exact: true }).click();
   await page.getByText('No trace matches').waitFor();
   const { searchParams } = new URL(page.url());
@@ -123,7 +123,7 @@ test('shows what slow traces have in common, and searches for that condition', a
   await page.getByText('Those over 134 ms more often have card=amex: 5 of 5, and 0 of').waitFor();
   await page.keyboard.press('w');
   await page.getByRole('row', { name: 'card=amex' }).getByText('5 of 5').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('button', { name: 'only these' }).first().click();
   await page.getByText('5 traces in the last hour, 1 failed').waitFor();
   // The list is loaded by a separate request.
@@ -204,7 +204,7 @@ test('previews a trace on Space, and marks two traces for comparison with x', as
   await page.keyboard.press('Space');
   const preview = page.getByRole('complementary', { name: 'Preview' });
   await preview.getByText('of the time was spent in till Pay 1500 itself').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Escape');
   await preview.waitFor({ state: 'detached' });
   await page.goto(`${node.url}/ui/`);

@@ -1,7 +1,7 @@
 /** End-to-end tests of the web UI's main workflows, with a real node and a real browser. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
@@ -26,7 +26,7 @@ afterAll(() => tearDown(browser, node));
 test('shows setup instructions on an empty cluster, and sends a first trace from the page', async () => {
   const [page, otherTab] = await Promise.all([browser.open(`${node.url}/`), browser.open(`${node.url}/`)]);
   await otherTab.getByText('No spans yet').waitFor();
-  expect(await barriersOn(otherTab)).toEqual([]);
+  expect(await findAccessibilityViolations(otherTab)).toEqual([]);
   await page.getByText('No spans yet').waitFor();
   await page.getByRole('button', { name: 'send a trace from this page' }).click();
   await page.getByRole('heading', { name: 'load the page' }).waitFor();
@@ -94,7 +94,7 @@ test('shares the selection between the flame graph and the waterfall', async () 
   await flame.waitFor();
   for (const key of ['j', 'j']) await page.keyboard.press(key);
   await flame.getByRole('treeitem', { name: /^db SELECT/, selected: true }).waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   // The root span is drawn at the top.
   await flame.locator('canvas').click({ position: { x: 300, y: 10 } });
   await page.getByRole('complementary').getByRole('heading', { name: 'Pay' }).waitFor();
@@ -121,7 +121,7 @@ test('autocompletes queries with stored service and operation names', async () =
   await page.keyboard.type('operation:Pl');
   await page.getByRole('option', { name: 'operation:PlaceOrder' }).waitFor();
   await page.keyboard.press('ArrowDown');
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Enter');
   await page.keyboard.press('Enter');
   await page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first().waitFor();
@@ -139,7 +139,7 @@ test('links spans to their logs once a valid log URL is configured', async () =>
   await page.getByText('Write an address that begins with https://').waitFor();
   expect(await page.getByRole('link', { name: 'of this time', includeHidden: true }).count()).toBe(0);
   await field.fill('https://logs.example/?trace={traceId}');
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Escape');
   const link = page.getByRole('link', { name: 'of this time' });
   expect(await link.getAttribute('href')).toBe(`https://logs.example/?trace=${id}`);
@@ -184,6 +184,6 @@ describe.each(['light', 'dark'] as const)('has no accessibility violations in th
     const page = await browser.open(node.url + getPath(id), theme);
     await page.getByText('POST /checkout').first().waitFor();
     await page.keyboard.press('j');
-    expect(await barriersOn(page)).toEqual([]);
+    expect(await findAccessibilityViolations(page)).toEqual([]);
   });
 });

@@ -1,9 +1,9 @@
 /** End-to-end tests of the AI agents view: conversations, model and tool usage, and their traces. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { formNames } from '../support/agents/forms.ts';
-import { Talk } from '../support/agents/talk.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { sdkFormatNames } from '../support/agents/sdk-formats.ts';
+import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { tearDown } from './fixtures.ts';
 
@@ -22,8 +22,8 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
   expect(await emptyPage.getByRole('link', navLink).count()).toBe(0);
 
   const random = new SeededRandom(5);
-  for (const form of formNames)
-    for (const { body } of new Talk(form, random, { startMs: Date.now() - 600_000 }).all()) {
+  for (const form of sdkFormatNames)
+    for (const { body } of new ConversationGenerator(form, random, { startMs: Date.now() - 600_000 }).all()) {
       const headers = { 'content-type': 'application/json' };
       const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
       expect(exported.status).toBe(200);
@@ -31,7 +31,7 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByRole('link', navLink).click();
   await page.getByText('10 conversations of AI agents in the last hour. All had a failure.').waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page
     .getByRole('link', { name: /My order 4711 .* pay_credit: card declined.* 4 turns/ })
     .first()
@@ -49,7 +49,7 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
   await page.getByRole('button', { name: 'tools' }).click();
   const payRow = page.getByRole('row', { name: /^pay_credit 20 ✕ 50 %/ });
   await payRow.waitFor();
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await payRow.getByRole('link', { name: '✕' }).click();
   await page.getByText(/^10 traces in the last hour/).waitFor();
 });

@@ -1,7 +1,7 @@
 /** Tests how the span details panel displays long prompts, JSON and stack traces. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
 
 let node: OneNode;
@@ -63,7 +63,7 @@ test('collapses a 40-turn prompt to one screen, and expands the turn that matche
   await panel.getByRole('searchbox').fill('turn 33');
   await panel.locator('mark').getByText('Turn 33').first().waitFor();
   expect(await panel.getByText('Turn 7:').count()).toBe(0);
-  expect(await barriersOn(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await panel.getByRole('searchbox').fill('');
   await panel.getByRole('button', { name: 'as text' }).click();
   await panel.getByText('[{"role":"user"').waitFor();

@@ -6,10 +6,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { writeAuthFile } from '../support/secrets.ts';
-import { writeFiles } from '../support/signed-in.ts';
+import { writeOidcFiles } from '../support/oidc-files.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
 const rules = read('cluster/prometheus/alerts.yaml');
@@ -23,12 +23,12 @@ test('each alert has a test, and a section in docs/operations.md', () => {
 });
 
 test('a node has every metric that the alerts and the dashboard name', async () => {
-  const directory = directoryForTest('alerts');
+  const directory = createTestDirectory('alerts');
   // Some metrics exist only on nodes with these flags.
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens: [], anonymous: ['metrics'] });
   const provider = await IdentityProvider.start();
   onTestFinished(() => provider.stop());
-  const { oidc } = writeFiles(provider.url, provider.url);
+  const { oidc } = writeOidcFiles(provider.url, provider.url);
   const node = await OneNode.start({ auth, oidc, audit: join(directory, 'audit.log') });
   onTestFinished(async () => node.stop());
   const page = await (await fetch(`${node.url}/metrics`)).text();

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { run } from '../cli/run-quorate.ts';
 import { deepTest } from '../support/depth.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { allocateNodePorts } from '../../cluster/local-ports.ts';
 
 const flags = ['config', 'auth', 'oidc', 'prices', 'cells'] as const;
 
 /** Starts a node or a gateway with this file, and returns its error with the flag and the path replaced. */
 async function startWith(flag: (typeof flags)[number], content: Uint8Array | null): Promise<string> {
-  const directory = directoryForTest('config-files');
+  const directory = createTestDirectory('config-files');
   const [path, auth] = [join(directory, 'file.json'), join(directory, 'auth.json')];
   if (content !== null) writeFileSync(path, content);
   writeFileSync(auth, '{"people": [{"group": "sre", "roles": ["read"]}]}');

@@ -8,7 +8,7 @@ import { allocateNodePorts } from '../../cluster/local-ports.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { archiveSettings, checkArchiveSearch } from '../packages/archive-search.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
-import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
+import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -90,7 +90,7 @@ describe.skipIf(!canRun)('containers', () => {
     await eventually('a trace of the sample', async () => (await fetchTraces()).includes('POST /checkout'));
     const grpc = new GrpcClient(`127.0.0.1:${ports?.grpc}`);
     onTestFinished(() => grpc.close());
-    const { body, traceId } = smallExport(new SeededRandom(9), { spans: 1 });
+    const { body, traceId } = createSmallExport(new SeededRandom(9), { spans: 1 });
     expect(await grpc.export(body)).toMatchObject({ code: 0 });
     expect((await fetch(`http://127.0.0.1:${ports?.http}/api/v1/traces/${traceId}`)).status).toBe(200);
     expect(await (await fetch(`http://127.0.0.1:${ports?.http}/ui/`)).text()).toContain('<script');
@@ -103,10 +103,10 @@ describe.skipIf(!canRun)('containers', () => {
     const random = new SeededRandom(1);
     const sent: { readonly traceId: string; readonly spanIds: readonly string[] }[] = [];
     const send = async (id: string): Promise<string> => {
-      const { traceId, spanIds, body } = smallExport(random, { spans: 3 });
-      const { outcome, why } = await cluster.client(id).export(body);
+      const { traceId, spanIds, body } = createSmallExport(random, { spans: 3 });
+      const { outcome, detail } = await cluster.client(id).export(body);
       if (outcome === 'ok') sent.push({ traceId, spanIds });
-      return outcome === 'ok' ? outcome : why;
+      return outcome === 'ok' ? outcome : detail;
     };
     const switchMode = async (mode: string): Promise<void> => {
       await eventually(`mode ${mode}`, async () => {
@@ -137,7 +137,7 @@ describe.skipIf(!canRun)('containers', () => {
     const cluster = await start();
     const traffic = new Traffic(cluster, 3);
     traffic.start();
-    await traffic.moreAcks(50);
+    await traffic.waitForAcks(50);
     const getAddress = (id: string): string => cluster.getAddress(id);
     // Docker assigns the lowest free address, so the two swap addresses if the node with the higher one starts first.
     const moved = ['n2', 'n3'].toSorted((a, b) => getAddress(b).localeCompare(getAddress(a)));
@@ -145,8 +145,8 @@ describe.skipIf(!canRun)('containers', () => {
     for (const id of moved) expect(await cluster.stop(id)).toEqual(cleanExit);
     for (const id of moved) await cluster.run(id, image);
     expect(moved.map(getAddress)).toEqual(before.toReversed());
-    await traffic.moreAcks(50, ['n2']);
-    await traffic.moreAcks(50, ['n3']);
+    await traffic.waitForAcks(50, ['n2']);
+    await traffic.waitForAcks(50, ['n3']);
     await traffic.finish();
   });
 
@@ -165,7 +165,7 @@ describe.skipIf(!canRun)('containers', () => {
     };
     const largeTraceId = new SeededRandom(4).bytes(16).toString('hex');
     for (let part = 0; part < 5; part += 1) {
-      const { body } = smallExport(new SeededRandom(part), { spans: 20_000, traceId: largeTraceId });
+      const { body } = createSmallExport(new SeededRandom(part), { spans: 20_000, traceId: largeTraceId });
       await eventually(
         'a part of the large trace',
         async () => (await cluster.client('n2').export(body)).outcome === 'ok',
@@ -197,11 +197,11 @@ describe.skipIf(!canRun)('containers', () => {
     const traffic = new Traffic(cluster, 5);
     traffic.start();
     for (const id of cluster.ids) {
-      await traffic.moreAcks(50);
+      await traffic.waitForAcks(50);
       expect(await cluster.stop(id)).toEqual(cleanExit);
       await cluster.run(id, image);
     }
-    await traffic.moreAcks(50);
+    await traffic.waitForAcks(50);
     const { acked } = await traffic.finish();
     expect(acked).toBeGreaterThan(200);
     expect(await cluster.client('n1').cluster()).toMatchObject({ formatLevel: formatRange.newest });
@@ -216,9 +216,9 @@ describe.skipIf(!canRun)('containers', () => {
       const response = await fetch('http://127.0.0.1:9090/api/v1/query?query=sum(up{job="quorate"})').catch(() => null);
       return response !== null && (await response.text()).includes('"3"]');
     };
-    await eventually('three nodes in Prometheus', areAllScraped, { timeoutMs: 120_000, everyMs: 500 });
+    await eventually('three nodes in Prometheus', areAllScraped, { timeoutMs: 120_000, intervalMs: 500 });
     const gateway = new QuorateClient({ id: 'gateway', url: 'http://127.0.0.1:4348' });
-    const { body, traceId, spanIds } = smallExport(new SeededRandom(6), { spans: 2 });
+    const { body, traceId, spanIds } = createSmallExport(new SeededRandom(6), { spans: 2 });
     await eventually('the gateway to accept spans', async () => (await gateway.export(body)).outcome === 'ok', {
       timeoutMs: 120_000,
     });
@@ -228,7 +228,7 @@ describe.skipIf(!canRun)('containers', () => {
     await eventually(
       'the health checks of four containers',
       async () => execFileSync('docker', healthy, { encoding: 'utf8' }).split('\n').length === 5,
-      { timeoutMs: 120_000, everyMs: 500 },
+      { timeoutMs: 120_000, intervalMs: 500 },
     );
     expect(await running.stop()).toBe(0);
     expect(execFileSync('docker', ['ps', '--quiet', '--filter', 'name=cluster_'], { encoding: 'utf8' })).toBe('');

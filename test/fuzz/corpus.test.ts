@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { isDeep } from '../support/depth.ts';
-import { freshSeed } from '../support/seeded-random.ts';
+import { testSeed } from '../support/seeded-random.ts';
 import { Campaign } from './campaign.ts';
 import { loadCorpus } from './corpus.ts';
 import type { Target } from './target.ts';
@@ -34,7 +34,7 @@ describe.each(targets)('$name', (target) => {
 
   // The test title is the command that reproduces a failure.
   const replayCommand = `make fuzz TARGET=${target.name} INPUTS=${generatedInputs} SEED=%i`;
-  test.each([...new Set([1, freshSeed])])(replayCommand, (seed) => {
+  test.each([...new Set([1, testSeed])])(replayCommand, (seed) => {
     const corpus = files.map(({ input }) => input);
     const campaign = createCampaign(target, corpus, seed);
     campaign.run(generatedInputs);

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { TestAuthority, trustForTests, writeCertificates } from '../support/certificates.ts';
+import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
-import { smallExport } from '../support/otlp-workload.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { OneGateway } from './one-gateway.ts';
 
@@ -18,19 +18,19 @@ let node: OneNode;
 let gateway: OneGateway;
 
 beforeAll(async () => {
-  writeCertificates(directory, await authority.node('n1'), authority.certificate);
-  trustForTests(authority);
+  writeCertificates(directory, await authority.issueNodeCertificate('n1'), authority.certificate);
+  trustAuthorities(authority);
   const auth = writeAuthFile(join(directory, 'auth.json'), {
     tokens: [
-      tokenEntry('shop', ['write']),
-      tokenEntry('viewer', ['read'], { services: ['other'] }),
-      tokenEntry('gateway', ['write', 'read', 'metrics']),
+      createTokenEntry('shop', ['write']),
+      createTokenEntry('viewer', ['read'], { services: ['other'] }),
+      createTokenEntry('gateway', ['write', 'read', 'metrics']),
     ],
     certificates: [{ name: 'cart', san: 'cart', roles: ['write'] }],
   });
   const tls = { directory, mode: 'require', clientCertificates: 'optional' } as const;
   node = await OneNode.start({ auth, tls });
-  const access = { token: testToken('gateway'), ca: authority.certificate, certificate: null };
+  const access = { token: deriveTestToken('gateway'), ca: authority.certificate, certificate: null };
   gateway = await OneGateway.start({ members: [node.url], auth, tls, access });
 });
 afterAll(async () => {
@@ -40,7 +40,7 @@ afterAll(async () => {
 });
 
 const getAuthHeaders = (name: string): Record<string, string> =>
-  name === '' ? {} : { authorization: `Bearer ${testToken(name)}` };
+  name === '' ? {} : { authorization: `Bearer ${deriveTestToken(name)}` };
 
 test.each([
   ['', 401],
@@ -48,7 +48,7 @@ test.each([
   ['shop', 200],
 ])('an export by client "%s" returns %i', async (name, status) => {
   const headers = { ...getAuthHeaders(name), 'content-type': 'application/x-protobuf' };
-  const body = new Uint8Array(smallExport(random, { spans: 1 }).body);
+  const body = new Uint8Array(createSmallExport(random, { spans: 1 }).body);
   expect((await fetch(`${gateway.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(status);
 });
 
@@ -58,8 +58,8 @@ test('the node identifies the client by its forwarded token', async () => {
 });
 
 test("a client restricted to one service cannot read other services' spans", async () => {
-  const { body, traceId } = smallExport(random, { spans: 1 });
-  const client = new GrpcClient(gateway.grpcAddress, { own: await authority.client('unknown') });
+  const { body, traceId } = createSmallExport(random, { spans: 1 });
+  const client = new GrpcClient(gateway.grpcAddress, { keyPair: await authority.client('unknown') });
   expect(await client.export(body, { headers: getAuthHeaders('shop') })).toMatchObject({ code: 0 });
   client.close();
   const getLookupStatus = async (name: string): Promise<number> =>
@@ -70,7 +70,7 @@ test("a client restricted to one service cannot read other services' spans", asy
 });
 
 test('the gateway exports on behalf of a client that authenticates with a certificate', async () => {
-  const client = new GrpcClient(gateway.grpcAddress, { own: await authority.client('cart') });
-  expect(await client.export(smallExport(random, { spans: 1 }).body)).toMatchObject({ code: 0, message: '' });
+  const client = new GrpcClient(gateway.grpcAddress, { keyPair: await authority.client('cart') });
+  expect(await client.export(createSmallExport(random, { spans: 1 }).body)).toMatchObject({ code: 0, message: '' });
   client.close();
 });

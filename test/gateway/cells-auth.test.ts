@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { OneGateway } from './one-gateway.ts';
 
 const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
@@ -59,7 +59,7 @@ test("a client restricted to one service finds that service's spans in all cells
 });
 
 test('holds, proofs and deletions across cells need an admin of all services, even if only the gateway has --auth', async () => {
-  const directory = directoryForTest('cells-admin');
+  const directory = createTestDirectory('cells-admin');
   const [auth, cells] = [join(directory, 'auth.json'), join(directory, 'cells.json')];
   const tokens = [
     { name: 'reader', sha256: hashToken('reader'), roles: ['read'] },

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { CellState } from '../../src/config/cells-file.ts';
 import { OneNode } from '../api/one-node.ts';
-import { metric } from '../support/metrics.ts';
+import { fetchMetric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { OneGateway } from './one-gateway.ts';
 
@@ -23,7 +23,10 @@ beforeAll(async () => {
   nodes = await Promise.all([OneNode.start(), OneNode.start(), OneNode.start()]);
   writeCellsFile('write', 'write', 'read');
   gateway = await OneGateway.start({ cells: file });
-  await eventually('random routing', async () => (await metric(gateway.url, 'quorate_gateway_trace_routing')) === 0);
+  await eventually(
+    'random routing',
+    async () => (await fetchMetric(gateway.url, 'quorate_gateway_trace_routing')) === 0,
+  );
 });
 afterAll(async () => {
   await gateway.stop();
@@ -71,13 +74,13 @@ test('reloads the cells file, and ignores an invalid one', async () => {
   writeFileSync(file, '{"cells": [');
   await eventually(
     'the invalid file to be rejected',
-    async () => (await metric(gateway.url, 'quorate_cells_file_refused')) === 1,
+    async () => (await fetchMetric(gateway.url, 'quorate_cells_file_refused')) === 1,
   );
   expect(await findNodesWithTrace(await send())).toEqual([3]);
   writeCellsFile('write', 'write', 'read');
   await eventually(
     'the valid file to be accepted',
-    async () => (await metric(gateway.url, 'quorate_cells_file_refused')) === 0,
+    async () => (await fetchMetric(gateway.url, 'quorate_cells_file_refused')) === 0,
   );
 });
 

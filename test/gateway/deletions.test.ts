@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { OneNode } from '../api/one-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { OneGateway } from './one-gateway.ts';
 
-const directory = directoryForTest('federated-deletions', afterAll);
+const directory = createTestDirectory('federated-deletions', afterAll);
 let nodes: readonly OneNode[];
 let gateway: OneGateway;
 

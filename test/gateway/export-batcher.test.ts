@@ -6,7 +6,7 @@ import { type ErrorCode, QuorateError } from '../../src/common/errors.ts';
 import { ExportBatcher } from '../../src/gateway/export-batcher.ts';
 import { limits } from '../../src/common/limits.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
@@ -39,7 +39,7 @@ beforeEach(() => {
   batcher = new ExportBatcher({ clock, send });
 });
 
-const createExport = (noiseBytes = 0): Buffer => smallExport(random, { spans: 2, noiseBytes }).body;
+const createExport = (noiseBytes = 0): Buffer => createSmallExport(random, { spans: 2, noiseBytes }).body;
 
 const write = (body: Uint8Array): Promise<unknown> =>
   batcher.write(body).catch((error: unknown) => (error instanceof QuorateError ? error.code : error));

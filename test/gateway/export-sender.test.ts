@@ -10,7 +10,7 @@ import { ExportSender } from '../../src/gateway/export-sender.ts';
 import { ResendDetector } from '../../src/gateway/resend-detector.ts';
 import { limits } from '../../src/common/limits.ts';
 import { ManualClock } from '../support/manual-clock.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const modeHeader = { 'quorate-mode': 'cp' };
@@ -73,7 +73,7 @@ test('batches small exports only if their clients present the same token', async
   };
   const sender = new ExportSender({ clock, token: 'own', cells: { request } });
   const random = new SeededRandom(24);
-  const createExport = (): Buffer => smallExport(random, { spans: 1 }).body;
+  const createExport = (): Buffer => createSmallExport(random, { spans: 1 }).body;
   const clients = [undefined, 'Bearer x', 'Bearer y'];
   const write = (body: Buffer, authorization: string | undefined): void =>
     void sender.write(body, { quota: null, ...(authorization !== undefined && { authorization }) });
@@ -106,7 +106,7 @@ test('marks a resent export, because another cell may already have stored it', a
     resendDetector: new ResendDetector(clock),
   });
   const random = new SeededRandom(35);
-  const [first, second, rejected] = [1, 2, 3].map(() => smallExport(random, { spans: 1 }).body) as [
+  const [first, second, rejected] = [1, 2, 3].map(() => createSmallExport(random, { spans: 1 }).body) as [
     Buffer,
     Buffer,
     Buffer,

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../src/common/logger.ts';
 import { OneNode } from '../api/one-node.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
-import { metric } from '../support/metrics.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { fetchMetric } from '../support/metrics.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { OneGateway } from './one-gateway.ts';
@@ -44,7 +44,7 @@ test('stores an HTTP export on the node, and serves the trace through the gatewa
 
 test('stores a gRPC export on the node', async () => {
   const client = new GrpcClient(gateway.grpcAddress);
-  const { body, traceId } = smallExport(random, { spans: 3 });
+  const { body, traceId } = createSmallExport(random, { spans: 3 });
   expect(await client.export(body)).toMatchObject({ code: 0, message: '' });
   client.close();
   expect((await fetch(`${node.url}/api/v1/traces/${traceId}`)).status).toBe(200);
@@ -84,7 +84,7 @@ test('proxies events over WebSocket and server-sent events', async () => {
 
 test('logs no error when a client disconnects before the response', async () => {
   const inFlight = (): Promise<number> =>
-    metric(gateway.url, `quorate_gateway_requests_in_flight{member="${node.url}"}`);
+    fetchMetric(gateway.url, `quorate_gateway_requests_in_flight{member="${node.url}"}`);
   const before = await inFlight();
   const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1');
   socket.write('GET /api/v1/events?timeout=30s HTTP/1.1\r\nhost: gateway\r\n\r\n');
@@ -291,11 +291,13 @@ test('each client of a batch receives its own response, and every stored span is
   const runClient = async (clientIndex: number): Promise<void> => {
     const client = new QuorateClient({ id: `client ${clientIndex}`, url: strictGateway.url });
     for (let sent = 0; sent < 6; sent += 1) {
-      const hasNames = clientIndex === 0 && sent >= 4;
-      const { body, traceId, spanIds } = smallExport(random, { spans: 2, hasNames });
-      const { outcome, why } = await client.export(body);
-      expect([outcome, why]).toEqual(hasNames ? ['unknown', expect.stringContaining('attributes')] : ['ok', '200 ']);
-      expect((await client.spanIds(traceId)).toSorted()).toEqual(hasNames ? [] : spanIds.toSorted());
+      const hasIdAttribute = clientIndex === 0 && sent >= 4;
+      const { body, traceId, spanIds } = createSmallExport(random, { spans: 2, hasIdAttribute });
+      const { outcome, detail } = await client.export(body);
+      expect([outcome, detail]).toEqual(
+        hasIdAttribute ? ['unknown', expect.stringContaining('attributes')] : ['ok', '200 '],
+      );
+      expect((await client.spanIds(traceId)).toSorted()).toEqual(hasIdAttribute ? [] : spanIds.toSorted());
     }
     client.close();
   };

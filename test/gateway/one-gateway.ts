@@ -3,16 +3,16 @@ import type { GatewayConfig } from '../../src/config/gateway-flags.ts';
 import { type RunningGateway, startGateway } from '../../src/gateway.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
-import { LeakWatch } from '../support/secrets.ts';
+import { LeakDetector } from '../support/secrets.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
 
 export class OneGateway {
   readonly #gateway: RunningGateway;
-  readonly #leaks: LeakWatch;
+  readonly #leaks: LeakDetector;
   readonly #scheme: 'http' | 'https';
 
-  private constructor(gateway: RunningGateway, scheme: 'http' | 'https', leaks: LeakWatch) {
+  private constructor(gateway: RunningGateway, scheme: 'http' | 'https', leaks: LeakDetector) {
     this.#scheme = scheme;
     this.#gateway = gateway;
     this.#leaks = leaks;
@@ -21,7 +21,7 @@ export class OneGateway {
   /** Resolves once the gateway has reached a member. */
   static async start(config: Partial<GatewayConfig>, logger?: Logger): Promise<OneGateway> {
     extendRequestDeadlines();
-    const leaks = new LeakWatch();
+    const leaks = new LeakDetector();
     const anyPort = { host: '127.0.0.1', port: 0 };
     const gateway = await startGateway(
       {

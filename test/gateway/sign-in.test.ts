@@ -4,23 +4,23 @@ import { join } from 'node:path';
 import { importJWK, SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { audience, IdentityProvider, newKey, Visitor } from '../support/identity-provider.ts';
+import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { type Files, freePort, writeFiles } from '../support/signed-in.ts';
+import { type OidcFiles, findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
 import { OneGateway } from './one-gateway.ts';
 
-const key = newKey();
+const key = generateSigningKey();
 let provider: IdentityProvider;
-let files: Files;
+let files: OidcFiles;
 let audit: string;
 let node: OneNode;
 let gateway: OneGateway;
 
 beforeAll(async () => {
-  const port = await freePort();
+  const port = await findFreePort();
   const url = `http://127.0.0.1:${port}`;
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`], keys: [key] });
-  files = writeFiles(url, provider.url);
+  files = writeOidcFiles(url, provider.url);
   audit = join(files.directory, 'audit.log');
   const { auth, oidc } = files;
   node = await OneNode.start({ auth, oidc, audit });
@@ -43,14 +43,18 @@ const findAuditLine = (request: string): Promise<unknown> =>
 const expectedAudit = { audit: 'read', client: 'ben@example.com', status: 200 };
 
 test("the node's audit log names a user who signed in at the gateway", async () => {
-  const visitor = new Visitor('ben');
-  expect((await visitor.follow(`${gateway.url}/sign-in`)).url).toBe(`${gateway.url}/ui/`);
-  expect((await visitor.ask(`${gateway.url}/api/v1/services`)).status).toBe(200);
+  const visitor = new UserAgent('ben');
+  expect((await visitor.followRedirects(`${gateway.url}/sign-in`)).url).toBe(`${gateway.url}/ui/`);
+  expect((await visitor.request(`${gateway.url}/api/v1/services`)).status).toBe(200);
   expect(await findAuditLine('GET /api/v1/services')).toMatchObject({ ...expectedAudit, issuer: provider.url });
 
   const toolCall = { jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'list_services', arguments: {} } };
   const headers = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
-  const response = await visitor.ask(`${gateway.url}/mcp`, { method: 'POST', headers, body: JSON.stringify(toolCall) });
+  const response = await visitor.request(`${gateway.url}/mcp`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify(toolCall),
+  });
   expect(response.status).toBe(200);
   expect(await findAuditLine('POST /mcp')).toMatchObject(expectedAudit);
 });

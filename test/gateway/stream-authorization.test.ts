@@ -2,23 +2,23 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { OneGateway } from './one-gateway.ts';
 
 test("closes a stream when its client's token is revoked", async () => {
-  const path = join(directoryForTest('stream-authorization'), 'auth.json');
-  const auth = writeAuthFile(path, { tokens: [tokenEntry('ops', ['read'])] });
+  const path = join(createTestDirectory('stream-authorization'), 'auth.json');
+  const auth = writeAuthFile(path, { tokens: [createTokenEntry('ops', ['read'])] });
   const node = await OneNode.start();
   const gateway = await OneGateway.start({ auth, members: [node.url] });
   onTestFinished(async () => {
     await gateway.stop();
     await node.stop();
   });
-  const headers = { accept: 'text/event-stream', authorization: `Bearer ${testToken('ops')}` };
+  const headers = { accept: 'text/event-stream', authorization: `Bearer ${deriveTestToken('ops')}` };
   const response = await fetch(`${gateway.url}/api/v1/events`, { headers });
   expect(response.status).toBe(200);
-  writeAuthFile(path, { tokens: [tokenEntry('other', ['read'])] });
+  writeAuthFile(path, { tokens: [createTokenEntry('other', ['read'])] });
   await expect(response.text()).rejects.toThrow('terminated');
   expect((await fetch(`${gateway.url}/api/v1/events`, { headers })).status).toBe(401);
 });

@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { ManualClock } from '../support/manual-clock.ts';
-import { metric } from '../support/metrics.ts';
+import { fetchMetric } from '../support/metrics.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { createCell, FakeMember } from './fake-members.ts';
@@ -84,7 +84,7 @@ test('each trace stays in one writable cell, whichever protocol and gateway its 
   expect(new Set(await locate(traceIds))).toEqual(new Set(['a', 'b']));
   const lookup = await call(gateway.url, 'GET', `/api/v1/traces/${traceIds[0]}`);
   expect(JSON.stringify(lookup.body).match(/"spanId"/g)).toHaveLength(Object.keys(protocols).length + 1);
-  expect(await metric(gateway.url, 'quorate_gateway_trace_routing')).toBe(1);
+  expect(await fetchMetric(gateway.url, 'quorate_gateway_trace_routing')).toBe(1);
 });
 
 test('the spans of a cell that is down fail over, and the metric counts them', async () => {
@@ -96,12 +96,15 @@ test('the spans of a cell that is down fail over, and the metric counts them', a
   await call(gateway.url, 'POST', '/v1/traces', createExport(traceIds));
   const split = (await locate(traceIds)).filter((cells) => cells === 'ab');
   expect(split).not.toEqual([]);
-  expect(await metric(gateway.url, 'quorate_gateway_failover_spans_total{cell="b"}')).toBe(split.length);
+  expect(await fetchMetric(gateway.url, 'quorate_gateway_failover_spans_total{cell="b"}')).toBe(split.length);
 });
 
 test('without per-service rules in a writable cell, a whole export goes to one cell', async () => {
   const { url } = await setup.startGateway({ a: 'read', b: 'write', c: 'write' });
-  await eventually('the rules of both cells', async () => (await metric(url, 'quorate_gateway_trace_routing')) === 0);
+  await eventually(
+    'the rules of both cells',
+    async () => (await fetchMetric(url, 'quorate_gateway_trace_routing')) === 0,
+  );
   const traceIds = Array.from({ length: 24 }, createTraceId);
   expect((await call(url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
   expect(new Set(await locate(traceIds)).size).toBe(1);

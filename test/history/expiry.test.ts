@@ -1,6 +1,6 @@
 /** Tests which missing spans the history checker accepts as expired by retention. */
 import { expect, test } from 'vitest';
-import { giveBackExpired } from '../support/expiry.ts';
+import { restoreExpiredSpans } from '../support/expiry.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
 
 const retentionMs = 10_000;
@@ -14,11 +14,11 @@ function checkRead(elements: readonly string[], expired: boolean): ReturnType<ty
     ['young', 5_000],
   ] as const) {
     nowMs = sentMs;
-    recorder.add('writer', 't', element).end('ok');
+    recorder.add('writer', 't', element).finish('ok');
   }
   nowMs = 12_000;
-  recorder.read('reader', 't', 'linearizable').returned(elements, expired);
-  return checkHistory(giveBackExpired(recorder.history(), retentionMs));
+  recorder.read('reader', 't', 'linearizable').complete(elements, expired);
+  return checkHistory(restoreExpiredSpans(recorder.history(), retentionMs));
 }
 
 test('accepts a read that is marked as expired and omits only spans older than the retention period', () => {
@@ -35,21 +35,21 @@ test('reports a lost ack if an unmarked read omits an old span, or any read omit
 test('accepts an empty read if every span of the trace has expired', () => {
   let nowMs = 0;
   const recorder = new HistoryRecorder(() => nowMs);
-  recorder.add('writer', 't', 'old').end('ok');
+  recorder.add('writer', 't', 'old').finish('ok');
   nowMs = retentionMs + 1;
-  recorder.read('reader', 't', 'linearizable').returned([]);
-  expect(checkHistory(giveBackExpired(recorder.history(), retentionMs))).toMatchObject({ ok: true });
+  recorder.read('reader', 't', 'linearizable').complete([]);
+  expect(checkHistory(restoreExpiredSpans(recorder.history(), retentionMs))).toMatchObject({ ok: true });
 });
 
 test('measures the age of a resent span from its last acknowledged export', () => {
   let nowMs = 0;
   const recorder = new HistoryRecorder(() => nowMs);
-  recorder.add('writer', 't', 'twice').end('unknown');
+  recorder.add('writer', 't', 'twice').finish('unknown');
   nowMs = 5_000;
-  recorder.add('writer', 't', 'twice').end('ok');
+  recorder.add('writer', 't', 'twice').finish('ok');
   nowMs = 12_000;
-  recorder.read('reader', 't', 'linearizable').returned([], true);
-  expect(checkHistory(giveBackExpired(recorder.history(), retentionMs))).toMatchObject({
+  recorder.read('reader', 't', 'linearizable').complete([], true);
+  expect(checkHistory(restoreExpiredSpans(recorder.history(), retentionMs))).toMatchObject({
     ok: false,
     fault: 'lost ack',
   });

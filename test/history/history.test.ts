@@ -155,25 +155,25 @@ describe('history recorder', () => {
   it('orders events that have the same timestamp, and treats an add without a response as unknown', () => {
     const recorder = new HistoryRecorder(() => 7);
     const acked = recorder.add('w', 't', 'a');
-    acked.end('ok');
-    acked.end('fail');
+    acked.finish('ok');
+    acked.finish('fail');
     recorder.add('w', 't', 'b');
     const late = recorder.add('w', 't', 'c');
-    late.end('unknown');
-    recorder.read('r', 't', 'linearizable').returned(['c', 'a']);
+    late.finish('unknown');
+    recorder.read('r', 't', 'linearizable').complete(['c', 'a']);
     recorder.read('r', 't', 'linearizable');
     const history = recorder.history();
     expect(assertLinearizable(history)).toMatchObject({ operations: 4, acked: 1, unknown: 2, linearizableReads: 1 });
-    recorder.read('r', 't', 'linearizable').returned(['c']);
+    recorder.read('r', 't', 'linearizable').complete(['c']);
     expect(() => assertLinearizable(recorder.history())).toThrow(/lacks a/);
   });
   it('records and checks 200,000 operations on 20,000 traces', () => {
     const recorder = new HistoryRecorder(() => 0);
     for (let round = 0; round < 5; round += 1) {
       for (let trace = 0; trace < 20_000; trace += 1) {
-        recorder.add('w', `${trace}`, `${round}`).end(round === 3 ? 'unknown' : 'ok');
+        recorder.add('w', `${trace}`, `${round}`).finish(round === 3 ? 'unknown' : 'ok');
         const elements = ['0', '1', '2', '3', '4'].slice(0, round + 1);
-        recorder.read('r', `${trace}`, 'linearizable').returned(elements);
+        recorder.read('r', `${trace}`, 'linearizable').complete(elements);
       }
     }
     const counts = assertLinearizable(recorder.history());

@@ -1,6 +1,6 @@
 import { constants, zstdCompressSync } from 'node:zlib';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
+import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 /** A field of a protobuf message, decoded independently of the writer under test. */
@@ -156,8 +156,8 @@ describe('OTLP workload', () => {
 describe('small exports', () => {
   it('generates spans with unique IDs for a new or an existing trace', () => {
     const random = new SeededRandom(1);
-    const first = smallExport(random, { spans: 3 });
-    const second = smallExport(random, { spans: 2, traceId: first.traceId });
+    const first = createSmallExport(random, { spans: 3 });
+    const second = createSmallExport(random, { spans: 2, traceId: first.traceId });
     expect(parseSpans(first.body).map((span) => span.id)).toEqual(first.spanIds);
     expect(parseSpans(second.body).every((span) => span.traceId === first.traceId)).toBe(true);
     expect(new Set([...first.spanIds, ...second.spanIds]).size).toBe(5);

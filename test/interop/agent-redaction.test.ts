@@ -14,7 +14,7 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { usageKeys } from '../../src/query/analysis/agent-usage.ts';
 import { OneNode } from '../api/one-node.ts';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { createAppEnvironment } from './agents/agent-apps.ts';
 import { type ContentKind, markedApps, marker, markers } from './agents/marked-apps.ts';
 import { MarkedModel } from './agents/marked-model.ts';
@@ -71,6 +71,6 @@ test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsent = [] }, { skip }
     await Promise.all([plain.stopAndKeepData(), redacting.stopAndKeepData()]);
   }
   const sent = Object.entries(markers).flatMap(([kind, word]) => (unsent.includes(kind as ContentKind) ? [] : [word]));
-  expect(await wordsStored(plain.data, Object.values(markers))).toEqual(sent);
-  expect(await wordsStored(redacting.data, [marker, ...Object.values(markers)])).toEqual([]);
+  expect(await findStoredKeywords(plain.data, Object.values(markers))).toEqual(sent);
+  expect(await findStoredKeywords(redacting.data, [marker, ...Object.values(markers)])).toEqual([]);
 });

@@ -9,7 +9,7 @@ import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { runSync } from '../../src/platform/executor.ts';
 import { OneNode } from '../api/one-node.ts';
-import { stepText } from '../support/agents/step-text.ts';
+import { formatStep } from '../support/agents/format-step.ts';
 import { agentApps, createAppEnvironment } from './agents/agent-apps.ts';
 import { modelName, MockModel } from './agents/mock-model.ts';
 
@@ -45,7 +45,7 @@ test.for(agentApps)('$sdk', async ({ sdk, prepare }, { skip }) => {
   const { steps, tokens } = runSync(
     new Conversation().readSteps(readTrace(new Uint8Array(await response.arrayBuffer()))),
   );
-  expect(steps.map(stepText)).toEqual([
+  expect(steps.map(formatStep)).toEqual([
     'system: You find orders.\nuser: Where is order 4711?\nassistant: find_order({"order":4711})',
     'find_order({"order":4711}) = {"city":"Lübeck","order":4711}',
     'assistant: Your order is in Lübeck.',

@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
 import { type Outcome, run } from '../cli/run-quorate.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
-import { type SmallExport, smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { type SmallExport, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -20,9 +20,9 @@ test('rejects a manually rewritten 0.5.0 file after the upgrade, and serves it o
   const duckdb = await installDuckDbCli(skip);
   const { program, remove } = unpackRelease('0.5.0');
   onTestFinished(remove);
-  const location = join(directoryForTest('archive-accept'), 'archive');
+  const location = join(createTestDirectory('archive-accept'), 'archive');
   const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s', QUORATE_DUCKDB: duckdb };
-  const cluster = await clusterForTest({ nodes: 1, program, settings });
+  const cluster = await startTestCluster({ nodes: 1, program, settings });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   const quorate = (...args: string[]): Promise<Outcome> => run([...args, '--url', client.url]);
   const fetchStatus = async (): Promise<{ formatLevel: number; archive: { spans: number; archivedTo: number } }> =>
@@ -30,7 +30,7 @@ test('rejects a manually rewritten 0.5.0 file after the upgrade, and serves it o
   const lookUp = (trace: SmallExport): Promise<Response> => fetch(`${client.url}/api/v1/traces/${trace.traceId}`);
 
   const random = new SeededRandom(50);
-  const [removed, kept, later] = [2, 3, 4].map((spans) => smallExport(random, { spans })) as [
+  const [removed, kept, later] = [2, 3, 4].map((spans) => createSmallExport(random, { spans })) as [
     SmallExport,
     SmallExport,
     SmallExport,

@@ -10,15 +10,15 @@ import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { type Outcome, run as runQuorate } from '../cli/run-quorate.ts';
-import { archivedNode } from '../support/archived-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { startArchivedNode } from '../support/archived-node.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { installDuckDbCli } from './duckdb.ts';
 import { install } from './install.ts';
 import { startS3 } from './s3-server.ts';
 
-const directory = directoryForTest('archive-peers', afterAll);
+const directory = createTestDirectory('archive-peers', afterAll);
 const spans = 1_500;
 
 async function startNodeWithSpans(): Promise<OneNode> {
@@ -136,7 +136,7 @@ test('a node finds archived traces on an S3 server, by ID and with DuckDB', asyn
   expect((await client.fetch(`${endpoint}/traces`, { method: 'PUT' })).status).toBe(200);
   for (const [name, value] of Object.entries(environment)) vi.stubEnv(name, value);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const { node, traceIds } = await archivedNode({ location: 's3://traces/quorate', duckdb }, { traces: 3 });
+  const { node, traceIds } = await startArchivedNode({ location: 's3://traces/quorate', duckdb }, { traces: 3 });
   onTestFinished(async () => node.stop());
   const [traceId = ''] = traceIds;
   const lookup = await fetch(`${node.url}/api/v1/traces/${traceId}`);
@@ -162,7 +162,7 @@ test('a deletion removes old object versions, and reports those that Object Lock
   expect((await client.fetch(bucket, { method: 'PUT', headers: withLock })).status).toBe(200);
   for (const [name, value] of Object.entries(environment)) vi.stubEnv(name, value);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const { node, traceIds } = await archivedNode({ location: 's3://traces/quorate', duckdb: null }, { traces: 3 });
+  const { node, traceIds } = await startArchivedNode({ location: 's3://traces/quorate', duckdb: null }, { traces: 3 });
   onTestFinished(async () => node.stop());
   const listVersions = async (): Promise<string[]> => {
     const list = await (await client.fetch(`${bucket}?versions&prefix=quorate%2Fspans%2F`)).text();

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { type JsonMap, movedToNow, sendInput } from '../support/corpus.ts';
+import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
@@ -112,7 +112,7 @@ test('the Collector forwards spans to Quorate', async ({ skip }) => {
   const port = await allocatePort();
   const [settings] = writeDocumentedSettings(port, node.grpcAddress);
   const collector = await startCollector(installDirectory, [settings], port);
-  await sendInput(collector.url, movedToNow());
+  await sendRecordedSpans(collector.url, computeShiftSeconds());
   await waitForSpans(node);
   const log = await collector.stop('SIGTERM');
   expect(log).toContain('Shutdown complete');
@@ -126,7 +126,7 @@ test('the persistent queue preserves spans while no node is reachable, even if t
   const [port, proxyPort] = [await allocatePort(), await allocatePort()];
   const files = writeDocumentedSettings(port, `127.0.0.1:${proxyPort}`);
   const killed = await startCollector(installDirectory, files, port);
-  await sendInput(killed.url, movedToNow());
+  await sendRecordedSpans(killed.url, computeShiftSeconds());
   await killed.stop('SIGKILL');
 
   const node = await startNode();

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { type JsonMap, movedToNow, sendInput } from '../support/corpus.ts';
+import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install } from './install.ts';
@@ -77,7 +77,7 @@ test('a stock Jaeger stores traces in Quorate and queries them', async ({ skip }
       timeoutMs: 60_000,
     });
     // Jaeger waits for the storage before it acknowledges.
-    await sendInput(`http://127.0.0.1:${ports.otlp}`, movedToNow());
+    await sendRecordedSpans(`http://127.0.0.1:${ports.otlp}`, computeShiftSeconds());
     expect(await query('/services')).toEqual(expect.arrayContaining(['frontend', 'payment', 'café/支付 +%']));
     expect(await query('/services/frontend/operations')).toEqual(expect.arrayContaining(['GET /checkout', 'POST']));
     const traces = await query('/traces?service=frontend&operation=GET%20%2Fcheckout&limit=20');

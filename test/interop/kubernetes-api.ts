@@ -91,7 +91,7 @@ export async function startKubernetes(
   const [kubectl, helm] = [createCommand('kubectl'), createCommand('helm')];
   await eventually('the API', async () => kubectl(['get', 'namespace', 'default']).status === 0, {
     timeoutMs: 120_000,
-    everyMs: 500,
+    intervalMs: 500,
   });
   start('kube-controller-manager', `--kubeconfig=${kubeconfig}`, '--secure-port=0', '--leader-elect=false');
   return { kubectl, helm };

@@ -6,10 +6,10 @@
  */
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import type { TestCluster } from '../support/cluster.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { LinkProxies } from '../support/link-proxies.ts';
-import { agreedLeader, eventually } from '../support/quorate-client.ts';
-import { freshSeed, SeededRandom } from '../support/seeded-random.ts';
+import { waitForLeader, eventually } from '../support/quorate-client.ts';
+import { testSeed, SeededRandom } from '../support/seeded-random.ts';
 import {
   assertAccepted,
   buildChecker,
@@ -22,7 +22,7 @@ import { RecordingClient } from './linearizability/recording-client.ts';
 import { Workload } from './linearizability/workload.ts';
 
 /** Only a cluster that has stopped making progress reaches this timeout. */
-const waitOptions = { timeoutMs: 120_000, everyMs: 50 };
+const waitOptions = { timeoutMs: 120_000, intervalMs: 50 };
 const operationKinds: readonly OperationKind[] = ['export', 'lookup', 'search', 'delete'];
 const faultKinds = ['kill', 'pause', 'partition'] as const;
 const roles = ['leader', 'follower'] as const;
@@ -100,8 +100,8 @@ test('stale lookups and searches on a partitioned node are rejected', async ({ s
   const check = await buildChecker(skip);
   const fixture = await startCluster();
   const { cluster, client } = fixture;
-  const { id: leader } = await agreedLeader(cluster.clients, waitOptions.timeoutMs);
-  const random = new SeededRandom(freshSeed);
+  const { id: leader } = await waitForLeader(cluster.clients, waitOptions.timeoutMs);
+  const random = new SeededRandom(testSeed);
   const isolated = random.pick(cluster.others(leader)).id;
   const [firstSpan, secondSpan] = ['1'.repeat(16), '2'.repeat(16)];
   // Use one trace for each combination, so that each stale read must be rejected independently.
@@ -129,11 +129,11 @@ test('stale lookups and searches on a partitioned node are rejected', async ({ s
 test('exports, lookups, searches and deletions are linearizable under kills, pauses and partitions', async ({
   skip,
 }) => {
-  onTestFailed(() => void process.stderr.write(`Repeat the fault schedule with SEED=${freshSeed}\n`));
+  onTestFailed(() => void process.stderr.write(`Repeat the fault schedule with SEED=${testSeed}\n`));
   const check = await buildChecker(skip);
   const fixture = await startCluster();
   const { cluster, client } = fixture;
-  const random = new SeededRandom(freshSeed);
+  const random = new SeededRandom(testSeed);
   const workload = new Workload(client, cluster.ids, new SeededRandom(random.uint32()));
   onTestFinished(() => workload.stop());
 
@@ -155,7 +155,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
   try {
     await waitForProgress(cluster.ids);
     for (const { kind, role } of createSchedule(random)) {
-      const leader = await agreedLeader(cluster.clients, waitOptions.timeoutMs);
+      const leader = await waitForLeader(cluster.clients, waitOptions.timeoutMs);
       terms.add(leader.term);
       const follower = random.pick(cluster.others(leader.id)).id;
       const victim = role === 'leader' ? leader.id : follower;
@@ -185,7 +185,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
       await waitForProgress(cluster.ids);
       faults.push(`${kind} ${role}`);
     }
-    terms.add((await agreedLeader(cluster.clients, waitOptions.timeoutMs)).term);
+    terms.add((await waitForLeader(cluster.clients, waitOptions.timeoutMs)).term);
     await workload.stop();
     workload.assertHealthy();
 
@@ -207,7 +207,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
 
   const operations = tally(client.history.map(({ kind, outcome }) => `${kind} ${outcome}`));
   const summary = {
-    seed: freshSeed,
+    seed: testSeed,
     total: client.history.length,
     operations,
     faults: tally(faults),
@@ -229,7 +229,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
 async function startCluster(): Promise<Fixture> {
   const links = new LinkProxies();
   onTestFinished(() => links.close());
-  const cluster = await clusterForTest({
+  const cluster = await startTestCluster({
     // Each node advertises an unused address, so that its peers cannot bypass the proxies.
     mapPeerAddress: async (from, to, address) => (from === to ? '127.0.0.1:1' : links.open(from, to, address)),
     settings: { QUORATE_LOG_LEVEL: 'info' },
@@ -267,7 +267,7 @@ function retry(send: () => Promise<Operation | null>): Promise<Operation> {
     return operation !== null && operation.outcome !== 'unknown' && operation;
   };
   // The long interval limits the number of indeterminate writes in the history of the trace.
-  return eventually('a definite response', attempt, { ...waitOptions, everyMs: 1_000 });
+  return eventually('a definite response', attempt, { ...waitOptions, intervalMs: 1_000 });
 }
 
 function tally(keys: readonly string[]): Record<string, number> {

@@ -7,7 +7,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestBrowser } from '../support/browser.ts';
-import { movedToNow, sendInput } from '../support/corpus.ts';
+import { computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
 import { install } from './install.ts';
 
 const contentTypes: Readonly<Record<string, string>> = {
@@ -21,7 +21,7 @@ let browser: TestBrowser;
 beforeAll(async () => {
   node = await OneNode.start();
   // Lens searches the last 15 minutes.
-  await sendInput(node.url, movedToNow() + 3_000);
+  await sendRecordedSpans(node.url, computeShiftSeconds() + 3_000);
   browser = await TestBrowser.start();
 });
 afterAll(async () => {
@@ -79,6 +79,6 @@ test('Lens shows services, a search, a trace and the dependencies', async ({ ski
     await runQuery(page);
     await page.getByRole('combobox').click();
   });
-  expect(browser.complaints).toEqual([]);
+  expect(browser.pageErrors).toEqual([]);
   server.close();
 });

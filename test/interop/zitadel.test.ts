@@ -9,11 +9,11 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { cleanEnvironment, quorate, run } from '../cli/run-quorate.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { Visitor } from '../support/identity-provider.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { writeAuthFile } from '../support/secrets.ts';
-import { freePort, writeFiles } from '../support/signed-in.ts';
+import { findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
 import { install, type Skip } from './install.ts';
 
 const version = 'v3.53.0';
@@ -59,16 +59,16 @@ async function start(clientId: string, skip: Skip): Promise<{ readonly url: stri
     },
     skip,
   );
-  const [port, address] = [await freePort(), `127.0.0.1:${await freePort()}`];
+  const [port, address] = [await findFreePort(), `127.0.0.1:${await findFreePort()}`];
   const [url, issuer] = [`http://127.0.0.1:${port}`, `http://${address}`];
   const provider = spawn(join(directory, 'provider'), [address, `${url}/sign-in/callback`], { stdio: 'ignore' });
   onTestFinished(() => void provider.kill());
   await eventually('the provider', async () => (await fetch(`${issuer}/healthz`).catch(() => null))?.ok === true);
 
-  const clientSecretFile = join(directoryForTest('zitadel'), 'secret');
+  const clientSecretFile = join(createTestDirectory('zitadel'), 'secret');
   writeFileSync(clientSecretFile, 'secret\n');
   // The provider's issuer ends with a slash, which this setting omits.
-  const files = writeFiles(url, issuer, { clientId, clientSecretFile, scopes: 'openid email' });
+  const files = writeOidcFiles(url, issuer, { clientId, clientSecretFile, scopes: 'openid email' });
   onTestFinished(() => rmSync(files.directory, { recursive: true }));
   writeAuthFile(files.auth, { people: [{ person: email, roles: ['read'] }] });
   const node = await OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
@@ -76,37 +76,37 @@ async function start(clientId: string, skip: Skip): Promise<{ readonly url: stri
   return { url, issuer };
 }
 
-const post = (visitor: Visitor, url: string, fields: Readonly<Record<string, string>>): Promise<Response> =>
-  visitor.ask(url, { method: 'POST', body: new URLSearchParams(fields) });
+const post = (visitor: UserAgent, url: string, fields: Readonly<Record<string, string>>): Promise<Response> =>
+  visitor.request(url, { method: 'POST', body: new URLSearchParams(fields) });
 
 test('a browser signs in, although only the UserInfo endpoint has the email address', async ({ skip }) => {
   const { url, issuer } = await start('web', skip);
-  const visitor = new Visitor('');
-  const login = await visitor.follow(`${url}/sign-in`, (nextUrl) => nextUrl.includes('/login/'));
+  const visitor = new UserAgent('');
+  const login = await visitor.followRedirects(`${url}/sign-in`, (nextUrl) => nextUrl.includes('/login/'));
   const id = new URL(login.url).searchParams.get('authRequestID') ?? '';
   const accepted = await post(visitor, `${issuer}/login/username`, { id, ...account });
-  const finalPage = await visitor.follow(new URL(accepted.headers.get('location') ?? '', issuer).href);
-  expect(finalPage.url, await finalPage.answer.text()).toBe(`${url}/ui/`);
-  expect(await (await visitor.ask(`${url}/sign-in/session`)).json()).toMatchObject({
+  const finalPage = await visitor.followRedirects(new URL(accepted.headers.get('location') ?? '', issuer).href);
+  expect(finalPage.url, await finalPage.response.text()).toBe(`${url}/ui/`);
+  expect(await (await visitor.request(`${url}/sign-in/session`)).json()).toMatchObject({
     person: { name: email, roles: ['read'] },
   });
 });
 
 test('`quorate login` signs in with the device flow', async ({ skip }) => {
   const { url, issuer } = await start('device', skip);
-  const state = { XDG_STATE_HOME: directoryForTest('login') };
+  const state = { XDG_STATE_HOME: createTestDirectory('login') };
   const login = spawn(quorate, ['login', '--url', url], { env: { ...cleanEnvironment(), ...state } });
   onTestFinished(() => void login.kill());
   const [errors, closed] = [text(login.stderr), once(login, 'close')];
   let output = '';
   login.stdout.on('data', (bytes) => (output += String(bytes)));
   await eventually('a user code', async () => output.includes('user_code=') || login.exitCode !== null);
-  const visitor = new Visitor('');
+  const visitor = new UserAgent('');
   await post(visitor, `${issuer}/device/login`, {
     user_code: /user_code=([\w-]+)/.exec(output)?.[1] ?? '',
     ...account,
   });
-  await visitor.ask(`${issuer}/device/confirm?action=allowed`);
+  await visitor.request(`${issuer}/device/confirm?action=allowed`);
   await closed;
   expect([output, await errors]).toEqual([expect.stringContaining(email), '']);
   expect(await run(['cluster', 'status', '--url', url], state)).toMatchObject({ code: 0 });

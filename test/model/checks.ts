@@ -5,7 +5,7 @@
  */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { check, type Context, formatResponse, waitUntil } from './context.ts';
 import { type Cell, isRunning } from './deployment.ts';
 import type { ModelSpan } from './model.ts';
@@ -199,7 +199,7 @@ export async function checkDirectory({ configuration, model }: Context, director
     if (span.state === 'deleted') forbidden.set(span.marker, `the deleted ${formatSpan(span)}`);
     for (const secret of listSecrets(span, configuration)) forbidden.set(secret, `the redacted value ${secret}`);
   }
-  const [leaked] = await wordsStored(directory, [...forbidden.keys()]);
+  const [leaked] = await findStoredKeywords(directory, [...forbidden.keys()]);
   check(leaked === undefined, `${directory} contains ${forbidden.get(leaked ?? '')}`);
 }
 

@@ -8,7 +8,7 @@ import { LocalNode } from '../../cluster/local-node.ts';
 import { allocatePort, allocateNodePorts } from '../../cluster/local-ports.ts';
 import type { LocalProcess } from '../../cluster/local-process.ts';
 import { type HttpAnswer, HttpClient } from '../support/http.ts';
-import { testHashKey, testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { testHashKey, deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { ArchiveDirectory } from './archive-files.ts';
 import { type Configuration, toEnvironment } from './configurations.ts';
@@ -25,11 +25,11 @@ export interface Cell {
 }
 
 const clients = {
-  admin: tokenEntry('admin', ['admin', 'read', 'metrics']),
-  writer: tokenEntry('writer', ['write']),
-  gateway: tokenEntry('gateway', ['write', 'read']),
-  reader: tokenEntry('reader', ['read']),
-  'payment-admin': tokenEntry('payment-admin', ['admin', 'read'], { services: ['payment'] }),
+  admin: createTokenEntry('admin', ['admin', 'read', 'metrics']),
+  writer: createTokenEntry('writer', ['write']),
+  gateway: createTokenEntry('gateway', ['write', 'read']),
+  reader: createTokenEntry('reader', ['read']),
+  'payment-admin': createTokenEntry('payment-admin', ['admin', 'read'], { services: ['payment'] }),
 };
 export type Client = keyof typeof clients | 'anonymous';
 
@@ -120,7 +120,7 @@ export class Deployment {
     const path = (name: string): string => join(this.directory, name);
     writeFileSync(path('hash.key'), testHashKey);
     writeAuthFile(path('auth.json'), { tokens: Object.values(clients) });
-    for (const client of ['admin', 'gateway']) writeFileSync(path(`${client}.token`), testToken(client));
+    for (const client of ['admin', 'gateway']) writeFileSync(path(`${client}.token`), deriveTestToken(client));
     for (const [index, size] of this.#configuration.cells.entries()) {
       const name = String.fromCodePoint(97 + index);
       const archive = new ArchiveDirectory(path(`archive-${name}`));
@@ -212,7 +212,8 @@ export class Deployment {
     const headers = {
       ...(body !== undefined && { 'content-type': 'application/json' }),
       ...(accept !== undefined && { accept }),
-      ...(this.#configuration.hasAuth && client !== 'anonymous' && { authorization: `Bearer ${testToken(client)}` }),
+      ...(this.#configuration.hasAuth &&
+        client !== 'anonymous' && { authorization: `Bearer ${deriveTestToken(client)}` }),
     };
     const http = this.#clients.get(url) ?? new HttpClient(url);
     this.#clients.set(url, http);

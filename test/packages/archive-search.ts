@@ -1,6 +1,6 @@
 /** A shared check that a package with a bundled DuckDB can search its archive without other software. */
 import { expect } from 'vitest';
-import { getJson, sendSpans, toNs, traceIdOf } from '../support/json-spans.ts';
+import { getJson, sendSpans, toNs, deriveTraceId } from '../support/json-spans.ts';
 import { eventually } from '../support/quorate-client.ts';
 
 /** Settings under which spans quickly expire from the log and remain only in the archive. */
@@ -20,5 +20,5 @@ export async function checkArchiveSearch(url: string): Promise<void> {
   const find = async (archive: string): Promise<readonly object[]> =>
     (await getJson<{ traces: object[] }>(`${url}/api/v1/traces`, { q: 'user.id=4711', archive })).traces;
   await eventually('the expiry of the trace', async () => (await find('false')).length === 0, { timeoutMs: 240_000 });
-  expect(await find('true')).toMatchObject([{ traceId: traceIdOf(span.trace), archived: true }]);
+  expect(await find('true')).toMatchObject([{ traceId: deriveTraceId(span.trace), archived: true }]);
 }

@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/common/version.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.ts';
@@ -100,7 +100,7 @@ test.skipIf(!canEmulate)('the arm64 tarball accepts an export and serves a looku
   onTestFinished(() => void node.kill('SIGKILL'));
   const client = new QuorateClient({ id: 'n1', url: `http://127.0.0.1:${port + 1}` });
   onTestFinished(() => client.close());
-  const { body, traceId, spanIds } = smallExport(new SeededRandom(3), { spans: 2 });
+  const { body, traceId, spanIds } = createSmallExport(new SeededRandom(3), { spans: 2 });
   await eventually('an acknowledged export', async () => (await client.export(body)).outcome === 'ok', {
     timeoutMs: 180_000,
   });

@@ -89,7 +89,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   // This returns 409 if n1 is already the leader.
   await clients[0]?.admin('POST', '/api/v1/cluster/leader', { to: 'n1' });
   await eventually('n1 to lead', async () => (await clients[0]?.cluster())?.leader === 'n1');
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   await run('systemctl stop quorate@n3');
   const before = await run('systemctl show --property=MainPID quorate');
   const upgrade = run(`dpkg --install ${newPackage} >/root/log; cat /root/log`);
@@ -105,7 +105,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   for (const id of ['n2', 'n3']) await run(`systemctl stop quorate@${id}`);
   await run('systemctl start quorate@n2 quorate@n3');
   await waitUntilReady();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   await traffic.finish();
 
   // Removing or purging the package keeps the spans.

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -35,7 +35,7 @@ export async function runSmokeTest(program: string, environment: Readonly<Record
   const nodes = running.nodePids;
   expect(nodes).toHaveLength(3);
 
-  const [httpExport, grpcExport] = [7, 8].map((seed) => smallExport(new SeededRandom(seed), { spans: 3 }));
+  const [httpExport, grpcExport] = [7, 8].map((seed) => createSmallExport(new SeededRandom(seed), { spans: 3 }));
   if (httpExport === undefined || grpcExport === undefined) throw new Error('no exports');
   const headers = { 'content-type': 'application/x-protobuf' };
   expect((await fetch(`${urls[0]}/v1/traces`, { method: 'POST', headers, body: httpExport.body })).status).toBe(200);

@@ -7,7 +7,7 @@ import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { AuditFile } from '../../src/platform/real/audit-file.ts';
 import { realClock as clock } from '../../src/platform/real/clock.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 
 test('audit file: a full disk is told, and later the file says how many lines are missing', async () => {
@@ -46,7 +46,7 @@ test('audit file: a file that cannot be written is named at the start', async ()
 });
 
 test.each(['{"line":0}\n', '{"li'])('audit file: the first record after %j has a line of its own', async (before) => {
-  const path = join(directoryForTest('audit'), 'audit.log');
+  const path = join(createTestDirectory('audit'), 'audit.log');
   writeFileSync(path, before);
   const file = await AuditFile.open(path, { node: 'n1', clock, logger: silentLogger });
   file.info({ line: 1 });

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, expect, test } from 'vitest';
 import type { Logger } from '../../src/common/logger.ts';
 import { CertificateFiles } from '../../src/platform/real/certificate-files.ts';
-import { expired, TestAuthority, writeCertificates } from '../support/certificates.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { expiredValidity, TestAuthority, writeCertificates } from '../support/certificates.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 
-const directory = directoryForTest('files', afterAll);
+const directory = createTestDirectory('files', afterAll);
 const [authority, other] = [await TestAuthority.create(), await TestAuthority.create()];
 
 const lines: string[] = [];
@@ -29,7 +29,7 @@ const open = () => CertificateFiles.open({ flag: '--peer-tls', directory, trusts
 beforeEach(async () => {
   lines.length = timers.length = 0;
   nowMs = Date.now();
-  writeCertificates(directory, await authority.node('n1'), authority.certificate);
+  writeCertificates(directory, await authority.issueNodeCertificate('n1'), authority.certificate);
 });
 
 test.each([
@@ -50,13 +50,22 @@ test.each([
   ],
   [
     'the certificate is that of another node',
-    async () => writeCertificates(directory, await authority.node('n2', { names: ['n2'] }), authority.certificate),
+    async () =>
+      writeCertificates(
+        directory,
+        await authority.issueNodeCertificate('n2', { names: ['n2'] }),
+        authority.certificate,
+      ),
     /tls\.crt does not name n1, but n2, so the other nodes would refuse this one/,
   ],
   [
     'the certificate is for servers alone',
     async () =>
-      writeCertificates(directory, await authority.node('n1', { purposes: ['server'] }), authority.certificate),
+      writeCertificates(
+        directory,
+        await authority.issueNodeCertificate('n1', { purposes: ['server'] }),
+        authority.certificate,
+      ),
     /tls\.crt is not for servers and clients/,
   ],
 ])('a node does not start if %s', async (_, spoil, message) => {
@@ -67,7 +76,11 @@ test.each([
 test('new files that have expired do not replace good ones', async () => {
   const files = await open();
   const { expiresMs } = files;
-  writeCertificates(directory, await authority.node('n1', { validity: expired }), authority.certificate);
+  writeCertificates(
+    directory,
+    await authority.issueNodeCertificate('n1', { validity: expiredValidity }),
+    authority.certificate,
+  );
   await files.reload();
   expect(lines).toEqual([expect.stringMatching(/are wrong, so the old ones stay in force: tls\.crt has expired/)]);
   expect(files.expiresMs).toBe(expiresMs);
@@ -75,7 +88,7 @@ test('new files that have expired do not replace good ones', async () => {
 
 test('files that are replaced one after the other are no mistake', async () => {
   const files = await open();
-  const { certificate, key } = await authority.node('n1');
+  const { certificate, key } = await authority.issueNodeCertificate('n1');
   writeFileSync(join(directory, 'tls.key'), key);
   await files.reload(false);
   writeFileSync(join(directory, 'tls.crt'), certificate);
@@ -87,7 +100,7 @@ test('files that are replaced one after the other are no mistake', async () => {
 test('the log warns once, 14 days before the certificate expires', async () => {
   const dayMs = 86_400_000;
   const validity = { from: new Date(nowMs - dayMs), to: new Date(nowMs + 15 * dayMs) };
-  writeCertificates(directory, await authority.node('n1', { validity }), authority.certificate);
+  writeCertificates(directory, await authority.issueNodeCertificate('n1', { validity }), authority.certificate);
   const files = await open();
   files.startWatching();
   expect(lines).toEqual([]);

@@ -10,7 +10,7 @@ import { limits } from '../../src/common/limits.ts';
 import { openLevel } from '../../src/platform/real/key-value.ts';
 import { fromByteKey } from '../sim/platform/ordered-bytes.ts';
 import { deepTest, isDeep } from '../support/depth.ts';
-import { freshSeed as seed, SeededRandom } from '../support/seeded-random.ts';
+import { testSeed as seed, SeededRandom } from '../support/seeded-random.ts';
 import { Examiner } from './damage/examiner.ts';
 import { drawDamages, inflict, type FileDamage, type FileKind } from './damage/files.ts';
 import type { History, Write } from './damage/history.ts';

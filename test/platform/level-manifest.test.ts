@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { expect, test } from 'vitest';
 import { checkLevelFiles } from '../../src/platform/real/level-files.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 
 /** Returns a closed store with several tables. Its long keys make MANIFEST records span blocks. */
 async function createStore(): Promise<{ path: string; manifest: string }> {
-  const path = directoryForTest('level');
+  const path = createTestDirectory('level');
   const store = new Level<string, Buffer>(path, { valueEncoding: 'buffer', writeBufferSize: 64 * 1024 });
   for (let key = 0; key < 60; key += 1) await store.put(String(key % 40).padEnd(20_000, 'k'), randomBytes(8_000));
   await store.close();
@@ -59,7 +59,7 @@ test('every table is checked if the MANIFEST is damaged', async () => {
 });
 
 test('a crash while the store is being created is not a fault', async () => {
-  const path = directoryForTest('level');
+  const path = createTestDirectory('level');
   writeFileSync(join(path, 'MANIFEST-000001'), '');
   expect(await listFaultyFiles(path)).toEqual([]);
   writeFileSync(join(path, '000003.log'), '');

@@ -16,7 +16,7 @@ import { RealPipeNetwork } from '../../src/platform/real/pipe.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { realRandom } from '../../src/platform/real/random.ts';
 import { toDiskError } from '../../src/platform/real/system-error.ts';
-import { freshSeed, SeededRandom } from '../support/seeded-random.ts';
+import { testSeed, SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { clockConformance, executorConformance } from './clock.conformance.ts';
 import { codecConformance, randomConformance } from './codec.conformance.ts';
@@ -28,7 +28,7 @@ import {
 } from './disk.conformance.ts';
 import { bytes, driveReal, expectRejection } from './harness.ts';
 import { pipeConformance } from './pipe.conformance.ts';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 
 let dataDir = '';
 beforeEach(async () => {
@@ -51,7 +51,7 @@ executorConformance('event loop', () => ({ executor: openRealExecutor(), clock: 
 codecConformance('zstd', realCodec);
 it('frames are those of zstd, whatever was compressed before', () => {
   const params = { [constants.ZSTD_c_compressionLevel]: 1 };
-  const random = new SeededRandom(freshSeed);
+  const random = new SeededRandom(testSeed);
   const raws = [3, 60_000, 0, 131_072, 500, 131_073, 64_000].map((length) =>
     random.bytes(length).fill(7, 0, length >>> 1),
   );
@@ -165,7 +165,7 @@ describe('what no conformance suite sees', () => {
     });
     await store.batch([put('k1', 'new'), { type: 'del', key: bytes('k2') }], { sync: true });
     await store.compact({ gte: bytes('k1'), lt: bytes('k3') });
-    const left = await wordsStored(dataDir, [replaced, deleted, kept], { opens: false });
+    const left = await findStoredKeywords(dataDir, [replaced, deleted, kept], { openDatabases: false });
     isOver = true;
     await Promise.all(reading);
     expect(left).toEqual([kept]);

@@ -7,7 +7,7 @@ import { errorCodes } from '../../src/common/errors.ts';
 import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
-import { Talk } from '../support/agents/talk.ts';
+import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -59,7 +59,7 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
   const ids = [true, false].map((failed) => orders.find((order) => order.failed === failed)?.traceId ?? '');
   await shop.flush();
   // An AI agent, in a form with all that usage has.
-  const talk = new Talk('pydantic-ai', new SeededRandom(1), { startMs: Date.now() - 60_000 });
+  const talk = new ConversationGenerator('pydantic-ai', new SeededRandom(1), { startMs: Date.now() - 60_000 });
   await send('/v1/traces', talk.next().body as object);
   await send('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans: [{ name: 'without ids' }] }] }] });
   await send('/v1/traces', []);

@@ -6,7 +6,7 @@ import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { readNodeConfig } from '../../src/config/node-flags.ts';
 import { startGateway } from '../../src/gateway.ts';
 import { startNode } from '../../src/node.ts';
-import { LeakWatch } from '../support/secrets.ts';
+import { LeakDetector } from '../support/secrets.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
 
 const nobody = 'http://127.0.0.1:1';
@@ -18,7 +18,7 @@ const sources = (flags: object) => ({
 
 export class TwoNodes {
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-promises-'));
-  readonly #logger = new LeakWatch().logger;
+  readonly #logger = new LeakDetector().logger;
   readonly #running: { stop(): Promise<void> }[] = [];
 
   /** Resolves with the URL. */

@@ -23,7 +23,7 @@ import { encodeConfiguration } from '../../src/store/log/configuration-record.ts
 import { hashPayload, getPosition, sealEntry } from '../../src/store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
 import { encodeTrim } from '../../src/store/log/trim-record.ts';
-import { logFollower } from '../support/log-follower.ts';
+import { createTestConsumer } from '../support/log-consumer.ts';
 import { Machine } from '../store/machine.ts';
 
 const [n1, n2, n3, n4] = ['n1#a', 'n2#b', 'n3#c', 'n4#d'].map(asReplicaId) as [never, never, never, never];
@@ -118,7 +118,7 @@ class Follower {
         hardState,
         terms: await log.readTermRuns(),
         entryTimeMs: () => 0,
-        consumers: [{ ...logFollower(() => undefined), applied: log.base?.position.index ?? emptyLog.index }],
+        consumers: [{ ...createTestConsumer(() => undefined), applied: log.base?.position.index ?? emptyLog.index }],
         metadata: new LogMetadataTracker(),
         getLocalLogEnd: () => null,
         onMembershipChange: () => undefined,

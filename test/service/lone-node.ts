@@ -7,7 +7,7 @@ import { BlockLog } from '../../src/store/log/block-log.ts';
 import { type HardState, HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
 import { TraceStore } from '../../src/service/trace-store.ts';
 import type { Hello, Transport, TransportHandlers } from '../../src/replication/transport/transport.ts';
-import { logFollower } from '../support/log-follower.ts';
+import { createTestConsumer } from '../support/log-consumer.ts';
 import { Machine } from '../store/machine.ts';
 
 export const voters = ['n1#i1', 'n2#i2', 'n3#i3'].map((voter) => asReplicaId(voter));
@@ -49,7 +49,7 @@ export class LoneNode {
   readonly machine = new Machine(1);
   readonly transport = new LoneTransport();
   readonly committed: Entry[] = [];
-  readonly consumers = [logFollower((entry) => this.committed.push(entry))];
+  readonly consumers = [createTestConsumer((entry) => this.committed.push(entry))];
   failure: Error | null = null;
 
   /** What an earlier run left on the disk. */

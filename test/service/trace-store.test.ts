@@ -17,7 +17,7 @@ import type { TraceStore } from '../../src/service/trace-store.ts';
 import type { Hello, PeerMessage, TransportHandlers } from '../../src/replication/transport/transport.ts';
 import { exportOf, spanFields, traceIdA } from '../otlp/bytes.ts';
 import { entryAfter } from '../store/support.ts';
-import { logFollower } from '../support/log-follower.ts';
+import { createTestConsumer } from '../support/log-consumer.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
 import { reportOf } from '../replication/transport/samples.ts';
 import { freshState, LoneNode, voters } from './lone-node.ts';
@@ -59,7 +59,7 @@ describe('start', () => {
     const promised = { index, term, hash };
     await node.disk({ ...freshState, term: asTerm(1), promised, commit: asIndex(3) }, { voters, entries });
     const later: number[] = [];
-    node.consumers.push({ ...logFollower((entry) => later.push(entry.index)), applied: asIndex(2) });
+    node.consumers.push({ ...createTestConsumer((entry) => later.push(entry.index)), applied: asIndex(2) });
     await node.open(['n1', 'n2', 'n3']);
     await node.runFor(100);
     expect(node.committed.map((entry) => entry.index)).toEqual([1, 2, 3]);

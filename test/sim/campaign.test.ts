@@ -2,16 +2,16 @@
 import { availableParallelism } from 'node:os';
 import { expect, test } from 'vitest';
 import { deepTest, isDeep } from '../support/depth.ts';
-import { freshSeed } from '../support/seeded-random.ts';
+import { testSeed } from '../support/seeded-random.ts';
 import { bluntMarks, describeTotals, formatFailures, runCampaign } from './campaign.ts';
 import { plantedBugs } from './plants.ts';
 import { readPlantSeeds, replant } from './replant.ts';
 
 const seedCount = Number(process.env['SIM_SEEDS'] ?? (isDeep ? 150 : 4));
 
-test(`${seedCount} seeds from ${freshSeed} violate no invariant`, async () => {
+test(`${seedCount} seeds from ${testSeed} violate no invariant`, async () => {
   const totals = await runCampaign({
-    from: freshSeed,
+    from: testSeed,
     seeds: seedCount,
     forMs: Infinity,
     jobs: isDeep ? availableParallelism() : 1,
@@ -20,7 +20,7 @@ test(`${seedCount} seeds from ${freshSeed} violate no invariant`, async () => {
   });
   expect(totals.failures).toEqual([]);
   expect(totals.seeds).toBe(seedCount);
-  expect(bluntMarks(totals), describeTotals(totals, freshSeed)).toEqual([]);
+  expect(bluntMarks(totals), describeTotals(totals, testSeed)).toEqual([]);
 }, 3_600_000);
 
 test('failures are grouped by invariant, the most frequent first', () => {

@@ -4,7 +4,7 @@
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import type { ClientOptions, Target } from './client.ts';
 import { tracesIn } from './deleted-traces.ts';
@@ -121,9 +121,9 @@ export class DeletionClients {
   /** More spans of a known trace, or a new trace. */
   async #write(name: string, target: Target, known: Trace | undefined): Promise<void> {
     const { random, ask, note, scheduler } = this.#options;
-    const { traceId, spanIds, body } = smallExport(this.#spans, {
+    const { traceId, spanIds, body } = createSmallExport(this.#spans, {
       spans: 1 + random.below(3),
-      hasNames: true,
+      hasIdAttribute: true,
       ...(known === undefined ? {} : { traceId: known.id }),
     });
     const trace = known ?? {

@@ -6,7 +6,7 @@ import { silentLogger, type Logger } from '../../src/common/logger.ts';
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
 import { asNodeId, type Entry, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { TraceStore } from '../../src/service/trace-store.ts';
-import { logFollower } from '../support/log-follower.ts';
+import { createTestConsumer } from '../support/log-consumer.ts';
 import { DiskView, type EntryOnDisk } from './disk-view.ts';
 import { type SimLinks, type Watch, WatchedTransport } from './links.ts';
 import { ClockSkew, SimClock } from './platform/clock.ts';
@@ -172,7 +172,7 @@ export class SimNode {
       formats: this.formats,
       limits: { ...limits, lookupBlocksMax },
       consumers: [
-        logFollower((entry) => {
+        createTestConsumer((entry) => {
           if (!process.alive) return;
           watch.committed(this.id, name, entry);
           process.crashPoint('after an entry was applied');

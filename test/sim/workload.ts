@@ -12,7 +12,7 @@ import type { PageCursor } from '../../src/service/lookup.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import type { HistoryRecorder } from '../support/history.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import type { ClientOptions, Target } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
@@ -133,7 +133,7 @@ export class SimWorkload {
   }
 
   #newTrace(): { id: string; exports: number } {
-    const { traceId: id } = smallExport(this.#spans, { spans: 1 });
+    const { traceId: id } = createSmallExport(this.#spans, { spans: 1 });
     this.#traces.push(id);
     return { id, exports: 0 };
   }
@@ -216,7 +216,7 @@ export class SimWorkload {
     if (growing.exports > exportsPerTrace) this.#growing[at] = this.#newTrace();
     const large = random.below(24) === 0;
     const spans = large ? 30 + random.below(60) : 1 + random.below(3);
-    const { body, spanIds } = smallExport(this.#spans, { spans, traceId: growing.id, hasNames: true });
+    const { body, spanIds } = createSmallExport(this.#spans, { spans, traceId: growing.id, hasIdAttribute: true });
     return { trace: growing.id, body, spanIds };
   }
 
@@ -241,7 +241,7 @@ export class SimWorkload {
       target,
     );
     // A linearizable read shows one that was acknowledged alone sooner or later, and need not do so at once (rule H7).
-    for (const add of adds) add.end(outcome === 'alone' ? 'unknown' : outcome);
+    for (const add of adds) add.finish(outcome === 'alone' ? 'unknown' : outcome);
     const shown = outcome === 'fail' ? 'refused' : outcome === 'alone' ? 'ok' : outcome;
     note({ client: name, node: target.id, what: 'write', startMs, outcome: shown });
     if (outcome === 'ok' || outcome === 'alone') {
@@ -295,7 +295,7 @@ export class SimWorkload {
     const shown = this.#withExpired(trace, answer, target);
     const { consistency, unsettled } = answer;
     if (consistency === 'linearizable') {
-      pending.returned(shown);
+      pending.complete(shown);
       this.searches.committed(trace, shown);
     } else this.counts.staleReads += 1;
     const spanIds = new Set(shown);

@@ -5,18 +5,18 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { corruptionRows } from '../system/corruption/rows.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 
 test('repairs a corrupt entry from another node', async () => {
-  const cluster = await clusterForTest({ extendDeadlines: true });
+  const cluster = await startTestCluster({ extendDeadlines: true });
   const random = new SeededRandom(5);
   // One flipped bit makes LevelDB discard a 32 KiB block. The log must span many blocks, or its tail is lost too.
-  const written = Array.from({ length: 40 }, () => smallExport(random, { spans: 1, noiseBytes: 10_000 }));
+  const written = Array.from({ length: 40 }, () => createSmallExport(random, { spans: 1, noiseBytes: 10_000 }));
   for (const { body } of written) expect(await cluster.client('n1').export(body)).toMatchObject({ outcome: 'ok' });
 
   const victim = cluster.node('n3');

@@ -3,12 +3,12 @@
  * change.
  */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import type { QuorateClient } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 
 test('stock HTTP and gRPC exporters see no errors when the leader is killed', async () => {
-  const cluster = await clusterForTest({ extendDeadlines: true });
+  const cluster = await startTestCluster({ extendDeadlines: true });
   const leader = await cluster.leader();
   const [survivor] = cluster.others(leader.id).map(({ id }) => cluster.node(id));
   if (survivor === undefined) throw new Error('three nodes have two followers');

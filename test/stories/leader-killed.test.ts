@@ -3,20 +3,20 @@
  * lost.
  */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test('both survivors resume acknowledging after the leader is killed, and the history is linearizable', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 1);
   traffic.start();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   const leader = await cluster.leader();
   await cluster.node(leader.id).kill('SIGKILL');
   const survivors = cluster.others(leader.id);
-  await Promise.all(survivors.map(async ({ id }) => traffic.moreAcks(20, [id])));
+  await Promise.all(survivors.map(async ({ id }) => traffic.waitForAcks(20, [id])));
   expect((await cluster.leader(survivors)).term).toBeGreaterThan(leader.term);
   await cluster.node(leader.id).start();
-  await traffic.moreAcks(20, [leader.id]);
+  await traffic.waitForAcks(20, [leader.id]);
   await traffic.finish();
 });

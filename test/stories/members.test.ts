@@ -1,27 +1,27 @@
 /** One member is added and another removed under load. No node restarts, and no acknowledged span is lost. */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
-import { changeMembers, members } from '../support/members.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { changeMembers, membersPath } from '../support/membership.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test('the cluster keeps all spans when a member is added and the leader is removed', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 4);
   traffic.start();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
 
-  const added = await cluster.newcomer('n4');
-  await changeMembers(cluster.client('n1'), 'POST', members, { id: 'n4' });
+  const added = await cluster.startJoiningNode('n4');
+  await changeMembers(cluster.client('n1'), 'POST', membersPath, { id: 'n4' });
   await cluster.node('n4').waitUntilReady();
-  traffic.through(added);
-  await traffic.moreAcks(20, ['n4']);
+  traffic.addNode(added);
+  await traffic.waitForAcks(20, ['n4']);
 
   const leader = await cluster.leader();
-  await changeMembers(cluster.others(leader.id)[0] ?? added, 'DELETE', `${members}/${leader.id}`);
+  await changeMembers(cluster.others(leader.id)[0] ?? added, 'DELETE', `${membersPath}/${leader.id}`);
   await eventually(`${leader.id} to leave the cluster`, async () => !(await cluster.node(leader.id).isReady()));
   expect(await cluster.retire(leader.id)).toBe('exit code 0');
   expect((await cluster.leader()).term).toBeGreaterThan(leader.term);
-  await traffic.moreAcks(20);
+  await traffic.waitForAcks(20);
   await traffic.finish();
 });

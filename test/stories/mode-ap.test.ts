@@ -5,8 +5,8 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -14,10 +14,10 @@ const quorate = join(import.meta.dirname, '../../bin/quorate');
 const run = async (...args: string[]): Promise<string> => (await promisify(execFile)(quorate, args)).stdout;
 
 test('a lone survivor serves writes and reads across its own crash, and its spans eventually reach all nodes', async () => {
-  const cluster = await clusterForTest({ extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
+  const cluster = await startTestCluster({ extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
   const [n1, n2, n3] = cluster.clients as [QuorateClient, QuorateClient, QuorateClient];
   const random = new SeededRandom(15);
-  const exports = Array.from({ length: 4 }, () => smallExport(random, { spans: 2 }));
+  const exports = Array.from({ length: 4 }, () => createSmallExport(random, { spans: 2 }));
   const [beforeKills, whileAlone, afterRestart, inCpMode] = exports as [
     (typeof exports)[0],
     (typeof exports)[0],

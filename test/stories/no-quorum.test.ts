@@ -4,17 +4,17 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { isDeep } from '../support/depth.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { HttpClient } from '../support/http.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
 test('without a quorum, writes and linearizable reads return 503 in time and stale reads succeed, until a node rejoins', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const random = new SeededRandom(7);
-  const acked = smallExport(random, { spans: 2 });
+  const acked = createSmallExport(random, { spans: 2 });
   const { id: leader } = await cluster.leader();
   const survivor = random.pick(cluster.others(leader));
   // These nodes have the real deadlines, so a request may time out on a busy machine.
@@ -27,7 +27,7 @@ test('without a quorum, writes and linearizable reads return 503 in time and sta
   onTestFinished(() => http.close());
   // Only the deep tier bounds the response time, because it runs one file at a time. test/service checks it in simulated time.
   const timeoutMs = isDeep ? Math.max(limits.writeDeadlineMs, limits.readDeadlineMs) + 2_000 : hangTimeoutMs;
-  const rejected = smallExport(random, { spans: 1, traceId: acked.traceId });
+  const rejected = createSmallExport(random, { spans: 1, traceId: acked.traceId });
   const headers = { 'content-type': 'application/x-protobuf' };
   const [write, read] = await Promise.all([
     http.send({ method: 'POST', path: '/v1/traces', headers, body: rejected.body, timeoutMs }),

@@ -2,8 +2,8 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport, type SmallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -19,10 +19,10 @@ function measureAllocatedBytes(directory: string): number {
 }
 
 test('every node reclaims the space of expired spans and keeps the newest', async () => {
-  const cluster = await clusterForTest({ extendDeadlines: true, settings: { QUORATE_RETENTION_BYTES: '4MB' } });
+  const cluster = await startTestCluster({ extendDeadlines: true, settings: { QUORATE_RETENTION_BYTES: '4MB' } });
   const random = new SeededRandom(6);
   const write = async (noiseBytes: number): Promise<SmallExport> => {
-    const request = smallExport(random, { spans: 4, noiseBytes });
+    const request = createSmallExport(random, { spans: 4, noiseBytes });
     await eventually('an ack', async () => (await random.pick(cluster.clients).export(request.body)).outcome === 'ok');
     return request;
   };

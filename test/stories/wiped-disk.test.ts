@@ -1,24 +1,24 @@
 /** A node that lost its disk rejoins automatically, regains every span, and counts toward the quorum. */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test('a node with a wiped disk rejoins with all spans, after which another node may fail', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 3);
   traffic.start();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   const [wiped, other] = cluster.others((await cluster.leader()).id).map(({ id }) => cluster.node(id));
   if (wiped === undefined || other === undefined) throw new Error('three nodes have two followers');
   await wiped.kill('SIGKILL');
   rmSync(wiped.data, { recursive: true });
   await wiped.start();
-  await traffic.moreAcks(20, [wiped.id]);
+  await traffic.waitForAcks(20, [wiped.id]);
 
   // With the other follower down, every acknowledgement depends on the new disk.
   await other.kill('SIGKILL');
-  await traffic.moreAcks(20, [wiped.id]);
+  await traffic.waitForAcks(20, [wiped.id]);
   await other.start();
   expect((await traffic.finish()).acked).toBeGreaterThan(100);
 });

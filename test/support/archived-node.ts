@@ -1,25 +1,25 @@
-/** A node whose first traces are only in its archive. */
+/** Starts a node whose first traces exist only in its archive, and provides DuckDB stubs. */
 import { chmodSync, writeFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import type { ArchiveConfig } from '../../src/config/archive-flags.ts';
 import { OneNode } from '../api/one-node.ts';
-import { smallExport } from './otlp-workload.ts';
+import { createSmallExport } from './otlp-workload.ts';
 import { eventually } from './quorate-client.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { trimLog } from './trim-log.ts';
 
-const spans = 2;
+const spansPerTrace = 2;
 
-/** Stores a trace with two spans, and resolves with its id. */
+/** Stores a trace with two spans, and returns its ID. */
 async function storeTrace({ url }: OneNode, random: SeededRandom): Promise<string> {
-  const { traceId, body } = smallExport(random, { spans });
+  const { traceId, body } = createSmallExport(random, { spans: spansPerTrace });
   const headers = { 'content-type': 'application/x-protobuf' };
-  const answer = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
-  expect(answer.status).toBe(200);
+  const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
+  expect(response.status).toBe(200);
   return traceId;
 }
 
-export async function archivedNode(
+export async function startArchivedNode(
   config: Pick<ArchiveConfig, 'location' | 'duckdb'>,
   { seed = 1, traces = 1 } = {},
 ): Promise<{ readonly node: OneNode; readonly traceIds: readonly string[] }> {
@@ -28,29 +28,29 @@ export async function archivedNode(
   const random = new SeededRandom(seed);
   const traceIds: string[] = [];
   while (traceIds.length < traces) traceIds.push(await storeTrace(node, random));
-  let end = 0;
+  let archivedIndex = 0;
   const isArchived = async (): Promise<boolean> => {
     const status = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as {
       readonly archive: { readonly spans: number; readonly archivedTo: number };
     };
-    end = status.archive.archivedTo;
-    return status.archive.spans >= spans * traces;
+    archivedIndex = status.archive.archivedTo;
+    return status.archive.spans >= spansPerTrace * traces;
   };
   await eventually('the archive has the traces', isArchived);
   await node.stopAndKeepData();
-  await trimLog(node.data, end);
+  await trimLog(node.data, archivedIndex);
   return { node: await OneNode.start({ archive }, node.data), traceIds };
 }
 
-/** A program that answers like DuckDB, with these traces. */
-export function fakeDuckDb(path: string, traceIds: readonly string[]): void {
+/** Writes a script that imitates DuckDB and returns `traceIds` for every query. */
+export function writeFakeDuckDb(path: string, traceIds: readonly string[]): void {
   const rows = traceIds.map((traceId) => `echo ${traceId},${Date.now()}000`);
   writeFileSync(path, ['#!/bin/sh', 'cat >/dev/null', ...rows, ''].join('\n'));
   chmodSync(path, 0o755);
 }
 
-/** A program that never answers. It writes its process id to `path`.pid. */
-export function silentDuckDb(path: string): void {
+/** Writes a script that never responds. It records its process ID in `<path>.pid`. */
+export function writeHangingDuckDb(path: string): void {
   writeFileSync(path, `#!/bin/sh\necho $$ > '${path}.pid'\nexec sleep 600\n`);
   chmodSync(path, 0o755);
 }

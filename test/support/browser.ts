@@ -1,4 +1,4 @@
-/** Pages of the web UI in Debian's Chromium. */
+/** Opens pages of the web UI in Debian's Chromium. */
 import axe from 'axe-core';
 import { type Browser, chromium, type Page } from 'playwright-core';
 
@@ -6,8 +6,8 @@ export type Theme = 'light' | 'dark';
 
 export class TestBrowser {
   readonly #browser: Browser;
-  /** What pages complained about. Chromium itself reports answers with an error status, which tests may want. */
-  readonly complaints: string[] = [];
+  /** Uncaught exceptions and console errors. HTTP error statuses are excluded, because tests may provoke them. */
+  readonly pageErrors: string[] = [];
 
   private constructor(browser: Browser) {
     this.#browser = browser;
@@ -20,10 +20,10 @@ export class TestBrowser {
   async open(url: string, theme: Theme = 'dark', viewport = { width: 1_280, height: 800 }): Promise<Page> {
     const page = await this.#browser.newPage({ viewport, colorScheme: theme });
     page.setDefaultTimeout(30_000);
-    page.on('pageerror', (error) => this.complaints.push(String(error.stack)));
+    page.on('pageerror', (error) => this.pageErrors.push(String(error.stack)));
     page.on('console', (message) => {
       if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-        this.complaints.push(message.text());
+        this.pageErrors.push(message.text());
     });
     await page.goto(url);
     return page;
@@ -40,8 +40,8 @@ interface Violation {
   readonly nodes: readonly { readonly html: string }[];
 }
 
-/** What people who cannot see or use the page like others would miss: one line for each mistake. */
-export async function barriersOn(page: Page): Promise<string[]> {
+/** Runs axe-core, and returns one line for each accessibility violation. */
+export async function findAccessibilityViolations(page: Page): Promise<string[]> {
   await page.evaluate(axe.source);
   const { violations } = await page.evaluate<{ violations: readonly Violation[] }>('axe.run()');
   return violations.flatMap(({ id, help, nodes }) => nodes.map(({ html }) => `${id}: ${help}: ${html.slice(0, 200)}`));

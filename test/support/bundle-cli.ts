@@ -30,20 +30,22 @@ const sourceLocations: Plugin = {
   },
 };
 
-/** How long the command waits for a node or for optional output, by source file. A busy machine would exceed these times. */
-const waits: Readonly<Record<string, string>> = {
-  [join(root, 'src/cli/commands/trace/trace-search.ts')]: 'histogramMs',
-  [join(root, 'src/cli/client/fetch-json.ts')]: 'patienceMs',
-  [join(root, 'src/cli/commands/trace/trace-get.ts')]: 'patienceMs',
+/**
+ * By source file, the constant that limits the wait for a node or for optional output. A busy machine would exceed it.
+ */
+const timeoutConstants: Readonly<Record<string, string>> = {
+  [join(root, 'src/cli/commands/trace/trace-search.ts')]: 'histogramTimeoutMs',
+  [join(root, 'src/cli/client/fetch-json.ts')]: 'clientTimeoutMs',
+  [join(root, 'src/cli/commands/trace/trace-get.ts')]: 'baselineTimeoutMs',
 };
 
-const longerWaits: Plugin = {
-  name: 'longer-waits',
+const extendedTimeouts: Plugin = {
+  name: 'extended-timeouts',
   transform: {
-    filter: { id: Object.keys(waits) },
+    filter: { id: Object.keys(timeoutConstants) },
     handler(code, id) {
-      const declaration = `const ${waits[id]} = `;
-      if (!code.includes(declaration)) throw new Error(`${id} does not declare ${waits[id]}`);
+      const declaration = `const ${timeoutConstants[id]} = `;
+      if (!code.includes(declaration)) throw new Error(`${id} does not declare ${timeoutConstants[id]}`);
       return code.replace(declaration, `${declaration}20 * `);
     },
   },
@@ -54,7 +56,7 @@ async function writeBundle(directory: string): Promise<void> {
     cwd: root,
     input: { quorate: 'src/cli/quorate.ts' },
     platform: 'node',
-    plugins: [sourceLocations, longerWaits],
+    plugins: [sourceLocations, extendedTimeouts],
     // These libraries load native code or worker scripts from their own directories.
     external: ['level', 'classic-level', 'msgpackr', 'pino', 'pino-pretty', 'ws'],
     logLevel: 'warn',

@@ -1,4 +1,4 @@
-/** Certificates for tests: good ones, and each kind of bad one. */
+/** Issues valid and deliberately invalid certificates for tests. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
@@ -10,9 +10,9 @@ import {
 } from '../../src/cli/commands/auth/certificate-authority.ts';
 
 const hourMs = 3_600_000;
-const inHours = (hours: number): Date => new Date(Date.now() + hours * hourMs);
-const valid = { from: inHours(-48), to: inHours(24) };
-export const expired = { from: inHours(-48), to: inHours(-24) };
+const hoursFromNow = (hours: number): Date => new Date(Date.now() + hours * hourMs);
+const currentValidity = { from: hoursFromNow(-48), to: hoursFromNow(24) };
+export const expiredValidity = { from: hoursFromNow(-48), to: hoursFromNow(-24) };
 
 export class TestAuthority {
   readonly #pair: KeyPair;
@@ -22,33 +22,38 @@ export class TestAuthority {
   }
 
   static async create(): Promise<TestAuthority> {
-    return new TestAuthority(await createAuthority(valid));
+    return new TestAuthority(await createAuthority(currentValidity));
   }
 
-  /** The certificate of the authority, as PEM. */
+  /** The CA certificate, in PEM format. */
   get certificate(): string {
     return this.#pair.certificate;
   }
 
-  /** The certificate of node `id` at this machine, or one that differs from it as `request` says. */
-  node(id: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
+  /** Issues a certificate for node `id` on the loopback interface. `request` overrides the defaults. */
+  issueNodeCertificate(id: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
     const names = [id, 'localhost', '127.0.0.1', '::1'];
-    return issueCertificate(this.#pair, { names, purposes: ['server', 'client'], validity: valid, ...request });
+    return issueCertificate(this.#pair, {
+      names,
+      purposes: ['server', 'client'],
+      validity: currentValidity,
+      ...request,
+    });
   }
 
   client(name: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
-    return this.node(name, { names: [name], purposes: ['client'], ...request });
+    return this.issueNodeCertificate(name, { names: [name], purposes: ['client'], ...request });
   }
 }
 
-/** Writes the files that `--tls` and `--peer-tls` take. */
-export function writeCertificates(directory: string, { certificate, key }: KeyPair, trusted: string): void {
+/** Writes the certificate directory for `--tls` or `--peer-tls`. */
+export function writeCertificates(directory: string, { certificate, key }: KeyPair, caCertificate: string): void {
   mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, 'ca.crt'), trusted);
+  writeFileSync(join(directory, 'ca.crt'), caCertificate);
   writeFileSync(join(directory, 'tls.key'), key);
   writeFileSync(join(directory, 'tls.crt'), certificate);
 }
 
-/** Makes this process trust these authorities, also in `fetch`, which has no setting for it. */
-export const trustForTests = (...authorities: readonly TestAuthority[]): void =>
+/** Adds the authorities to the process-wide trust store, because `fetch` has no option for a custom CA. */
+export const trustAuthorities = (...authorities: readonly TestAuthority[]): void =>
   setDefaultCACertificates([...getCACertificates('bundled'), ...authorities.map(({ certificate }) => certificate)]);

@@ -1,4 +1,4 @@
-/** A cluster of real processes for one test: in a directory and on ports of its own, gone without a trace afterwards. */
+/** A cluster of real processes for one test, with its own ports and a temporary directory that is removed on stop. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,8 +6,8 @@ import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalClusterOptions } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { Plant } from './plant.ts';
-import { agreedLeader, QuorateClient } from './quorate-client.ts';
-import { LeakWatch } from './secrets.ts';
+import { waitForLeader, QuorateClient } from './quorate-client.ts';
+import { LeakDetector } from './secrets.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
 const plantLoader = join(import.meta.dirname, 'plant.ts');
@@ -17,15 +17,15 @@ export type Settings = Readonly<Record<`QUORATE_${string}`, string>>;
 
 export interface TestClusterOptions extends Pick<LocalClusterOptions, 'mapPeerAddress' | 'wrapper'> {
   readonly nodes?: number;
-  /** Where each node keeps its data; else in the directory of the test. */
+  /** Returns a node's data directory. Defaults to a path in the cluster's temporary directory. */
   readonly data?: (id: string) => string;
-  /** A known bug that every node runs with. */
+  /** A bug to plant in every node. */
   readonly plant?: Plant;
-  /** Nodes and clients wait much longer before they fail a request. For tests that expect every request to succeed. */
+  /** Greatly extends the timeouts of nodes and clients. For tests that expect every request to succeed. */
   readonly extendDeadlines?: boolean;
-  /** What the nodes run at first, where that is not this version. PROGRAM sets it for all tests, to try a package. */
+  /** The executable to start instead of this checkout. PROGRAM sets it for all tests, in order to test a package. */
   readonly program?: string;
-  /** Settings of every node beside its addresses, for example `{ QUORATE_RETENTION: '10s' }`. */
+  /** Additional environment variables for each node, for example `{ QUORATE_RETENTION: '10s' }`. */
   readonly settings?: Settings | ((id: string) => Settings);
 }
 
@@ -33,26 +33,26 @@ export class TestCluster {
   readonly directory: string;
   readonly #cluster: LocalCluster;
   readonly #clients: Map<string, QuorateClient>;
-  readonly #deaths: string[];
-  readonly #leaks: LeakWatch;
+  readonly #crashes: string[];
+  readonly #leakDetector: LeakDetector;
 
   private constructor(
     directory: string,
     cluster: LocalCluster,
-    deaths: string[],
-    leaks: LeakWatch,
+    crashes: string[],
+    leakDetector: LeakDetector,
     clientOptions: { timeoutMs?: number },
   ) {
-    this.#leaks = leaks;
+    this.#leakDetector = leakDetector;
     this.directory = directory;
     this.#cluster = cluster;
-    this.#deaths = deaths;
+    this.#crashes = crashes;
     this.#clients = new Map(
       cluster.nodes.map(({ id, http }) => [id, new QuorateClient({ id, url: http, ...clientOptions })]),
     );
   }
 
-  /** Starts the nodes and resolves when all serve. */
+  /** Starts the nodes, and resolves when all are ready. */
   static async start({
     nodes = 3,
     plant,
@@ -60,43 +60,46 @@ export class TestCluster {
     data,
     program = process.env['PROGRAM'],
     settings = {},
-    ...others
+    ...localOptions
   }: TestClusterOptions = {}): Promise<TestCluster> {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-test-'));
-    const deaths: string[] = [];
-    const onDeath = ({ id, lastLines }: LocalNode, end: string): void => {
-      deaths.push(`${id} ended by itself (${end}):\n${lastLines.join('\n')}`);
+    const crashes: string[] = [];
+    const onDeath = ({ id, lastLines }: LocalNode, exitStatus: string): void => {
+      crashes.push(`${id} ended by itself (${exitStatus}):\n${lastLines.join('\n')}`);
     };
-    const bug = plant === undefined ? {} : { PLANT: JSON.stringify(plant), NODE_OPTIONS: `--import=${plantLoader}` };
-    const deadlines = extendDeadlines ? { EXTEND_DEADLINES: '1', NODE_OPTIONS: `--import=${deadlineLoader.href}` } : {};
-    const leaks = new LeakWatch();
+    const plantVariables =
+      plant === undefined ? {} : { PLANT: JSON.stringify(plant), NODE_OPTIONS: `--import=${plantLoader}` };
+    const deadlineVariables = extendDeadlines
+      ? { EXTEND_DEADLINES: '1', NODE_OPTIONS: `--import=${deadlineLoader.href}` }
+      : {};
+    const leakDetector = new LeakDetector();
     const cluster = await LocalCluster.prepare({
-      ...others,
+      ...localOptions,
       data: data ?? directory,
       nodes,
       readyTimeoutMs: hangTimeoutMs,
       environment: (id) => ({
         QUORATE_LOG_LEVEL: 'trace',
         ...(typeof settings === 'function' ? settings(id) : settings),
-        ...deadlines,
-        ...bug,
+        ...deadlineVariables,
+        ...plantVariables,
       }),
-      onLine: (_id, line) => leaks.look(line),
+      onLine: (_id, line) => leakDetector.scan(line),
       onDeath,
     });
     if (program !== undefined) for (const node of cluster.nodes) node.program = program;
-    const started = new TestCluster(
+    const testCluster = new TestCluster(
       directory,
       cluster,
-      deaths,
-      leaks,
+      crashes,
+      leakDetector,
       extendDeadlines ? { timeoutMs: hangTimeoutMs } : {},
     );
     try {
       await cluster.startAll();
-      return started;
+      return testCluster;
     } catch (error) {
-      await started.stop();
+      await testCluster.stop();
       throw error;
     }
   }
@@ -123,18 +126,18 @@ export class TestCluster {
     return this.#cluster.node(id);
   }
 
-  /** All nodes but these. */
+  /** Returns the clients of all nodes except `ids`. */
   others(...ids: readonly string[]): readonly QuorateClient[] {
     return this.clients.filter((client) => !ids.includes(client.id));
   }
 
-  /** The leader all of `among` agree on. */
+  /** Waits until all of `among` agree on a leader, and returns it. */
   async leader(among: readonly QuorateClient[] = this.clients): Promise<{ id: string; term: number }> {
-    return agreedLeader(among);
+    return waitForLeader(among);
   }
 
-  /** A node that is new to the cluster, running and waiting to be added. */
-  async newcomer(id: string, program?: string): Promise<QuorateClient> {
+  /** Starts a new node, which waits to be added to the cluster. */
+  async startJoiningNode(id: string, program?: string): Promise<QuorateClient> {
     const node = await this.#cluster.addJoiningNode(id);
     if (program !== undefined) node.program = program;
     const client = new QuorateClient({ id, url: node.http });
@@ -143,26 +146,29 @@ export class TestCluster {
     return client;
   }
 
-  /** Stops a node that is no member any longer; nobody asks it again. Resolves with how it ended. */
+  /** Stops a node that has left the cluster and discards its client. Returns its exit status. */
   async retire(id: string): Promise<string> {
     const client = this.client(id);
     this.#clients.delete(id);
-    const end = await this.node(id).stop();
+    const exitStatus = await this.node(id).stop();
     client.close();
-    return end;
+    return exitStatus;
   }
 
-  /** Starts every node that is down and resolves when all serve. */
+  /** Starts every node that is down, and resolves when all are ready. */
   async startAll(): Promise<void> {
     await this.#cluster.startAll();
   }
 
-  /** Stops all and removes the data. Rejects if a node had ended that nobody killed: a broken invariant, most likely. */
+  /**
+   * Stops all nodes and removes their data. Rejects if a node exited unexpectedly, which usually means a violated
+   * invariant, or if a secret was logged.
+   */
   async stop(): Promise<void> {
     for (const client of this.clients) client.close();
     await this.#cluster.stop();
     rmSync(this.directory, { recursive: true, force: true });
-    if (this.#deaths.length > 0) throw new Error(this.#deaths.join('\n\n'));
-    this.#leaks.check();
+    if (this.#crashes.length > 0) throw new Error(this.#crashes.join('\n\n'));
+    this.#leakDetector.check();
   }
 }

@@ -1,39 +1,42 @@
 /**
- * What may be missing from an answer of a cluster with retention by age, exactly:
+ * Adapts a history for `checkHistory` when the cluster has time-based retention. A read may omit a span only if:
  *
- *   a span that came in longer ago than the age, when the read ended,
- *   where the answer says that a part of the trace has expired, or is that the trace is unknown.
+ * - the span was ingested more than `ageMs` before the read ended, and
+ * - the response reports that part of the trace has expired, or that the trace is unknown.
  *
- * Such answers get back what they may lack, and the history is one that knows no retention: all else that is missing is a fault
- * in `checkHistory`. A span came in when the export that was acknowledged last was sent, or later; one that was sent twice may be kept
- * for longer.
+ * Such spans are added back to the read, so `checkHistory` treats every other missing span as a violation. A span was
+ * ingested no earlier than the start of its last acknowledged export; a span that was sent twice may be retained
+ * longer.
  */
 import type { History, ReadOperation } from './history.ts';
 
-export function giveBackExpired(history: History, ageMs: number): History {
+export function restoreExpiredSpans(history: History, ageMs: number): History {
   if (!Number.isFinite(ageMs)) return history;
-  const sentMs = knownSpans(history);
+  const ingestTimesMs = findIngestTimes(history);
   return history.map((operation) => {
-    if (operation.kind === 'add' || !mayBeCut(operation)) return operation;
-    const given = new Set(operation.elements);
-    const expired = [...(sentMs.get(operation.trace) ?? [])].filter(
-      ([element, ms]) => !given.has(element) && operation.endMs - ms > ageMs,
+    if (operation.kind === 'add' || !mayOmitExpired(operation)) return operation;
+    const returned = new Set(operation.elements);
+    const expired = [...(ingestTimesMs.get(operation.trace) ?? [])].filter(
+      ([element, ingestMs]) => !returned.has(element) && operation.endMs - ingestMs > ageMs,
     );
     return { ...operation, elements: [...operation.elements, ...expired.map(([element]) => element)] };
   });
 }
 
-/** Whether a read lacks, lawfully, something that was known before. */
-const mayBeCut = ({ elements, expired }: ReadOperation): boolean => expired === true || elements.length === 0;
+/** Whether the read is allowed to omit expired spans. */
+const mayOmitExpired = ({ elements, expired }: ReadOperation): boolean => expired === true || elements.length === 0;
 
-/** How many answers said that a part has expired, and had the rest. */
-export const cutAnswers = (history: History): number =>
+/** Counts the reads that returned part of a trace and reported that the rest had expired. */
+export const countPartlyExpiredReads = (history: History): number =>
   history.filter(
     (operation) => operation.kind === 'read' && operation.expired === true && operation.elements.length > 0,
   ).length;
 
-/** By trace, the spans that the store took in for certain, and when the export was sent that counts. */
-function knownSpans(history: History): Map<string, Map<string, number>> {
+/**
+ * Returns, by trace, the spans that were certainly stored, each with the earliest time at which it can have been
+ * ingested.
+ */
+function findIngestTimes(history: History): Map<string, Map<string, number>> {
   const seen = new Set(history.flatMap((operation) => (operation.kind === 'read' ? operation.elements : [])));
   const traces = new Map<string, Map<string, number>>();
   const acked = new Set<string>();
@@ -43,10 +46,11 @@ function knownSpans(history: History): Map<string, Map<string, number>> {
     if (outcome === 'fail' || (outcome === 'unknown' && (acked.has(element) || !seen.has(element)))) continue;
     const spans = traces.get(trace) ?? new Map<string, number>();
     traces.set(trace, spans);
-    const before = spans.get(element);
-    const counts =
-      before === undefined || (outcome === 'ok' ? !acked.has(element) || startMs > before : startMs < before);
-    if (counts) spans.set(element, startMs);
+    const previousMs = spans.get(element);
+    const shouldReplace =
+      previousMs === undefined ||
+      (outcome === 'ok' ? !acked.has(element) || startMs > previousMs : startMs < previousMs);
+    if (shouldReplace) spans.set(element, startMs);
     if (outcome === 'ok') acked.add(element);
   }
   return traces;

@@ -1,18 +1,20 @@
-/** OTLP and health over gRPC as grpc-js speaks it: a client that shares nothing with the server under test. */
+/**
+ * A gRPC client for OTLP and health checks. It is built on grpc-js, so it shares no code with the server under test.
+ */
 import { getCACertificates } from 'node:tls';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
-const asIs = (bytes: Buffer): Buffer => bytes;
+const identity = (bytes: Buffer): Buffer => bytes;
 
-export interface GrpcAnswer {
-  /** 0 is OK. */
+export interface GrpcResponse {
+  /** The gRPC status code. 0 is OK. */
   readonly code: number;
   readonly message: string;
-  /** The response; empty without one. */
+  /** The response message, or an empty buffer. */
   readonly body: Buffer;
-  /** `grpc-status-details-bin`; empty without one. */
+  /** The `grpc-status-details-bin` trailer, or an empty buffer. */
   readonly details: Buffer;
 }
 
@@ -26,33 +28,37 @@ export class GrpcClient {
   readonly #client: Client;
 
   /**
-   * @param address `HOST:PORT`.
-   * @param options.own what the client shows to the node; null: it connects without TLS
+   * @param address `HOST:PORT`
+   * @param options.keyPair the client certificate and key, or null to connect without TLS
    */
-  constructor(address: string, { gzip = false, own = null }: { gzip?: boolean; own?: KeyPair | null } = {}) {
-    const trusted = (): Buffer => Buffer.from(getCACertificates('default').join('\n'));
-    const channel =
-      own === null
+  constructor(address: string, { gzip = false, keyPair = null }: { gzip?: boolean; keyPair?: KeyPair | null } = {}) {
+    const getTrustedCertificates = (): Buffer => Buffer.from(getCACertificates('default').join('\n'));
+    const channelCredentials =
+      keyPair === null
         ? credentials.createInsecure()
-        : credentials.createSsl(trusted(), Buffer.from(own.key), Buffer.from(own.certificate));
-    this.#client = new Client(address, channel, {
+        : credentials.createSsl(getTrustedCertificates(), Buffer.from(keyPair.key), Buffer.from(keyPair.certificate));
+    this.#client = new Client(address, channelCredentials, {
       'grpc.default_compression_algorithm': gzip ? 2 : 0,
       'grpc.max_send_message_length': -1,
       // Node.js warns if the TLS server name is an IP address.
-      ...(own !== null && { 'grpc.ssl_target_name_override': 'localhost' }),
-      // Each client has a connection of its own.
+      ...(keyPair !== null && { 'grpc.ssl_target_name_override': 'localhost' }),
+      // Gives each client its own connection.
       'grpc.use_local_subchannel_pool': 1,
     });
   }
 
-  export(body: Buffer, options: CallOptions = {}): Promise<GrpcAnswer> {
+  export(body: Buffer, options: CallOptions = {}): Promise<GrpcResponse> {
     return this.call('/opentelemetry.proto.collector.trace.v1.TraceService/Export', body, options);
   }
 
-  /** One unary call. Resolves with any status. */
-  call(path: string, body: Buffer, { timeoutMs = hangTimeoutMs, headers = {} }: CallOptions = {}): Promise<GrpcAnswer> {
+  /** Makes a unary call. Resolves even if the status is an error. */
+  call(
+    path: string,
+    body: Buffer,
+    { timeoutMs = hangTimeoutMs, headers = {} }: CallOptions = {},
+  ): Promise<GrpcResponse> {
     return new Promise((resolve) => {
-      const done = (error: ServiceError | null, response?: Buffer): void => {
+      const onResponse = (error: ServiceError | null, response?: Buffer): void => {
         const [details] = error?.metadata.get('grpc-status-details-bin') ?? [];
         resolve({
           code: error?.code ?? 0,
@@ -64,35 +70,35 @@ export class GrpcClient {
       const deadline = Date.now() + timeoutMs;
       const metadata = new Metadata();
       for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
-      this.#client.makeUnaryRequest(path, asIs, asIs, body, metadata, { deadline }, done);
+      this.#client.makeUnaryRequest(path, identity, identity, body, metadata, { deadline }, onResponse);
     });
   }
 
-  /** The first `count` messages of a server-streaming call; `meanwhile` runs after each. */
-  watch(path: string, body: Buffer, count: number, meanwhile: (seen: number) => void): Promise<Buffer[]> {
+  /** Returns the first `count` messages of a server-streaming call. Calls `onMessage` after each one. */
+  watch(path: string, body: Buffer, count: number, onMessage: (received: number) => void): Promise<Buffer[]> {
     return new Promise((resolve, reject) => {
-      const seen: Buffer[] = [];
-      const call = this.#client.makeServerStreamRequest(path, asIs, asIs, body);
+      const received: Buffer[] = [];
+      const call = this.#client.makeServerStreamRequest(path, identity, identity, body);
       call.on('data', (message: Buffer) => {
-        seen.push(message);
-        meanwhile(seen.length);
-        if (seen.length < count) return;
+        received.push(message);
+        onMessage(received.length);
+        if (received.length < count) return;
         call.cancel();
-        resolve(seen);
+        resolve(received);
       });
       call.on('error', (error: ServiceError) => {
-        if (seen.length < count) reject(error);
+        if (received.length < count) reject(error);
       });
     });
   }
 
-  /** All messages of a call that answers with any number of them. Resolves with any status. */
+  /** Returns all messages of a server-streaming call. Resolves even if the status is an error. */
   all(path: string, body: Uint8Array): Promise<{ readonly code: number; readonly messages: readonly Buffer[] }> {
     return new Promise((resolve) => {
       const messages: Buffer[] = [];
-      const call = this.#client.makeServerStreamRequest(path, asIs, asIs, Buffer.from(body));
+      const call = this.#client.makeServerStreamRequest(path, identity, identity, Buffer.from(body));
       call.on('data', (message: Buffer) => messages.push(message));
-      // The status follows.
+      // The `status` event follows and reports the error.
       call.on('error', () => undefined);
       call.on('status', ({ code }) => resolve({ code, messages }));
     });

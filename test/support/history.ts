@@ -1,31 +1,31 @@
 /**
- * What clients saw, and whether one correct store could have shown it to them: a recorder of operations and an exact
- * linearizability check for the object a trace is, a grow-only set with idempotent adds and full reads.
+ * Records client operations, and checks them exactly for linearizability. A trace is modeled as a grow-only set with
+ * idempotent adds and full reads.
  *
- * A history is legal if every operation can be given one instant between its start and its end such that each read
- * returns exactly the elements added before it. An add of unknown outcome may have happened at any time after its
- * start, or never. A stale read may show the set as it was before the read began, but only a set that once was.
+ * A history is legal if every operation can be assigned an instant between its start and its end such that each read
+ * returns exactly the elements added before it. An add with an unknown outcome may take effect at any time after its
+ * start, or never. A stale read may return an earlier state of the set, but only a state that really existed.
  *
- * No search is needed. All sets read of one trace must form a chain under inclusion; the k-th set of the chain is
- * level 2k, an element first seen in it level 2k - 1, an acked element nobody saw the level above all. The history is
- * legal exactly if no operation ended before another began whose level is lower: within a level all operations
- * commute, and the union of both orders has a cycle only if it has one of length two. O(n log n), where an element
- * returned by a read counts towards n.
+ * No search is needed. The sets read from one trace must form a chain under inclusion. The k-th set of the chain has
+ * level 2k, an element first seen in it has level 2k - 1, and an acknowledged element that no read returned has the
+ * highest level. The history is legal if and only if no operation ends before the start of an operation with a lower
+ * level: operations on one level commute, and the union of level order and real-time order has a cycle only if it has
+ * one of length two. The check takes O(n log n) time, where n includes every element returned by a read.
  */
 
-/** What the client knows about an add: it happened, it certainly did not and never will, or either. */
+/** The client's view of an add: it took effect, it definitely never will, or either is possible. */
 export type AddOutcome = 'ok' | 'fail' | 'unknown';
 export type ReadConsistency = 'linearizable' | 'stale';
 
 interface Operation {
-  /** Who, for people: `writer 3 through n2`. */
+  /** A label for error messages, such as `writer 3 through n2`. */
   readonly client: string;
   readonly trace: string;
-  /** Order of the event among all of the history: the check compares only these. Equal numbers count as concurrent. */
+  /** A logical timestamp. The check compares only `start` and `end`; equal values count as concurrent. */
   readonly start: number;
-  /** Infinity while not ended. */
+  /** Infinity until the operation ends. */
   readonly end: number;
-  /** ms of the recorder's clock, for people. */
+  /** The time on the recorder's clock. It does not affect the check. */
   readonly startMs: number;
   readonly endMs: number;
 }
@@ -36,12 +36,12 @@ export interface AddOperation extends Operation {
   readonly outcome: AddOutcome;
 }
 
-/** A read that returned. One that failed says nothing and is not part of a history. */
+/** A successful read. Failed reads carry no information and are not recorded. */
 export interface ReadOperation extends Operation {
   readonly kind: 'read';
   readonly consistency: ReadConsistency;
   readonly elements: readonly string[];
-  /** The answer said that a part of the trace has expired (`expiry.ts`). */
+  /** True if the response reported that part of the trace has expired (see expiry.ts). */
   readonly expired?: boolean;
 }
 
@@ -56,11 +56,11 @@ export interface HistoryCounts {
   readonly unknown: number;
   readonly linearizableReads: number;
   readonly staleReads: number;
-  /** Distinct sets read, over all traces: a history with few of them has tested little. */
+  /** The number of distinct sets read, over all traces. A low number means that the history tested little. */
   readonly statesSeen: number;
 }
 
-/** What went wrong, by the name the field gives it. */
+/** The kind of anomaly. */
 export type HistoryFault =
   | 'duplicate'
   | 'phantom'
@@ -78,92 +78,106 @@ export type HistoryVerdict =
       readonly ok: false;
       readonly fault: HistoryFault;
       readonly trace: string;
-      /** For people: which ack, which read, what was missing. */
+      /** A readable description of the operations involved and the missing elements. */
       readonly explanation: string;
       readonly operations: readonly HistoryOperation[];
     };
 
 export interface PendingAdd {
-  /** Ends the operation. Later calls are ignored: the first answer counts. */
-  end(outcome: AddOutcome): void;
+  /** Records the outcome. Later calls are ignored. */
+  finish(outcome: AddOutcome): void;
 }
 export interface PendingRead {
-  /** Ends the read with what it returned, duplicates included. A read that is never ended is left out. */
-  returned(elements: readonly string[], expired?: boolean): void;
+  /** Records the returned elements, including duplicates. A read that never completes is left out of the history. */
+  complete(elements: readonly string[], expired?: boolean): void;
 }
 
 /**
- * Records operations of any number of concurrent clients of one process. Events are ordered by when the recorder was
- * told of them, which is stricter than any clock: on virtual time thousands share one instant.
+ * Records the operations of concurrent clients in one process. Events are ordered by a counter, which is stricter than
+ * a clock: in simulated time, thousands of events share one instant.
  */
 export class HistoryRecorder {
   readonly #nowMs: () => number;
-  readonly #ended: HistoryOperation[] = [];
-  readonly #open = new Set<AddOperation>();
-  #events = 0;
+  readonly #completed: HistoryOperation[] = [];
+  readonly #pendingAdds = new Set<AddOperation>();
+  #eventCount = 0;
 
-  /** @param nowMs one monotonic clock, ms. */
+  /** @param nowMs a monotonic clock */
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
-  /** An add is about to be sent. Call before the first byte leaves. */
+  /** Starts recording an add. Call it before sending the request. */
   add(client: string, trace: string, element: string): PendingAdd {
-    const open: AddOperation = {
+    const pendingAdd: AddOperation = {
       kind: 'add',
       client,
       trace,
       element,
       outcome: 'unknown',
-      start: (this.#events += 1),
+      start: (this.#eventCount += 1),
       end: Infinity,
       startMs: this.#nowMs(),
       endMs: Infinity,
     };
-    this.#open.add(open);
+    this.#pendingAdds.add(pendingAdd);
     return {
-      end: (outcome) => {
-        if (!this.#open.delete(open)) return;
-        const ended = outcome === 'unknown' ? {} : { end: (this.#events += 1), endMs: this.#nowMs() };
-        this.#ended.push({ ...open, outcome, ...ended });
+      finish: (outcome) => {
+        if (!this.#pendingAdds.delete(pendingAdd)) return;
+        const endTimes = outcome === 'unknown' ? {} : { end: (this.#eventCount += 1), endMs: this.#nowMs() };
+        this.#completed.push({ ...pendingAdd, outcome, ...endTimes });
       },
     };
   }
 
-  /** A read is about to be sent. Call before the first byte leaves. */
+  /** Starts recording a read. Call it before sending the request. */
   read(client: string, trace: string, consistency: ReadConsistency): PendingRead {
-    const start = (this.#events += 1);
+    const start = (this.#eventCount += 1);
     const startMs = this.#nowMs();
-    let returned = false;
+    let isComplete = false;
     return {
-      returned: (elements, expired = false) => {
-        if (returned) return;
-        returned = true;
-        const end = (this.#events += 1);
+      complete: (elements, expired = false) => {
+        if (isComplete) return;
+        isComplete = true;
+        const end = (this.#eventCount += 1);
         const endMs = this.#nowMs();
-        this.#ended.push({ kind: 'read', client, trace, consistency, elements, expired, start, end, startMs, endMs });
+        this.#completed.push({
+          kind: 'read',
+          client,
+          trace,
+          consistency,
+          elements,
+          expired,
+          start,
+          end,
+          startMs,
+          endMs,
+        });
       },
     };
   }
 
-  /** All so far; adds still under way are of unknown outcome. */
+  /** Returns all operations so far. Pending adds have an unknown outcome. */
   history(): History {
-    return [...this.#ended, ...this.#open];
+    return [...this.#completed, ...this.#pendingAdds];
   }
 }
 
-/** One element of one trace, its retries merged: it happened in [start, end] if `acked`, else at or after start, or never. */
+/**
+ * All attempts to add one element. If `acked`, the add took effect within [start, end]; otherwise at or after `start`,
+ * or never.
+ */
 interface MergedAdd {
   readonly element: string;
   start: number;
   end: number;
   first: AddOperation | undefined;
   acked: AddOperation | undefined;
-  refused: AddOperation | undefined;
-  /** Index in the chain of the first set that holds it; -1 while unseen. */
-  seenIn: number;
-  /** The read last looked at that held it: how a duplicate is noticed without a set per read. */
-  heldBy: ReadOperation | undefined;
+  rejected: AddOperation | undefined;
+  /** The index of the first set in the chain that contains the element, or -1 if there is none yet. */
+  chainIndex: number;
+  /** The last scanned read that contained the element. This detects duplicates without a set per read. */
+  lastRead: ReadOperation | undefined;
 }
 
 interface TraceHistory {
@@ -171,9 +185,9 @@ interface TraceHistory {
   readonly reads: ReadOperation[];
 }
 
-type Illegal = Extract<HistoryVerdict, { ok: false }>;
+type Violation = Extract<HistoryVerdict, { ok: false }>;
 
-/** Checks every trace of the history by itself. Pure; the first fault found is the one told. */
+/** Checks each trace independently, and reports the first anomaly. Has no side effects. */
 export function checkHistory(history: History): HistoryVerdict {
   const traces = new Map<string, TraceHistory>();
   const count = { acked: 0, failed: 0, unknown: 0, linearizableReads: 0, staleReads: 0, statesSeen: 0 };
@@ -192,14 +206,14 @@ export function checkHistory(history: History): HistoryVerdict {
     }
   }
   for (const [id, trace] of traces) {
-    const checked = checkTrace(id, trace);
-    if (typeof checked !== 'number') return checked;
-    count.statesSeen += checked;
+    const result = checkTrace(id, trace);
+    if (typeof result !== 'number') return result;
+    count.statesSeen += result;
   }
   return { ok: true, operations: history.length, traces: traces.size, ...count };
 }
 
-/** The verdict as an assertion: returns the counts or throws the explanation. */
+/** Returns the counts, or throws the explanation if the history is not linearizable. */
 export function assertLinearizable(history: History): HistoryCounts {
   const verdict = checkHistory(history);
   if (!verdict.ok) throw new Error(verdict.explanation);
@@ -215,14 +229,14 @@ function mergeAdd(adds: Map<string, MergedAdd>, operation: AddOperation): void {
       end: Infinity,
       first: undefined,
       acked: undefined,
-      refused: undefined,
-      heldBy: undefined,
-      seenIn: -1,
+      rejected: undefined,
+      lastRead: undefined,
+      chainIndex: -1,
     };
     adds.set(operation.element, merged);
   }
   if (operation.outcome === 'fail') {
-    merged.refused = operation;
+    merged.rejected = operation;
     return;
   }
   if (merged.first === undefined || operation.start < merged.start) {
@@ -235,137 +249,156 @@ function mergeAdd(adds: Map<string, MergedAdd>, operation: AddOperation): void {
   }
 }
 
-/** Number of distinct sets read, or what is wrong. */
-function checkTrace(id: string, { adds, reads }: TraceHistory): number | Illegal {
-  // The chain: smallest set first; each must hold all of the one before.
+/** Returns the number of distinct sets read, or the violation. */
+function checkTrace(id: string, { adds, reads }: TraceHistory): number | Violation {
+  // Build the chain from the smallest set up. Each set must contain the previous one.
   const ascending = reads.toSorted((a, b) => a.elements.length - b.elements.length || a.start - b.start);
   const chain: ReadOperation[] = [];
-  const items: Levelled[] = [];
+  const items: LeveledOperation[] = [];
   for (const read of ascending) {
     const previous = chain.at(-1);
-    const grown = previous === undefined || read.elements.length > previous.elements.length;
-    const index = grown ? chain.length : chain.length - 1;
-    let known = 0;
+    const isLarger = previous === undefined || read.elements.length > previous.elements.length;
+    const index = isLarger ? chain.length : chain.length - 1;
+    let seenCount = 0;
     for (const element of read.elements) {
       const add = adds.get(element);
       if (add === undefined) {
-        return illegal('phantom', id, [read], `${tell(read)} holds ${element}, which nobody ever sent`);
+        return createViolation('phantom', id, [read], `${describeRead(read)} holds ${element}, which nobody ever sent`);
       }
       if (add.first === undefined) {
-        const refused = add.refused === undefined ? [] : [add.refused];
-        const why = `${tell(read)} holds ${element}, which was refused to everyone who sent it`;
-        return illegal('refused yet visible', id, [...refused, read], why);
+        const rejected = add.rejected === undefined ? [] : [add.rejected];
+        const explanation = `${describeRead(read)} holds ${element}, which was refused to everyone who sent it`;
+        return createViolation('refused yet visible', id, [...rejected, read], explanation);
       }
-      if (add.heldBy === read) return illegal('duplicate', id, [read], `${tell(read)} holds ${element} twice`);
-      add.heldBy = read;
-      if (add.seenIn >= 0) known += 1;
-      else if (grown) add.seenIn = index;
-      else return fork(id, previous, read);
+      if (add.lastRead === read)
+        return createViolation('duplicate', id, [read], `${describeRead(read)} holds ${element} twice`);
+      add.lastRead = read;
+      if (add.chainIndex >= 0) seenCount += 1;
+      else if (isLarger) add.chainIndex = index;
+      else return createForkViolation(id, previous, read);
     }
-    if (previous !== undefined && known !== previous.elements.length) return fork(id, previous, read);
-    if (grown) chain.push(read);
-    // A stale read may be older than its start, so nothing that ended before it is too early for it.
+    if (previous !== undefined && seenCount !== previous.elements.length)
+      return createForkViolation(id, previous, read);
+    if (isLarger) chain.push(read);
+    // A stale read may take effect before its start, so operations that ended earlier do not constrain it.
     const start = read.consistency === 'stale' ? -Infinity : read.start;
-    items.push({ level: 2 * index, start, end: read.end, what: read });
+    items.push({ level: 2 * index, start, end: read.end, operation: read });
   }
   for (const add of adds.values()) {
-    if (add.first === undefined || (add.seenIn < 0 && add.acked === undefined)) continue;
-    const level = 2 * (add.seenIn < 0 ? chain.length : add.seenIn) - 1;
-    items.push({ level, start: add.start, end: add.end, what: add });
+    if (add.first === undefined || (add.chainIndex < 0 && add.acked === undefined)) continue;
+    const level = 2 * (add.chainIndex < 0 ? chain.length : add.chainIndex) - 1;
+    items.push({ level, start: add.start, end: add.end, operation: add });
   }
   return checkOrder(id, items, chain);
 }
 
-interface Levelled {
+interface LeveledOperation {
   readonly level: number;
   readonly start: number;
   readonly end: number;
-  readonly what: MergedAdd | ReadOperation;
+  readonly operation: MergedAdd | ReadOperation;
 }
 
-function checkOrder(id: string, items: Levelled[], chain: readonly ReadOperation[]): number | Illegal {
+function checkOrder(id: string, items: LeveledOperation[], chain: readonly ReadOperation[]): number | Violation {
   items.sort((a, b) => a.level - b.level);
 
-  let latest: Levelled | undefined; // of the levels below: the one that began last
-  let pending: Levelled | undefined; // of this level
+  let latestBelow: LeveledOperation | undefined; // the last to start among all lower levels
+  let latestOnLevel: LeveledOperation | undefined; // the last to start on the current level
   let level = -Infinity;
   for (const item of items) {
     if (item.level > level) {
-      if (pending !== undefined && (latest === undefined || pending.start > latest.start)) latest = pending;
-      pending = undefined;
+      if (latestOnLevel !== undefined && (latestBelow === undefined || latestOnLevel.start > latestBelow.start))
+        latestBelow = latestOnLevel;
+      latestOnLevel = undefined;
       level = item.level;
     }
-    if (latest !== undefined && item.end < latest.start) return explainOrder(id, item.what, latest.what, chain);
-    if (pending === undefined || item.start > pending.start) pending = item;
+    if (latestBelow !== undefined && item.end < latestBelow.start)
+      return explainOrder(id, item.operation, latestBelow.operation, chain);
+    if (latestOnLevel === undefined || item.start > latestOnLevel.start) latestOnLevel = item;
   }
   return chain.length;
 }
 
-/** `before` ended before `after` began, yet the sets that were read say it came later. */
+/** Explains why `before` must be ordered after `after`, although it ended before `after` started. */
 function explainOrder(
   id: string,
   before: MergedAdd | ReadOperation,
   after: MergedAdd | ReadOperation,
   chain: readonly ReadOperation[],
-): Illegal {
+): Violation {
   if ('kind' in before) {
     if ('kind' in after) {
-      const missing = difference(before.elements, after.elements);
-      const why = `${tell(after)} lacks ${missing}, which ${tell(before)} had already returned`;
-      return illegal('read went backwards', id, [before, after], why);
+      const missing = formatDifference(before.elements, after.elements);
+      const explanation = `${describeRead(after)} lacks ${missing}, which ${describeRead(before)} had already returned`;
+      return createViolation('read went backwards', id, [before, after], explanation);
     }
-    const sent = after.first;
-    const why = `${tell(before)} holds ${after.element}, which was first sent later, by ${tellAdd(sent)}`;
-    return illegal('read from the future', id, sent === undefined ? [before] : [sent, before], why);
+    const firstAttempt = after.first;
+    const explanation = `${describeRead(before)} holds ${after.element}, which was first sent later, by ${describeAdd(firstAttempt)}`;
+    return createViolation(
+      'read from the future',
+      id,
+      firstAttempt === undefined ? [before] : [firstAttempt, before],
+      explanation,
+    );
   }
   const acked = before.acked;
-  const ack = `${before.element}, acked to ${tellAdd(acked)}`;
+  const ack = `${before.element}, acked to ${describeAdd(acked)}`;
   const ackedOperation = acked === undefined ? [] : [acked];
   if ('kind' in after) {
-    const seenBy = chain[before.seenIn];
+    const seenBy = chain[before.chainIndex];
     if (seenBy === undefined) {
-      const why = `${tell(after)} lacks ${ack}; no read ever returned it`;
-      return illegal('lost ack', id, [...ackedOperation, after], why);
+      const explanation = `${describeRead(after)} lacks ${ack}; no read ever returned it`;
+      return createViolation('lost ack', id, [...ackedOperation, after], explanation);
     }
-    const why = `${tell(after)} lacks ${ack}; ${tell(seenBy)} does hold it`;
-    return illegal('stale read', id, [...ackedOperation, after, seenBy], why);
+    const explanation = `${describeRead(after)} lacks ${ack}; ${describeRead(seenBy)} does hold it`;
+    return createViolation('stale read', id, [...ackedOperation, after, seenBy], explanation);
   }
-  const witness = chain[after.seenIn];
-  const later = `${after.element}, which was sent only after that by ${tellAdd(after.first)}`;
-  const why = `${witness === undefined ? 'a read' : tell(witness)} lacks ${ack}, but holds ${later}`;
+  const observingRead = chain[after.chainIndex];
+  const later = `${after.element}, which was sent only after that by ${describeAdd(after.first)}`;
+  const explanation = `${observingRead === undefined ? 'a read' : describeRead(observingRead)} lacks ${ack}, but holds ${later}`;
   const involved = [...ackedOperation, ...(after.first === undefined ? [] : [after.first])];
-  return illegal('acks out of order', id, witness === undefined ? involved : [...involved, witness], why);
+  return createViolation(
+    'acks out of order',
+    id,
+    observingRead === undefined ? involved : [...involved, observingRead],
+    explanation,
+  );
 }
 
-function fork(id: string, smaller: ReadOperation | undefined, larger: ReadOperation): Illegal {
+function createForkViolation(id: string, smaller: ReadOperation | undefined, larger: ReadOperation): Violation {
   if (smaller === undefined) throw new Error('a fork needs two reads');
-  const onlySmaller = difference(smaller.elements, larger.elements);
-  const onlyLarger = difference(larger.elements, smaller.elements);
-  const why = `${tell(smaller)} holds ${onlySmaller} but not ${onlyLarger}; ${tell(larger)} the other way round`;
-  return illegal('long fork', id, [smaller, larger], why);
+  const onlySmaller = formatDifference(smaller.elements, larger.elements);
+  const onlyLarger = formatDifference(larger.elements, smaller.elements);
+  const explanation = `${describeRead(smaller)} holds ${onlySmaller} but not ${onlyLarger}; ${describeRead(larger)} the other way round`;
+  return createViolation('long fork', id, [smaller, larger], explanation);
 }
 
-function illegal(fault: HistoryFault, trace: string, operations: readonly HistoryOperation[], why: string): Illegal {
-  return { ok: false, fault, trace, operations, explanation: `trace ${trace}: ${fault}: ${why}` };
+function createViolation(
+  fault: HistoryFault,
+  trace: string,
+  operations: readonly HistoryOperation[],
+  explanation: string,
+): Violation {
+  return { ok: false, fault, trace, operations, explanation: `trace ${trace}: ${fault}: ${explanation}` };
 }
 
-function difference(a: readonly string[], b: readonly string[]): string {
-  const other = new Set(b);
-  const only = a.filter((element) => !other.has(element));
-  const shown = only.slice(0, 3).join(', ');
-  return only.length > 3 ? `${shown} and ${only.length - 3} more` : shown;
+function formatDifference(a: readonly string[], b: readonly string[]): string {
+  const excluded = new Set(b);
+  const remaining = a.filter((element) => !excluded.has(element));
+  const shown = remaining.slice(0, 3).join(', ');
+  return remaining.length > 3 ? `${shown} and ${remaining.length - 3} more` : shown;
 }
 
-function tell(read: ReadOperation): string {
-  const many = read.elements.length === 1 ? '1 span' : `${read.elements.length} spans`;
-  return `the ${read.consistency} read by ${read.client} [${span(read)}, ${many}]`;
+function describeRead(read: ReadOperation): string {
+  const size = read.elements.length === 1 ? '1 span' : `${read.elements.length} spans`;
+  return `the ${read.consistency} read by ${read.client} [${formatInterval(read)}, ${size}]`;
 }
 
-function tellAdd(add: AddOperation | undefined): string {
-  return add === undefined ? 'somebody' : `${add.client} [${span(add)}]`;
+function describeAdd(add: AddOperation | undefined): string {
+  return add === undefined ? 'somebody' : `${add.client} [${formatInterval(add)}]`;
 }
 
-function span(operation: Operation): string {
+function formatInterval(operation: Operation): string {
   const end = operation.endMs === Infinity ? 'open' : operation.endMs.toFixed(1);
   return `${operation.startMs.toFixed(1)} to ${end} ms`;
 }

@@ -1,4 +1,4 @@
-/** A small HTTP client over kept-alive connections to one node, with a deadline for each request. */
+/** A small keep-alive HTTP client for one node, with a timeout for each request. */
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { Agent as TlsAgent, request as requestTls } from 'node:https';
 import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
@@ -14,7 +14,7 @@ export interface HttpRequest {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Buffer;
-  /** After this long the connection is dropped and the promise rejects. */
+  /** When the timeout expires, the connection is closed and the promise rejects. */
   readonly timeoutMs: number;
 }
 
@@ -23,24 +23,24 @@ export class HttpClient {
   readonly #agent: Agent;
 
   /**
-   * @param url `http://HOST:PORT` or `https://HOST:PORT` of a node.
-   * @param own what the client shows to the node
+   * @param url `http://HOST:PORT` or `https://HOST:PORT`
+   * @param keyPair the client certificate and key, if any
    */
-  constructor(url: string, own: KeyPair | null = null) {
+  constructor(url: string, keyPair: KeyPair | null = null) {
     this.#url = new URL(url);
     const options = { keepAlive: true, scheduling: 'lifo' } as const;
-    const shown = own === null ? {} : { cert: own.certificate, key: own.key };
-    this.#agent = this.#isTls ? new TlsAgent({ ...options, ...shown }) : new Agent(options);
+    const tlsOptions = keyPair === null ? {} : { cert: keyPair.certificate, key: keyPair.key };
+    this.#agent = this.#isTls ? new TlsAgent({ ...options, ...tlsOptions }) : new Agent(options);
   }
 
   get #isTls(): boolean {
     return this.#url.protocol === 'https:';
   }
 
-  /** Resolves with any answer, whatever its status; rejects when none came. */
+  /** Resolves with the response, whatever its status. Rejects if there is no response. */
   async send({ method = 'GET', path, headers = {}, body, timeoutMs }: HttpRequest): Promise<HttpAnswer> {
     const { promise, resolve, reject } = Promise.withResolvers<HttpAnswer>();
-    const length = body === undefined ? {} : { 'content-length': String(body.length) };
+    const lengthHeader = body === undefined ? {} : { 'content-length': String(body.length) };
     const outgoing = (this.#isTls ? requestTls : request)(
       {
         host: this.#url.hostname,
@@ -48,30 +48,30 @@ export class HttpClient {
         agent: this.#agent,
         method,
         path,
-        headers: { ...headers, ...length },
+        headers: { ...headers, ...lengthHeader },
       },
       (incoming) => {
-        const parts: Buffer[] = [];
-        incoming.on('data', (part: Buffer) => parts.push(part));
+        const chunks: Buffer[] = [];
+        incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
         incoming.on('error', reject);
         incoming.on('end', () => {
-          resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(parts) });
+          resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(chunks) });
         });
       },
     );
     outgoing.on('error', reject);
-    const deadline = setTimeout(() => {
+    const timer = setTimeout(() => {
       outgoing.destroy(new Error(`no answer from ${this.#url.host} within ${timeoutMs} ms`));
     }, timeoutMs);
     outgoing.end(body);
     try {
       return await promise;
     } finally {
-      clearTimeout(deadline);
+      clearTimeout(timer);
     }
   }
 
-  /** Drops all connections. */
+  /** Closes all connections. */
   close(): void {
     this.#agent.destroy();
   }

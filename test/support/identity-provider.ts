@@ -1,6 +1,6 @@
 /**
- * A certified identity provider on this machine (the npm package `oidc-provider`), with people, groups and programs. All its pages are
- * written here, because its own ones load fonts from elsewhere.
+ * A local OpenID provider (the certified npm package `oidc-provider`) with users, groups and machine clients. All its
+ * pages are replaced, because the built-in ones load external fonts.
  */
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -8,11 +8,11 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { type Configuration, type JWK, type KoaContextWithOIDC, Provider } from 'oidc-provider';
 
-/** By their user name, which is also their password. */
-const people: Readonly<Record<string, { readonly email: string; readonly groups?: readonly string[] }>> = {
+/** Keyed by user name. No password is required. */
+const users: Readonly<Record<string, { readonly email: string; readonly groups?: readonly string[] }>> = {
   ada: { email: 'ada@example.com', groups: ['sre', 'staff'] },
   ben: { email: 'ben@example.com', groups: ['shop', 'staff'] },
-  // Nobody has told the company about her groups.
+  // Has no groups claim.
   eva: { email: 'eva@example.com' },
   max: {
     email: 'max@example.com',
@@ -21,23 +21,23 @@ const people: Readonly<Record<string, { readonly email: string; readonly groups?
 };
 
 export const audience = 'https://traces.example';
-const secret = 'secret-of-a-program';
+const clientSecret = 'secret-of-a-program';
 
 export interface ProviderOptions {
-  /** Where people return to. */
+  /** The redirect URIs that are allowed after sign-in. */
   readonly redirectUris?: readonly string[];
   readonly keys?: readonly JWK[];
 }
 
-export const newKey = (): JWK => {
+export const generateSigningKey = (): JWK => {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   return { ...privateKey.export({ format: 'jwk' }), kid: randomUUID(), use: 'sig', alg: 'ES256' };
 };
 
 export class IdentityProvider {
   readonly url: string;
-  /** It breaks every connection off, as if it were gone. Its port stays taken, so nobody else gets what is meant for it. */
-  isAway = false;
+  /** If true, every connection is dropped. The port stays bound, so that no other process receives the requests. */
+  isDown = false;
   readonly #server: Server;
   readonly #options: ProviderOptions;
   #provider: Provider;
@@ -46,9 +46,9 @@ export class IdentityProvider {
     this.#server = server;
     this.#options = options;
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    this.#provider = new Provider(this.url, configurationOf(this.url, options));
+    this.#provider = new Provider(this.url, createConfiguration(this.url, options));
     server.on('request', (request: IncomingMessage, response: ServerResponse) => {
-      if (this.isAway) request.socket.destroy();
+      if (this.isDown) request.socket.destroy();
       else if (request.url?.startsWith('/login/') === true) void logIn(this.#provider, request, response);
       else void this.#provider.callback()(request, response);
     });
@@ -60,21 +60,21 @@ export class IdentityProvider {
     return new IdentityProvider(server, options);
   }
 
-  /** From now on, it signs with these keys, and shows no others. */
+  /** Replaces the keys that the provider signs with and publishes. */
   replaceKeys(keys: readonly JWK[]): void {
-    this.#provider = new Provider(this.url, configurationOf(this.url, { ...this.#options, keys }));
+    this.#provider = new Provider(this.url, createConfiguration(this.url, { ...this.#options, keys }));
   }
 
-  /** An access token for the program `client`, as a JWT. */
-  async programToken(client = 'collector', resource = audience): Promise<string> {
+  /** Requests a JWT access token for `client` with the client credentials grant. */
+  async fetchClientToken(client = 'collector', resource = audience): Promise<string> {
     const body = new URLSearchParams({
       grant_type: 'client_credentials',
       resource,
       client_id: client,
-      client_secret: secret,
+      client_secret: clientSecret,
     });
-    const answer = await fetch(`${this.url}/token`, { method: 'POST', body });
-    return ((await answer.json()) as { access_token: string }).access_token;
+    const response = await fetch(`${this.url}/token`, { method: 'POST', body });
+    return ((await response.json()) as { access_token: string }).access_token;
   }
 
   async stop(): Promise<void> {
@@ -84,8 +84,11 @@ export class IdentityProvider {
   }
 }
 
-function configurationOf(url: string, { redirectUris = [], keys = [newKey()] }: ProviderOptions): Configuration {
-  const page = (html: string) => (ctx: KoaContextWithOIDC) => {
+function createConfiguration(
+  url: string,
+  { redirectUris = [], keys = [generateSigningKey()] }: ProviderOptions,
+): Configuration {
+  const renderPage = (html: string) => (ctx: KoaContextWithOIDC) => {
     ctx.body = `<!doctype html><title>Provider</title>${html}`;
   };
   return {
@@ -93,14 +96,14 @@ function configurationOf(url: string, { redirectUris = [], keys = [newKey()] }: 
       {
         client_id: 'quorate',
         id_token_signed_response_alg: 'ES256',
-        // A client needs one, also if nobody returns to it.
+        // A client needs at least one redirect URI, even if it is never used.
         redirect_uris: [`${url}/sign-in/callback`, ...redirectUris],
         token_endpoint_auth_method: 'none',
         grant_types: ['authorization_code', 'urn:ietf:params:oauth:grant-type:device_code'],
       },
       ...['collector', 'stranger'].map((client_id) => ({
         client_id,
-        client_secret: secret,
+        client_secret: clientSecret,
         id_token_signed_response_alg: 'ES256' as const,
         token_endpoint_auth_method: 'client_secret_post' as const,
         grant_types: ['client_credentials'],
@@ -123,7 +126,7 @@ function configurationOf(url: string, { redirectUris = [], keys = [newKey()] }: 
       DeviceCode: 600,
     },
     interactions: { url: (_ctx, { uid }) => `/login/${uid}` },
-    // Everybody agrees to everything.
+    // Consent is granted automatically.
     loadExistingGrant: async ({ oidc }) => {
       const { client, session } = oidc;
       const grant = new oidc.provider.Grant({ clientId: client?.clientId ?? '', accountId: session?.accountId ?? '' });
@@ -133,7 +136,7 @@ function configurationOf(url: string, { redirectUris = [], keys = [newKey()] }: 
     },
     findAccount: (_ctx, id) => ({
       accountId: id,
-      claims: async () => ({ sub: id, email_verified: true, ...people[id] }),
+      claims: async () => ({ sub: id, email_verified: true, ...users[id] }),
     }),
     renderError: async (ctx, out) => {
       ctx.type = 'html';
@@ -142,22 +145,22 @@ function configurationOf(url: string, { redirectUris = [], keys = [newKey()] }: 
     features: {
       devInteractions: { enabled: false },
       clientCredentials: { enabled: true },
-      // The pages of the library would load fonts from elsewhere.
+      // The built-in pages would load external fonts.
       rpInitiatedLogout: {
         enabled: true,
         logoutSource: async (ctx, form) =>
-          page(
+          renderPage(
             `${form}<input type="hidden" name="logout" value="yes" form="op.logoutForm"><button form="op.logoutForm">Log out</button>`,
           )(ctx),
-        postLogoutSuccessSource: async (ctx) => page('<p>You are logged out')(ctx),
+        postLogoutSuccessSource: async (ctx) => renderPage('<p>You are logged out')(ctx),
       },
       deviceFlow: {
         enabled: true,
         userCodeInputSource: async (ctx, form) =>
-          page(`${form}<button type="submit" form="op.deviceInputForm">Continue</button>`)(ctx),
+          renderPage(`${form}<button type="submit" form="op.deviceInputForm">Continue</button>`)(ctx),
         userCodeConfirmSource: async (ctx, form) =>
-          page(`${form}<button type="submit" form="op.deviceConfirmForm">Confirm</button>`)(ctx),
-        successSource: async (ctx) => page('<p>You can close this page')(ctx),
+          renderPage(`${form}<button type="submit" form="op.deviceConfirmForm">Confirm</button>`)(ctx),
+        successSource: async (ctx) => renderPage('<p>You can close this page')(ctx),
       },
       resourceIndicators: {
         enabled: true,
@@ -173,7 +176,7 @@ function configurationOf(url: string, { redirectUris = [], keys = [newKey()] }: 
   };
 }
 
-/** A page that asks for a user name, and takes it without a password. */
+/** Serves a login form that accepts any user name without a password. */
 async function logIn(provider: Provider, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const name = new URL(request.url ?? '', 'http://provider').searchParams.get('name');
   if (name !== null) return provider.interactionFinished(request, response, { login: { accountId: name } });
@@ -183,9 +186,9 @@ async function logIn(provider: Provider, request: IncomingMessage, response: Ser
   );
 }
 
-/** Somebody with a browser that runs no scripts: follows redirects, keeps cookies, and logs in as `user` when asked. */
-export class Visitor {
-  /** By host and name. The ports of one host share cookies. */
+/** A minimal browser without JavaScript. It follows redirects, stores cookies, and logs in as `user` when prompted. */
+export class UserAgent {
+  /** Keyed by cookie name. All requests go to one host, and cookies are shared across its ports. */
   readonly cookies = new Map<string, string>();
   readonly #user: string;
 
@@ -197,45 +200,56 @@ export class Visitor {
     return [...this.cookies].map(([name, value]) => `${name}=${value}`).join('; ');
   }
 
-  /** One request, to this machine alone: the product under test could lead anywhere. */
-  async ask(url: string, init: RequestInit = {}): Promise<Response> {
+  /** Sends one request. Only loopback URLs are allowed, because the code under test could redirect anywhere. */
+  async request(url: string, init: RequestInit = {}): Promise<Response> {
     if (new URL(url).hostname !== '127.0.0.1') throw new Error(`${url} is not on this machine`);
-    const answer = await fetch(url, { redirect: 'manual', ...init, headers: { cookie: this.cookie, ...init.headers } });
-    for (const line of answer.headers.getSetCookie()) {
+    const response = await fetch(url, {
+      redirect: 'manual',
+      ...init,
+      headers: { cookie: this.cookie, ...init.headers },
+    });
+    for (const line of response.headers.getSetCookie()) {
       const [, name = '', value = ''] = /^([^=]+)=([^;]*)/.exec(line) ?? [];
       if (value === '') this.cookies.delete(name);
       else this.cookies.set(name, value);
     }
-    return answer;
+    return response;
   }
 
-  /** Follows where `url` leads until `isThere`, and returns that address. By default it is the first place that leads no further. */
-  async follow(
+  /**
+   * Follows redirects from `url` until there are no more, or until `shouldStop` matches the next URL. Returns that URL
+   * and the last response.
+   */
+  async followRedirects(
     url: string,
-    isThere: (url: string) => boolean = () => false,
-  ): Promise<{ readonly url: string; readonly answer: Response }> {
-    let at = url;
-    for (let steps = 0; steps < 20; steps += 1) {
-      const answer = await this.ask(at.includes('/login/') ? `${at}?name=${this.#user}` : at);
-      const to = answer.headers.get('location');
-      if (to === null) return { url: at, answer };
-      at = new URL(to, at).href;
-      if (isThere(at)) return { url: at, answer };
+    shouldStop: (url: string) => boolean = () => false,
+  ): Promise<{ readonly url: string; readonly response: Response }> {
+    let currentUrl = url;
+    for (let redirects = 0; redirects < 20; redirects += 1) {
+      const response = await this.request(
+        currentUrl.includes('/login/') ? `${currentUrl}?name=${this.#user}` : currentUrl,
+      );
+      const location = response.headers.get('location');
+      if (location === null) return { url: currentUrl, response };
+      currentUrl = new URL(location, currentUrl).href;
+      if (shouldStop(currentUrl)) return { url: currentUrl, response };
     }
-    throw new Error(`no end after 20 redirects, at ${at}`);
+    throw new Error(`no end after 20 redirects, at ${currentUrl}`);
   }
 
-  /** Confirms the code of a device, at the address with the code. Sends each form that the provider shows. */
-  async confirm(address: string): Promise<void> {
-    let html = await (await this.follow(address)).answer.text();
-    for (let [, to] = formIn(html); to !== undefined; [, to] = formIn(html)) {
+  /** Opens `address` and submits each form that the provider shows, for example to confirm a device code. */
+  async submitForms(address: string): Promise<void> {
+    let html = await (await this.followRedirects(address)).response.text();
+    for (let [, action] = matchFormAction(html); action !== undefined; [, action] = matchFormAction(html)) {
       const fields = [...html.matchAll(/<input type="hidden" name="([^"]*)" value="([^"]*)"/g)];
       const body = new URLSearchParams(fields.map(([, name = '', value = '']): [string, string] => [name, value]));
-      const answer = await this.ask(new URL(to, address).href, { method: 'POST', body });
-      const next = answer.headers.get('location');
-      html = await (next === null ? answer : (await this.follow(new URL(next, address).href)).answer).text();
+      const response = await this.request(new URL(action, address).href, { method: 'POST', body });
+      const next = response.headers.get('location');
+      html = await (
+        next === null ? response : (await this.followRedirects(new URL(next, address).href)).response
+      ).text();
     }
   }
 }
 
-const formIn = (html: string): readonly string[] => /<form[^>]* action="([^"]*)"/.exec(html) ?? [];
+const matchFormAction = (html: string): readonly string[] => /<form[^>]* action="([^"]*)"/.exec(html) ?? [];

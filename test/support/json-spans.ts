@@ -4,11 +4,11 @@ import { createHash } from 'node:crypto';
 export type Values = Readonly<Record<string, string | number>>;
 
 export interface JsonSpan {
-  /** Any text: the IDs are derived from `trace` and `id`. */
+  /** An arbitrary label. The trace and span IDs are hashes of `trace` and `id`. */
   readonly trace: string;
   readonly id: string;
   readonly parent?: string;
-  /** Default: the `id`. */
+  /** Defaults to `id`. */
   readonly name?: string;
   readonly service?: string;
   readonly kind?: number;
@@ -18,7 +18,7 @@ export interface JsonSpan {
 }
 
 const digest = (text: string, length: number): string => createHash('md5').update(text).digest('hex').slice(0, length);
-export const traceIdOf = (trace: string): string => digest(trace, 32);
+export const deriveTraceId = (trace: string): string => digest(trace, 32);
 export const toNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 
 const toAttributes = (values: Values): object[] =>
@@ -41,7 +41,7 @@ export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promis
         {
           spans: [
             {
-              traceId: traceIdOf(trace),
+              traceId: deriveTraceId(trace),
               spanId: digest(id, 16),
               parentSpanId: parent === undefined ? '' : digest(parent, 16),
               name,

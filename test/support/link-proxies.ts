@@ -1,19 +1,20 @@
 /**
- * A proxy on every directed link of a cluster, so that a test can cut one direction and leave the other. A link n1 -> n2 carries
- * what n1 says to n2. A cut is silent, as those of networks are: nothing is closed and nothing refused, what was sent stands
- * still, and arrives when the link heals, as TCP sends it again.
+ * A TCP proxy on every directed link of a cluster, for symmetric and asymmetric partitions. The link n1 -> n2 carries
+ * the bytes that n1 sends to n2. Like a real partition, a cut is silent: no connection is closed or refused. Data is
+ * held back and delivered when the link heals, as TCP would retransmit it.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
 /**
- * What a cut of n1 -> n2 takes away. `bytes`: every byte from n1 to n2, as a network does that loses packets one way; connections
- * that n2 opened lose n1's answers, too. `calls`: the connections that n1 opens, as a firewall does that lets n2 in and n1 not out;
- * those of n2 work as ever.
+ * What a cut of n1 -> n2 blocks:
+ *
+ * - `bytes`: all traffic from n1 to n2, including replies on connections that n2 opened, like one-way packet loss.
+ * - `calls`: only the connections that n1 opens, like an egress firewall. Connections that n2 opens keep working.
  */
 export type CutKind = 'bytes' | 'calls';
 
-/** What one end says to the other on one connection. */
-class Direction {
+/** Forwards one direction of one connection. */
+class Forwarder {
   readonly #from: Socket;
   readonly #to: Socket;
   readonly #isCut: () => boolean;
@@ -34,7 +35,7 @@ class Direction {
     this.update();
   }
 
-  /** Stands still or goes on, as the link is now. The end of a connection does not get through a cut either. */
+  /** Pauses or resumes forwarding to match the state of the link. A cut also holds back the end of the connection. */
   update(): void {
     if (this.#isCut()) this.#from.pause();
     else if (this.#ended) this.#to.end(() => this.#to.destroy());
@@ -45,93 +46,95 @@ class Direction {
 interface Link {
   readonly server: Server;
   readonly sockets: Set<Socket>;
-  readonly directions: Set<Direction>;
-  /** Connections whose first packet is lost in the cut. */
-  readonly lost: Set<Socket>;
+  readonly forwarders: Set<Forwarder>;
+  /** Connections whose handshake was blocked by a cut. */
+  readonly blocked: Set<Socket>;
 }
 
 const host = '127.0.0.1';
-const named = (from: string, to: string): string => `${from} -> ${to}`;
+const formatLinkName = (from: string, to: string): string => `${from} -> ${to}`;
 
 export class LinkProxies {
-  /** By the node that opens the connections and the one that takes them. */
+  /** Keyed by `caller -> callee`. */
   readonly #links = new Map<string, Link>();
   #cuts: { readonly from: string; readonly to: string; readonly kind: CutKind }[] = [];
 
-  /** Every link, as the names of its two ends. */
+  /** The names of all links. */
   get names(): readonly string[] {
     return [...this.#links.keys()];
   }
 
-  /** Puts a proxy on the connections that `from` opens to `to`, which listens at `address`. Resolves with the proxy's own address. */
+  /**
+   * Starts a proxy for the connections from `from` to `to`, which listens at `address`. Returns the proxy's address.
+   */
   async open(from: string, to: string, address: string): Promise<string> {
     const port = Number(address.slice(address.lastIndexOf(':') + 1));
     const server = createServer({ noDelay: true, pauseOnConnect: true });
-    const link: Link = { server, sockets: new Set(), directions: new Set(), lost: new Set() };
+    const link: Link = { server, sockets: new Set(), forwarders: new Set(), blocked: new Set() };
     server.on('connection', (caller) => {
-      // An opening needs a packet each way.
-      if (this.#stops(from, to, from) || this.#stops(from, to, to)) keep(link.lost, caller);
-      else this.#join(link, { from, to }, caller, connect({ host, port, noDelay: true }));
+      // A TCP handshake needs both directions.
+      if (this.#isBlocked(from, to, from) || this.#isBlocked(from, to, to)) trackSocket(link.blocked, caller);
+      else this.#connect(link, { from, to }, caller, connect({ host, port, noDelay: true }));
     });
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
       server.listen({ host, port: 0 }, resolve);
     });
-    this.#links.set(named(from, to), link);
-    const own = server.address();
-    if (own === null || typeof own === 'string') throw new Error('the proxy does not listen');
-    return `${host}:${own.port}`;
+    this.#links.set(formatLinkName(from, to), link);
+    const proxyAddress = server.address();
+    if (proxyAddress === null || typeof proxyAddress === 'string') throw new Error('the proxy does not listen');
+    return `${host}:${proxyAddress.port}`;
   }
 
-  #join(link: Link, { from, to }: { from: string; to: string }, caller: Socket, callee: Socket): void {
-    for (const socket of [caller, callee]) keep(link.sockets, socket);
-    const there = new Direction(caller, callee, () => this.#stops(from, to, from));
-    const back = new Direction(callee, caller, () => this.#stops(from, to, to));
-    for (const direction of [there, back]) link.directions.add(direction);
-    let open = 2;
-    const closed = (): void => {
-      open -= 1;
-      if (open === 0) for (const direction of [there, back]) link.directions.delete(direction);
+  #connect(link: Link, { from, to }: { from: string; to: string }, caller: Socket, callee: Socket): void {
+    for (const socket of [caller, callee]) trackSocket(link.sockets, socket);
+    const forward = new Forwarder(caller, callee, () => this.#isBlocked(from, to, from));
+    const backward = new Forwarder(callee, caller, () => this.#isBlocked(from, to, to));
+    for (const forwarder of [forward, backward]) link.forwarders.add(forwarder);
+    let openSockets = 2;
+    const onClose = (): void => {
+      openSockets -= 1;
+      if (openSockets === 0) for (const forwarder of [forward, backward]) link.forwarders.delete(forwarder);
     };
-    caller.on('close', closed);
-    callee.on('close', closed);
+    caller.on('close', onClose);
+    callee.on('close', onClose);
   }
 
-  /** From now on nothing that `from` says gets to `to`, until `heal`. */
+  /** Blocks traffic from `from` to `to` until `heal` is called. */
   cut(from: string, to: string, kind: CutKind): void {
-    if (!this.#links.has(named(from, to))) throw new Error(`there is no link ${named(from, to)}`);
+    if (!this.#links.has(formatLinkName(from, to))) throw new Error(`there is no link ${formatLinkName(from, to)}`);
     this.#cuts.push({ from, to, kind });
     this.#update();
   }
 
   heal(): void {
     this.#cuts = [];
-    for (const { lost } of this.#links.values()) for (const caller of lost) caller.destroy();
+    for (const { blocked } of this.#links.values()) for (const caller of blocked) caller.destroy();
     this.#update();
   }
 
   close(): void {
-    for (const { server, sockets, lost } of this.#links.values()) {
+    for (const { server, sockets, blocked } of this.#links.values()) {
       server.close();
-      for (const socket of [...sockets, ...lost]) socket.destroy();
+      for (const socket of [...sockets, ...blocked]) socket.destroy();
     }
   }
 
-  /** Whether what `speaker` says on the connections that `caller` opened to `callee` is cut. */
-  #stops(caller: string, callee: string, speaker: string): boolean {
+  /** Whether the bytes from `sender` are blocked on connections from `caller` to `callee`. */
+  #isBlocked(caller: string, callee: string, sender: string): boolean {
     return this.#cuts.some(({ from, to, kind }) =>
       kind === 'calls'
-        ? caller === from && callee === to && speaker === from
-        : speaker === from && (speaker === caller ? callee : caller) === to,
+        ? caller === from && callee === to && sender === from
+        : sender === from && (sender === caller ? callee : caller) === to,
     );
   }
 
   #update(): void {
-    for (const { directions } of this.#links.values()) for (const direction of directions) direction.update();
+    for (const { forwarders } of this.#links.values()) for (const forwarder of forwarders) forwarder.update();
   }
 }
 
-function keep(sockets: Set<Socket>, socket: Socket): void {
+function trackSocket(sockets: Set<Socket>, socket: Socket): void {
   sockets.add(socket);
   socket.on('error', () => {});
   socket.on('close', () => sockets.delete(socket));

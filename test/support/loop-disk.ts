@@ -1,20 +1,20 @@
 /**
- * A disk of its own for one node: an ext4 in a file, mounted through a loop device, so that it can be frozen while the node runs.
- * Frozen, every write and sync waits, without an error, as on a disk that hangs; what the kernel has in memory can be read. Needs
- * root, and mkfs.ext4, mount and fsfreeze.
+ * A dedicated ext4 file system on a loop device, which can be frozen while a node runs. While it is frozen, writes and
+ * syncs block without an error, as on a hung disk, and cached data stays readable. Requires root, mkfs.ext4, mount and
+ * fsfreeze.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The file is sparse. */
+/** The image file is sparse. */
 const imageBytes = 1024 ** 3;
 
 export class LoopDisk {
   readonly #mountPoint: string;
   #frozen = false;
 
-  /** Makes and mounts the disk `name` below `directory`. */
+  /** Creates the image and mounts it at `directory/name`. */
   constructor(directory: string, name: string) {
     const image = join(directory, `${name}.ext4`);
     writeFileSync(image, '');
@@ -25,7 +25,7 @@ export class LoopDisk {
     run('mount', '-o', 'loop', image, this.#mountPoint);
   }
 
-  /** A directory on it, for a node's data. */
+  /** The path for a node's data directory. */
   get data(): string {
     return join(this.#mountPoint, 'data');
   }
@@ -35,21 +35,21 @@ export class LoopDisk {
     this.#frozen = true;
   }
 
-  /** Nothing happens when it is not frozen. */
+  /** Does nothing if the disk is not frozen. */
   thaw(): void {
     if (!this.#frozen) return;
     run('fsfreeze', '--unfreeze', this.#mountPoint);
     this.#frozen = false;
   }
 
-  /** Whatever used it must have ended. */
+  /** All processes that use the disk must have exited. */
   unmount(): void {
     this.thaw();
     run('umount', this.#mountPoint);
   }
 }
 
-/** Throws with what the command said. */
-function run(command: string, ...options: readonly string[]): void {
-  execFileSync(command, options, { stdio: ['ignore', 'ignore', 'pipe'] });
+/** Throws with the command's stderr if it fails. */
+function run(command: string, ...args: readonly string[]): void {
+  execFileSync(command, args, { stdio: ['ignore', 'ignore', 'pipe'] });
 }

@@ -1,4 +1,4 @@
-/** A clock that stands still until a test moves it. */
+/** A clock that advances only when the test calls `advance`. */
 import type { Clock } from '../../src/platform/clock.ts';
 
 export class ManualClock implements Clock {

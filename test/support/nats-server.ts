@@ -1,4 +1,4 @@
-/** Debian's `nats-server` with JetStream, as a process for tests. It keeps its port and its data when it is killed. */
+/** Runs Debian's `nats-server` with JetStream. Its port and data are preserved across a kill and restart. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -9,32 +9,35 @@ import { eventually } from './quorate-client.ts';
 
 export class NatsServer {
   readonly address: string;
-  readonly #config: string;
+  readonly #configFile: string;
   #process: ChildProcess | null = null;
 
-  private constructor(address: string, config: string) {
+  private constructor(address: string, configFile: string) {
     this.address = address;
-    this.#config = config;
+    this.#configFile = configFile;
   }
 
-  /** `more` are lines of its configuration. */
-  static async start(directory: string, more = ''): Promise<NatsServer> {
-    const free = createServer().listen(0, '127.0.0.1');
-    await once(free, 'listening');
-    const address = `127.0.0.1:${(free.address() as AddressInfo).port}`;
-    free.close();
-    await once(free, 'close');
-    const config = join(directory, 'nats.conf');
-    writeFileSync(config, `listen: "${address}"\njetstream { store_dir: "${join(directory, 'jetstream')}" }\n${more}`);
-    const server = new NatsServer(address, config);
+  /** `extraConfig` is appended to the configuration file. */
+  static async start(directory: string, extraConfig = ''): Promise<NatsServer> {
+    const portProbe = createServer().listen(0, '127.0.0.1');
+    await once(portProbe, 'listening');
+    const address = `127.0.0.1:${(portProbe.address() as AddressInfo).port}`;
+    portProbe.close();
+    await once(portProbe, 'close');
+    const configFile = join(directory, 'nats.conf');
+    writeFileSync(
+      configFile,
+      `listen: "${address}"\njetstream { store_dir: "${join(directory, 'jetstream')}" }\n${extraConfig}`,
+    );
+    const server = new NatsServer(address, configFile);
     await server.start();
     return server;
   }
 
   async start(): Promise<void> {
-    // Debian installs it where only root's PATH looks.
+    // Debian installs it in /usr/sbin, which is only on root's PATH.
     const env = { ...process.env, PATH: `${process.env['PATH']}:/usr/sbin` };
-    this.#process = spawn('nats-server', ['-c', this.#config], { env, stdio: 'ignore' });
+    this.#process = spawn('nats-server', ['-c', this.#configFile], { env, stdio: 'ignore' });
     const [host, port] = this.address.split(':');
     await eventually('the NATS server', async () => {
       const socket = dial(Number(port), host);
@@ -48,10 +51,10 @@ export class NatsServer {
   }
 
   async kill(): Promise<void> {
-    const killed = this.#process;
+    const child = this.#process;
     this.#process = null;
-    if (killed === null) return;
-    killed.kill('SIGKILL');
-    await once(killed, 'exit');
+    if (child === null) return;
+    child.kill('SIGKILL');
+    await once(child, 'exit');
   }
 }

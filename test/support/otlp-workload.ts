@@ -1,46 +1,48 @@
 /**
- * Exports as OTLP protobuf bytes, made ahead of time so that a load generator only sends: batches of realistic spans
- * for measuring, and small exports of one trace for correctness tests. The same seed gives the same bytes.
+ * Generates OTLP protobuf exports: realistic batches for benchmarks, and small single-trace exports for correctness
+ * tests. The same seed gives the same bytes.
  *
- * A workload is endless: the batches made once are stamped with new ids and later times for every further round, so
- * no span is ever sent twice and the generator stays cheap.
+ * A workload is unbounded. Its batches are encoded once, and each later round patches in new IDs and timestamps, so no
+ * span is sent twice and the load generator stays cheap.
  */
 import { bytesField, bytesHeader, fixed32Field, fixed64Field, messageField, varintField } from './protobuf-writer.ts';
 import type { Encoded } from './protobuf-writer.ts';
 import { SeededRandom } from './seeded-random.ts';
-import { encodeAttribute, spanKindCodes, shopServices } from './shop-model.ts';
+import { encodeAttribute, spanKindCodes, createShopServices } from './shop-model.ts';
 import type { Service } from './shop-model.ts';
 
 const traceIdBytes = 16;
 const spanIdBytes = 8;
-/** A span begins with its trace id and its span id; from one to the other: the id, one tag, one length. */
-const fromTraceIdToSpanId = traceIdBytes + 2;
+/**
+ * A span starts with its trace ID and span ID. The distance between them is the trace ID, a tag byte and a length byte.
+ */
+const spanIdDistanceBytes = traceIdBytes + 2;
 const nsPerMs = 1_000_000;
-/** Traces that come in at the same time. */
-const openTraces = 120;
+/** The number of traces that are interleaved at any time. */
+const concurrentTraces = 120;
 
-/** Where the values stand, in bytes, that differ from round to round. */
-interface Stamps {
-  /** The trace id of every span. */
-  readonly spanAt: number[];
-  /** Trace ids of links. */
-  readonly traceIdOffset: number[];
-  /** Span ids of parents and links. */
-  readonly spanIdOffset: number[];
-  /** Times: unsigned 64-bit, little endian, ns. */
-  readonly timeAt: number[];
+/** The byte offsets of the values that change in each round. */
+interface PatchOffsets {
+  /** The trace ID of each span. */
+  readonly spanOffsets: number[];
+  /** The trace IDs of links. */
+  readonly traceIdOffsets: number[];
+  /** The span IDs of parents and links. */
+  readonly spanIdOffsets: number[];
+  /** Timestamps, as little-endian unsigned 64-bit nanoseconds. */
+  readonly timeOffsets: number[];
 }
 
-interface Batch extends Stamps {
+interface Batch extends PatchOffsets {
   readonly bytes: Buffer;
 }
 
 export interface WorkloadOptions {
   readonly seed: number;
-  /** Batches made ahead; the next round begins after them. */
+  /** The number of pre-encoded batches in one round. */
   readonly batches: number;
   readonly spansPerBatch: number;
-  /** Start of the first trace, ms since the epoch. */
+  /** The Unix time at which the first trace starts. */
   readonly startMs: number;
 }
 
@@ -53,127 +55,140 @@ export class OtlpWorkload {
   constructor({ seed, batches, spansPerBatch, startMs }: WorkloadOptions) {
     this.#seed = seed;
     this.spansPerBatch = spansPerBatch;
-    // As if 20,000 spans a second came in: what a trace's time bounds look like to the store.
+    // Space the timestamps as if 20,000 spans arrived per second, so that the store sees realistic time ranges.
     this.#roundMs = (batches * spansPerBatch) / 20;
-    this.#batches = makeBatches(new SeededRandom(seed), batches, spansPerBatch, startMs, this.#roundMs);
+    this.#batches = generateBatches(new SeededRandom(seed), batches, spansPerBatch, startMs, this.#roundMs);
   }
 
-  /** Bytes of a batch on average. */
+  /** The average size of a batch. */
   get averageBytes(): number {
     return this.#batches.reduce((sum, batch) => sum + batch.bytes.length, 0) / this.#batches.length;
   }
 
-  /** The body of export number `index`, 0 and up without end. The buffer is the caller's. */
+  /** Returns the body of export `index`, which can be any non-negative integer. The caller owns the buffer. */
   body(index: number): Buffer {
-    const { batch, round } = this.#at(index);
+    const { batch, round } = this.#locate(index);
     const out = Buffer.from(batch.bytes);
     if (round === 0) return out;
     const view = new DataView(out.buffer, out.byteOffset, out.length);
-    const { trace, span } = this.#masks(round);
-    for (const at of batch.spanAt) {
-      mask(view, at, trace);
-      mask(view, at + fromTraceIdToSpanId, span);
+    const { trace, span } = this.#computeMasks(round);
+    for (const offset of batch.spanOffsets) {
+      applyMask(view, offset, trace);
+      applyMask(view, offset + spanIdDistanceBytes, span);
     }
-    for (const at of batch.traceIdOffset) mask(view, at, trace);
-    for (const at of batch.spanIdOffset) mask(view, at, span);
-    const laterNs = BigInt(Math.round(this.#roundMs * round)) * BigInt(nsPerMs);
-    const low = Number(laterNs & 0xffff_ffffn);
-    const high = Number(laterNs >> 32n);
-    for (const at of batch.timeAt) {
-      const sum = view.getUint32(at, true) + low;
-      view.setUint32(at, sum, true);
-      view.setUint32(at + 4, view.getUint32(at + 4, true) + high + (sum > 0xffff_ffff ? 1 : 0), true);
+    for (const offset of batch.traceIdOffsets) applyMask(view, offset, trace);
+    for (const offset of batch.spanIdOffsets) applyMask(view, offset, span);
+    const shiftNs = BigInt(Math.round(this.#roundMs * round)) * BigInt(nsPerMs);
+    const low = Number(shiftNs & 0xffff_ffffn);
+    const high = Number(shiftNs >> 32n);
+    for (const offset of batch.timeOffsets) {
+      const sum = view.getUint32(offset, true) + low;
+      view.setUint32(offset, sum, true);
+      view.setUint32(offset + 4, view.getUint32(offset + 4, true) + high + (sum > 0xffff_ffff ? 1 : 0), true);
     }
     return out;
   }
 
-  /** Ids of one span of export number `index`. */
+  /** Returns the IDs of one span of export `index`. */
   ids(index: number, span: number): { readonly traceId: string; readonly spanId: Buffer } {
-    const { batch, round } = this.#at(index);
-    const at = batch.spanAt[span];
-    if (at === undefined) throw new RangeError(`a batch has ${this.spansPerBatch} spans, there is no number ${span}`);
-    const traceId = Buffer.from(batch.bytes.subarray(at, at + traceIdBytes));
-    const spanId = Buffer.from(batch.bytes.subarray(at + fromTraceIdToSpanId, at + fromTraceIdToSpanId + spanIdBytes));
+    const { batch, round } = this.#locate(index);
+    const offset = batch.spanOffsets[span];
+    if (offset === undefined)
+      throw new RangeError(`a batch has ${this.spansPerBatch} spans, there is no number ${span}`);
+    const traceId = Buffer.from(batch.bytes.subarray(offset, offset + traceIdBytes));
+    const spanId = Buffer.from(
+      batch.bytes.subarray(offset + spanIdDistanceBytes, offset + spanIdDistanceBytes + spanIdBytes),
+    );
     if (round > 0) {
-      const masks = this.#masks(round);
-      mask(new DataView(traceId.buffer, traceId.byteOffset), 0, masks.trace);
-      mask(new DataView(spanId.buffer, spanId.byteOffset), 0, masks.span);
+      const masks = this.#computeMasks(round);
+      applyMask(new DataView(traceId.buffer, traceId.byteOffset), 0, masks.trace);
+      applyMask(new DataView(spanId.buffer, spanId.byteOffset), 0, masks.span);
     }
     return { traceId: traceId.toString('hex'), spanId };
   }
 
-  #at(index: number): { batch: Batch; round: number } {
+  #locate(index: number): { batch: Batch; round: number } {
     const batch = this.#batches[index % this.#batches.length];
     if (batch === undefined) throw new RangeError(`there is no export number ${index}`);
     return { batch, round: Math.floor(index / this.#batches.length) };
   }
 
-  /** What ids are XORed with in a round, in words of 32 bits. */
-  #masks(round: number): { trace: readonly number[]; span: readonly number[] } {
+  /** Returns the 32-bit XOR masks for the IDs of a round. */
+  #computeMasks(round: number): { trace: readonly number[]; span: readonly number[] } {
     const random = new SeededRandom(this.#seed ^ Math.imul(round, 0x85eb_ca6b));
-    const words = (bytes: number): number[] => Array.from({ length: bytes / 4 }, () => random.uint32());
-    return { trace: words(traceIdBytes), span: words(spanIdBytes) };
+    const randomWords = (bytes: number): number[] => Array.from({ length: bytes / 4 }, () => random.uint32());
+    return { trace: randomWords(traceIdBytes), span: randomWords(spanIdBytes) };
   }
 }
 
-function mask(view: DataView, at: number, words: readonly number[]): void {
-  let offset = at;
+function applyMask(view: DataView, start: number, words: readonly number[]): void {
+  let offset = start;
   for (const word of words) {
     view.setUint32(offset, view.getUint32(offset) ^ word);
     offset += 4;
   }
 }
 
-interface MadeSpan extends Stamps {
+interface EncodedSpan extends PatchOffsets {
   readonly bytes: Buffer;
   readonly resource: Encoded;
   readonly scope: Encoded;
 }
 
-const noStamps = (): Stamps => ({ spanAt: [], traceIdOffset: [], spanIdOffset: [], timeAt: [] });
+const createPatchOffsets = (): PatchOffsets => ({
+  spanOffsets: [],
+  traceIdOffsets: [],
+  spanIdOffsets: [],
+  timeOffsets: [],
+});
 
-function makeBatches(
+function generateBatches(
   random: SeededRandom,
   batches: number,
   perBatch: number,
   startMs: number,
-  overMs: number,
+  durationMs: number,
 ): Batch[] {
-  const services = shopServices(random);
-  let left = batches * perBatch;
-  const begin = (): MadeSpan[] | undefined => {
-    if (left === 0) return undefined;
-    const wanted = Math.min(50, Math.max(5, Math.round(random.logNormal(22, 0.6))));
-    const length = left - wanted < 5 ? left : wanted;
-    left -= length;
-    const startOfTrace = startMs + overMs * (1 - (left + length) / (batches * perBatch));
-    return makeTrace(random, services, length, startOfTrace);
+  const services = createShopServices(random);
+  let remaining = batches * perBatch;
+  const startTrace = (): EncodedSpan[] | undefined => {
+    if (remaining === 0) return undefined;
+    const targetLength = Math.min(50, Math.max(5, Math.round(random.logNormal(22, 0.6))));
+    const length = remaining - targetLength < 5 ? remaining : targetLength;
+    remaining -= length;
+    const traceStartMs = startMs + durationMs * (1 - (remaining + length) / (batches * perBatch));
+    return generateTrace(random, services, length, traceStartMs);
   };
-  // About a hundred traces meet in a batch, and one trace comes in over about five of them.
-  const open: MadeSpan[][] = [];
+  // A batch contains spans of about a hundred traces, and a trace is spread over about five batches.
+  const activeTraces: EncodedSpan[][] = [];
   const refill = (): void => {
-    while (open.length < openTraces) {
-      const trace = begin();
+    while (activeTraces.length < concurrentTraces) {
+      const trace = startTrace();
       if (trace === undefined) return;
-      open.push(trace);
+      activeTraces.push(trace);
     }
   };
   return Array.from({ length: batches }, () => {
-    const spans: MadeSpan[] = [];
+    const spans: EncodedSpan[] = [];
     while (spans.length < perBatch) {
       refill();
-      const at = random.below(open.length);
-      const trace = open[at];
+      const traceIndex = random.below(activeTraces.length);
+      const trace = activeTraces[traceIndex];
       if (trace === undefined) throw new Error('the workload ran out of spans');
       spans.push(...trace.splice(0, Math.min(random.between(1, 8), perBatch - spans.length)));
-      if (trace.length === 0) open.splice(at, 1);
+      if (trace.length === 0) activeTraces.splice(traceIndex, 1);
     }
     return packBatch(spans);
   });
 }
 
-/** One trace as a tree; spans in the order they end, so children mostly come before their parents. */
-function makeTrace(random: SeededRandom, services: readonly Service[], length: number, startMs: number): MadeSpan[] {
+/** Generates one trace. Spans are ordered by end time, so children usually precede their parents. */
+function generateTrace(
+  random: SeededRandom,
+  services: readonly Service[],
+  length: number,
+  startMs: number,
+): EncodedSpan[] {
   const byName = new Map(services.map((service) => [service.name, service]));
   const traceId = random.bytes(traceIdBytes);
   const root = {
@@ -182,7 +197,7 @@ function makeTrace(random: SeededRandom, services: readonly Service[], length: n
     startMs,
     endMs: startMs + random.logNormal(120, 0.8),
   };
-  const made: { endMs: number; span: MadeSpan }[] = [];
+  const generated: { endMs: number; span: EncodedSpan }[] = [];
   const nodes = [root];
   for (let n = 0; n < length; n += 1) {
     const parent = n === 0 ? undefined : random.pick(nodes.slice(-6));
@@ -195,59 +210,59 @@ function makeTrace(random: SeededRandom, services: readonly Service[], length: n
       node.endMs = Math.min(parent.endMs, start + random.logNormal(8, 1));
       nodes.push(node);
     }
-    made.push({ endMs: node.endMs, span: makeSpan(random, node, traceId, parent?.id) });
+    generated.push({ endMs: node.endMs, span: generateSpan(random, node, traceId, parent?.id) });
   }
-  return made.toSorted((a, b) => a.endMs - b.endMs).map(({ span }) => span);
+  return generated.toSorted((a, b) => a.endMs - b.endMs).map(({ span }) => span);
 }
 
-function makeSpan(
+function generateSpan(
   random: SeededRandom,
   { service, id, startMs, endMs }: { service: Service; id: Buffer; startMs: number; endMs: number },
   traceId: Buffer,
   parentId: Buffer | undefined,
-): MadeSpan {
+): EncodedSpan {
   const operation = random.pick(service.operations);
   const failed = random.below(50) === 0;
-  const { always, sometimes } = operation.describe(random, failed);
-  const extra = sometimes.slice(0, Math.floor((sometimes.length + 1) * random.fraction() ** 3));
-  const stamps = noStamps();
+  const { required, optional } = operation.generateAttributes(random, failed);
+  const extra = optional.slice(0, Math.floor((optional.length + 1) * random.fraction() ** 3));
+  const offsets = createPatchOffsets();
   const parts: Encoded[] = [];
   let length = 0;
-  const put = (part: Encoded): number => {
+  const append = (part: Encoded): number => {
     parts.push(part);
     length += part.length;
     return length;
   };
-  const time = (ms: number): bigint => BigInt(Math.round(ms * 1_000)) * 1_000n;
-  stamps.spanAt.push(put(bytesField(1, traceId)) - traceIdBytes);
-  put(bytesField(2, id));
-  if (parentId !== undefined) stamps.spanIdOffset.push(put(bytesField(4, parentId)) - spanIdBytes);
-  put(bytesField(5, operation.name));
-  put(varintField(6, operation.kind));
-  stamps.timeAt.push(put(fixed64Field(7, time(startMs))) - 8);
-  stamps.timeAt.push(put(fixed64Field(8, time(Math.max(endMs, startMs + 1)))) - 8);
-  for (const [key, value] of [...always, ...extra]) put(encodeAttribute(9, key, value, isCommon(key)));
+  const toNs = (ms: number): bigint => BigInt(Math.round(ms * 1_000)) * 1_000n;
+  offsets.spanOffsets.push(append(bytesField(1, traceId)) - traceIdBytes);
+  append(bytesField(2, id));
+  if (parentId !== undefined) offsets.spanIdOffsets.push(append(bytesField(4, parentId)) - spanIdBytes);
+  append(bytesField(5, operation.name));
+  append(varintField(6, operation.kind));
+  offsets.timeOffsets.push(append(fixed64Field(7, toNs(startMs))) - 8);
+  offsets.timeOffsets.push(append(fixed64Field(8, toNs(Math.max(endMs, startMs + 1)))) - 8);
+  for (const [key, value] of [...required, ...extra]) append(encodeAttribute(9, key, value, hasLowCardinality(key)));
   if (failed) {
     const exception = [
       encodeAttribute(3, 'exception.type', 'TimeoutError', true),
       encodeAttribute(3, 'exception.message', `no answer from ${service.name}`, true),
     ];
-    const event = messageField(11, [fixed64Field(1, time(startMs)), bytesField(2, 'exception'), ...exception]);
-    const before = length;
-    put(event);
-    stamps.timeAt.push(before + event.indexOf(9, 1) + 1);
+    const event = messageField(11, [fixed64Field(1, toNs(startMs)), bytesField(2, 'exception'), ...exception]);
+    const eventOffset = length;
+    append(event);
+    offsets.timeOffsets.push(eventOffset + event.indexOf(9, 1) + 1);
   }
   if (random.below(100) === 0) {
-    const link = put(messageField(13, [bytesField(1, traceId), bytesField(2, id)]));
-    stamps.spanIdOffset.push(link - spanIdBytes);
-    stamps.traceIdOffset.push(link - spanIdBytes - fromTraceIdToSpanId);
+    const linkEnd = append(messageField(13, [bytesField(1, traceId), bytesField(2, id)]));
+    offsets.spanIdOffsets.push(linkEnd - spanIdBytes);
+    offsets.traceIdOffsets.push(linkEnd - spanIdBytes - spanIdDistanceBytes);
   }
-  if (failed) put(messageField(15, [bytesField(2, 'deadline exceeded'), varintField(3, 2)]));
-  put(fixed32Field(16, 257));
-  return { ...stamps, bytes: Buffer.concat(parts), resource: random.pick(service.instances), scope: operation.scope };
+  if (failed) append(messageField(15, [bytesField(2, 'deadline exceeded'), varintField(3, 2)]));
+  append(fixed32Field(16, 257));
+  return { ...offsets, bytes: Buffer.concat(parts), resource: random.pick(service.instances), scope: operation.scope };
 }
 
-const rareValues = new Set([
+const highCardinalityKeys = new Set([
   'http.target',
   'peer.ip',
   'user.id',
@@ -259,64 +274,67 @@ const rareValues = new Set([
   'db.us',
   'mq.id',
 ]);
-const isCommon = (key: string): boolean => !rareValues.has(key) && !key.endsWith('bytes');
+const hasLowCardinality = (key: string): boolean => !highCardinalityKeys.has(key) && !key.endsWith('bytes');
 
-/** Spans under their resources and scopes, as a collector's batch has them. */
-function packBatch(spans: readonly MadeSpan[]): Batch {
-  const resources = new Map<Encoded, Map<Encoded, MadeSpan[]>>();
+/** Groups spans by resource and scope, as a collector does. */
+function packBatch(spans: readonly EncodedSpan[]): Batch {
+  const resources = new Map<Encoded, Map<Encoded, EncodedSpan[]>>();
   for (const span of spans) {
     let scopes = resources.get(span.resource);
-    if (scopes === undefined) resources.set(span.resource, (scopes = new Map<Encoded, MadeSpan[]>()));
-    const same = scopes.get(span.scope);
-    if (same === undefined) scopes.set(span.scope, [span]);
-    else same.push(span);
+    if (scopes === undefined) resources.set(span.resource, (scopes = new Map<Encoded, EncodedSpan[]>()));
+    const scopeSpans = scopes.get(span.scope);
+    if (scopeSpans === undefined) scopes.set(span.scope, [span]);
+    else scopeSpans.push(span);
   }
   const parts: Buffer[] = [];
-  const stamps = noStamps();
-  let at = 0;
-  const put = (part: Buffer): void => {
+  const offsets = createPatchOffsets();
+  let position = 0;
+  const append = (part: Buffer): void => {
     parts.push(part);
-    at += part.length;
+    position += part.length;
   };
-  const sized = (content: number): number => bytesHeader(2, content).length + content;
-  const sizeOf = (scope: Encoded, members: readonly MadeSpan[]): number =>
-    members.reduce((sum, { bytes }) => sum + sized(bytes.length), scope.length);
+  const getFieldSize = (contentBytes: number): number => bytesHeader(2, contentBytes).length + contentBytes;
+  const getScopeSize = (scope: Encoded, members: readonly EncodedSpan[]): number =>
+    members.reduce((sum, { bytes }) => sum + getFieldSize(bytes.length), scope.length);
   for (const [resource, scopes] of resources) {
-    let content = resource.length;
-    for (const [scope, members] of scopes) content += sized(sizeOf(scope, members));
-    put(bytesHeader(1, content));
-    put(resource);
+    let contentBytes = resource.length;
+    for (const [scope, members] of scopes) contentBytes += getFieldSize(getScopeSize(scope, members));
+    append(bytesHeader(1, contentBytes));
+    append(resource);
     for (const [scope, members] of scopes) {
-      put(bytesHeader(2, sizeOf(scope, members)));
-      put(scope);
+      append(bytesHeader(2, getScopeSize(scope, members)));
+      append(scope);
       for (const span of members) {
-        put(bytesHeader(2, span.bytes.length));
-        for (const key of ['spanAt', 'traceIdOffset', 'spanIdOffset', 'timeAt'] as const) {
-          for (const offset of span[key]) stamps[key].push(at + offset);
+        append(bytesHeader(2, span.bytes.length));
+        for (const key of ['spanOffsets', 'traceIdOffsets', 'spanIdOffsets', 'timeOffsets'] as const) {
+          for (const offset of span[key]) offsets[key].push(position + offset);
         }
-        put(span.bytes);
+        append(span.bytes);
       }
     }
   }
-  return { bytes: Buffer.concat(parts), ...stamps };
+  return { bytes: Buffer.concat(parts), ...offsets };
 }
 
 export interface SmallExport {
   readonly traceId: string;
   readonly spanIds: readonly string[];
-  /** ExportTraceServiceRequest, protobuf. */
+  /** An ExportTraceServiceRequest in protobuf. */
   readonly body: Buffer;
 }
 
-/** One export of `spans` spans of one trace, each with an id nobody else has and, where given, so many bytes that do not compress. */
-export function smallExport(
+/**
+ * Creates an export of one trace whose spans have unique IDs. `noiseBytes` adds that many random bytes to each span,
+ * and `hasIdAttribute` repeats each span ID in the attribute `span`.
+ */
+export function createSmallExport(
   random: SeededRandom,
   {
     spans,
     traceId,
     noiseBytes = 0,
-    hasNames = false,
-  }: { spans: number; traceId?: string; noiseBytes?: number; hasNames?: boolean },
+    hasIdAttribute = false,
+  }: { spans: number; traceId?: string; noiseBytes?: number; hasIdAttribute?: boolean },
 ): SmallExport {
   const trace = traceId === undefined ? random.bytes(traceIdBytes) : Buffer.from(traceId, 'hex');
   const spanIds = Array.from({ length: spans }, () => random.bytes(spanIdBytes));
@@ -330,7 +348,7 @@ export function smallExport(
       fixed64Field(7, startNs),
       fixed64Field(8, startNs + 1_000_000n),
       encodeAttribute(9, 'n', n),
-      ...(hasNames ? [encodeAttribute(9, 'span', id.toString('hex'))] : []),
+      ...(hasIdAttribute ? [encodeAttribute(9, 'span', id.toString('hex'))] : []),
       ...(noiseBytes === 0 ? [] : [encodeAttribute(9, 'noise', random.bytes(noiseBytes).toString('base64'))]),
     ]),
   );
@@ -340,17 +358,19 @@ export function smallExport(
   return { traceId: trace.toString('hex'), spanIds: spanIds.map((id) => id.toString('hex')), body };
 }
 
-/** One export with a span, as small as they come, of each of so many traces: what weighs on an index. Named is the last one. */
-export function wideExport(random: SeededRandom, traces: number): SmallExport {
-  const made = Array.from({ length: traces }, () => ({
+/**
+ * Creates an export with one minimal span for each of `traces` traces, to load the index. Returns the last span's IDs.
+ */
+export function createWideExport(random: SeededRandom, traces: number): SmallExport {
+  const generated = Array.from({ length: traces }, () => ({
     trace: random.bytes(traceIdBytes),
     id: random.bytes(spanIdBytes),
   }));
   const time = fixed64Field(7, 1_750_000_000_000_000_000n);
-  const spans = made.map(({ trace, id }) => messageField(2, [bytesField(1, trace), bytesField(2, id), time]));
+  const spans = generated.map(({ trace, id }) => messageField(2, [bytesField(1, trace), bytesField(2, id), time]));
   return {
-    traceId: made.at(-1)?.trace.toString('hex') ?? '',
-    spanIds: made.slice(-1).map(({ id }) => id.toString('hex')),
+    traceId: generated.at(-1)?.trace.toString('hex') ?? '',
+    spanIds: generated.slice(-1).map(({ id }) => id.toString('hex')),
     body: messageField(1, [messageField(2, spans)]),
   };
 }

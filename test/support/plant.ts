@@ -1,12 +1,12 @@
 /**
- * Puts a known bug back (rule I5): loaded with `--import` before the program, it replaces one piece of one source file
- * as it is read. The piece must occur exactly once, and the file must be loaded, or the process fails: a plant that does
- * not take would prove nothing. The bug comes as JSON in the environment variable PLANT.
+ * Plants a known bug (rule I5). Loaded with `--import`, this module patches one source file as it is read. The search
+ * string must occur exactly once and the file must be loaded; otherwise the process fails, because a patch that is not
+ * applied would prove nothing. The environment variable PLANT contains the patch as JSON.
  */
 import { registerHooks } from 'node:module';
 
 export interface Plant {
-  /** Path below the repository's root. */
+  /** Relative to the repository root. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
@@ -14,13 +14,13 @@ export interface Plant {
   readonly imports?: string;
 }
 
-/** Exit code of a process whose plant did not take. */
+/** The exit code of a process in which the patch could not be applied. */
 const plantFailedCode = 97;
 
-const planted = process.env['PLANT'];
-if (planted !== undefined) {
-  const { file, find, replace, imports = '' } = JSON.parse(planted) as Plant;
-  let taken = false;
+const plantJson = process.env['PLANT'];
+if (plantJson !== undefined) {
+  const { file, find, replace, imports = '' } = JSON.parse(plantJson) as Plant;
+  let isApplied = false;
   registerHooks({
     load(url, context, nextLoad) {
       const loaded = nextLoad(url, context);
@@ -32,12 +32,12 @@ if (planted !== undefined) {
         process.stderr.write(`plant: the piece occurs ${pieces.length - 1} times in ${file}\n`);
         process.exit(plantFailedCode);
       }
-      taken = true;
+      isApplied = true;
       return { ...loaded, source: imports + pieces.join(replace) };
     },
   });
   process.on('exit', () => {
-    if (taken) return;
+    if (isApplied) return;
     process.stderr.write(`plant: ${file} was never loaded\n`);
     process.exitCode = plantFailedCode;
   });

@@ -1,4 +1,4 @@
-/** Runs a program of this repository, in a process of its own, with a known bug put back (rule I5). */
+/** Runs a program from this repository in a child process, with a planted bug (rule I5). */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import type { Plant } from './plant.ts';
@@ -6,20 +6,20 @@ import type { Plant } from './plant.ts';
 const root = join(import.meta.dirname, '../..');
 
 export interface PlantedRun {
-  /** Exit code; null when a signal ended it. */
+  /** The exit code, or null if a signal ended the process. */
   readonly code: number | null;
-  /** What it printed, errors included. */
+  /** Combined stdout and stderr. */
   readonly output: string;
 }
 
-/** @param program path below the repository's root */
+/** @param program a path relative to the repository root */
 export function runPlanted(
   { file, find, replace, imports }: Plant,
   program: string,
-  options: readonly string[],
+  args: readonly string[],
 ): Promise<PlantedRun> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, ['--import', './test/support/plant.ts', program, ...options], {
+    const child = spawn(process.execPath, ['--import', './test/support/plant.ts', program, ...args], {
       cwd: root,
       env: { ...process.env, NODE_OPTIONS: '', PLANT: JSON.stringify({ file, find, replace, imports }) },
     });

@@ -1,17 +1,17 @@
-/** One node seen through the public HTTP interface: exports, lookups and the cluster's state. */
+/** A client for one node's public HTTP API: exports, lookups, searches and cluster status. */
 import { HttpClient } from './http.ts';
 import type { AddOutcome, ReadConsistency } from './history.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
-export interface ExportAnswer {
+export interface ExportResult {
   readonly outcome: AddOutcome;
-  /** What was answered, or why nothing was. */
-  readonly why: string;
-  /** What the acknowledgement means, as the node says. */
+  /** The response status and body, or the reason why there was no response. */
+  readonly detail: string;
+  /** The `Quorate-Mode` header, which states the guarantee behind the acknowledgment. */
   readonly mode?: string | undefined;
 }
 
-/** `GET /api/v1/cluster`, as far as clients here look. */
+/** The fields of `GET /api/v1/cluster` that tests use. */
 export interface ClusterView {
   readonly id: string;
   readonly role: string;
@@ -26,15 +26,14 @@ export interface ClusterView {
   readonly members: readonly { readonly id: string; readonly uncopied: { readonly blocks: number } | null }[];
 }
 
-/** What a lookup gave. */
-export interface Found {
-  /** Of all spans, repetitions included; none for a trace that is not known. */
+export interface LookupResult {
+  /** All span IDs, including duplicates. Empty if the trace is unknown. */
   readonly spanIds: string[];
-  /** A part of the trace has expired, it said. */
+  /** True if the node reported that part of the trace has expired. */
   readonly expired: boolean;
 }
 
-/** `GET /api/v1/traces?q=`, as far as clients here look. */
+/** The fields of `GET /api/v1/traces?q=` that tests use. */
 export interface SearchPage {
   readonly traces: readonly { readonly traceId: string; readonly spans: number }[];
   readonly next: string | null;
@@ -55,27 +54,32 @@ export class QuorateClient {
     this.#http = new HttpClient(url);
   }
 
-  /** Sends an ExportTraceServiceRequest in protobuf once. Never throws: what went wrong is the outcome. */
-  async export(body: Buffer, timeoutMs = this.#timeoutMs): Promise<ExportAnswer> {
+  /**
+   * Sends a protobuf ExportTraceServiceRequest without retrying. Never throws: failures are reported in the outcome.
+   */
+  async export(body: Buffer, timeoutMs = this.#timeoutMs): Promise<ExportResult> {
     const headers = { 'content-type': 'application/x-protobuf' };
     try {
-      const answer = await this.#http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs });
-      const text = `${answer.status} ${answer.body.toString('latin1').slice(0, 200)}`;
-      // An answer without partial_success is an empty message; with it, spans of ours were refused.
-      const mode = answer.headers['quorate-mode'];
-      if (answer.status === 200)
-        return { outcome: answer.body.length === 0 ? 'ok' : 'unknown', why: text, mode: mode?.toString() };
-      // 503 is "not acknowledged; it may be stored"; every 4xx was decided before anything was proposed.
-      return { outcome: answer.status >= 400 && answer.status < 500 ? 'fail' : 'unknown', why: text };
+      const response = await this.#http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs });
+      const text = `${response.status} ${response.body.toString('latin1').slice(0, 200)}`;
+      // A complete success has an empty body. A body contains partial_success, which means that spans were rejected.
+      const mode = response.headers['quorate-mode'];
+      if (response.status === 200)
+        return { outcome: response.body.length === 0 ? 'ok' : 'unknown', detail: text, mode: mode?.toString() };
+      // After a 503, the export may still be stored. Every 4xx is returned before anything is proposed.
+      return { outcome: response.status >= 400 && response.status < 500 ? 'fail' : 'unknown', detail: text };
     } catch (error) {
-      const refused = error instanceof Error && 'code' in error && error.code === 'ECONNREFUSED';
-      return { outcome: refused ? 'fail' : 'unknown', why: error instanceof Error ? error.message : String(error) };
+      const isConnectionRefused = error instanceof Error && 'code' in error && error.code === 'ECONNREFUSED';
+      return {
+        outcome: isConnectionRefused ? 'fail' : 'unknown',
+        detail: error instanceof Error ? error.message : String(error),
+      };
     }
   }
 
   /**
-   * Ids of all spans of a trace of which nothing has expired.
-   * Throws on any answer but 200 and 404, on one that is not whole, and when none comes.
+   * Returns the IDs of all spans of a trace. Throws in the same cases as `lookUp`, and if part of the trace has
+   * expired.
    */
   async spanIds(
     traceId: string,
@@ -87,30 +91,33 @@ export class QuorateClient {
     return spanIds;
   }
 
-  /** Throws on any answer but 200 and 404, on a page, and when none comes. */
+  /**
+   * Throws if there is no response, if the status is neither 200 nor 404, or if the response is only one page of the
+   * trace.
+   */
   async lookUp(
     traceId: string,
     consistency: ReadConsistency = 'linearizable',
     timeoutMs = this.#timeoutMs,
-  ): Promise<Found> {
+  ): Promise<LookupResult> {
     const path = `/api/v1/traces/${traceId}?consistency=${consistency}`;
-    const answer = await this.#http.send({ path, headers: { accept: 'application/json' }, timeoutMs });
-    if (answer.status === 404) return { spanIds: [], expired: false };
-    const text = answer.body.toString('utf8');
-    if (answer.status !== 200) throw new Error(`${this.id} answered ${answer.status}: ${text.slice(0, 200)}`);
-    const partial = answer.headers['quorate-partial'];
+    const response = await this.#http.send({ path, headers: { accept: 'application/json' }, timeoutMs });
+    if (response.status === 404) return { spanIds: [], expired: false };
+    const text = response.body.toString('utf8');
+    if (response.status !== 200) throw new Error(`${this.id} answered ${response.status}: ${text.slice(0, 200)}`);
+    const partial = response.headers['quorate-partial'];
     if (partial !== undefined && partial !== 'expired')
       throw new Error(`${this.id} gave a page of trace ${traceId} where tests expect whole traces`);
-    const said = answer.headers['quorate-consistency'];
-    if (said !== consistency)
-      throw new Error(`${this.id} was asked for a ${consistency} read and gave a ${String(said)} one`);
+    const actualConsistency = response.headers['quorate-consistency'];
+    if (actualConsistency !== consistency)
+      throw new Error(`${this.id} was asked for a ${consistency} read and gave a ${String(actualConsistency)} one`);
     const traces = JSON.parse(text) as OtlpTraces;
     const scopes = (traces.resourceSpans ?? []).flatMap((resource) => resource.scopeSpans ?? []);
     const spanIds = scopes.flatMap((scope) => (scope.spans ?? []).map((span) => span.spanId));
     return { spanIds, expired: partial === 'expired' };
   }
 
-  /** One page of a search. Throws on any answer but 200, and when none comes. */
+  /** Returns one page of search results. Throws unless the node responds with 200. */
   async search(
     q: string,
     {
@@ -122,38 +129,39 @@ export class QuorateClient {
     const parameters = new URLSearchParams({ q, limit: String(limit) });
     if (after !== undefined && after !== null) parameters.set('after', after);
     if (from !== undefined) parameters.set('from', from);
-    const answer = await this.#http.send({
+    const response = await this.#http.send({
       path: `/api/v1/traces?${parameters.toString()}`,
       timeoutMs: this.#timeoutMs,
     });
-    const text = answer.body.toString('utf8');
-    if (answer.status !== 200) throw new Error(`${this.id} answered ${answer.status}: ${text.slice(0, 300)}`);
+    const text = response.body.toString('utf8');
+    if (response.status !== 200) throw new Error(`${this.id} answered ${response.status}: ${text.slice(0, 300)}`);
     return JSON.parse(text) as SearchPage;
   }
 
-  /** The cluster as this node sees it; undefined while it does not answer. */
+  /** Returns this node's view of the cluster, or undefined if the request fails. */
   async cluster(timeoutMs = 2_000): Promise<ClusterView | undefined> {
     try {
-      const answer = await this.#http.send({ path: '/api/v1/cluster', timeoutMs });
-      if (answer.status !== 200) return undefined;
-      const view = JSON.parse(answer.body.toString('utf8')) as Omit<ClusterView, 'leader'> & { leader?: string | null };
+      const response = await this.#http.send({ path: '/api/v1/cluster', timeoutMs });
+      if (response.status !== 200) return undefined;
+      const view = JSON.parse(response.body.toString('utf8')) as Omit<ClusterView, 'leader'> & {
+        leader?: string | null;
+      };
       return { ...view, leader: view.leader ?? undefined };
     } catch {
       return undefined;
     }
   }
 
-  /** Asks an administrative path. Gives the status and the answer as JSON. */
-  async admin(method: 'POST' | 'DELETE', path: string, body?: object): Promise<{ status: number; answer: unknown }> {
-    const sent =
+  /** Sends an admin request, and returns the status and the parsed response body. */
+  async admin(method: 'POST' | 'DELETE', path: string, body?: object): Promise<{ status: number; json: unknown }> {
+    const payload =
       body === undefined
         ? {}
         : { headers: { 'content-type': 'application/json' }, body: Buffer.from(JSON.stringify(body)) };
-    const { status, body: said } = await this.#http.send({ method, path, timeoutMs: 15_000, ...sent });
-    return { status, answer: JSON.parse(said.toString('utf8')) };
+    const { status, body: responseBody } = await this.#http.send({ method, path, timeoutMs: 15_000, ...payload });
+    return { status, json: JSON.parse(responseBody.toString('utf8')) };
   }
 
-  /** Is this node able to serve? */
   async isReady(timeoutMs = 2_000): Promise<boolean> {
     try {
       return (await this.#http.send({ path: '/readyz', timeoutMs })).status === 200;
@@ -173,31 +181,33 @@ interface OtlpTraces {
   }[];
 }
 
-/** Asks again every `everyMs` until there is an answer. Rejects, saying what was waited for, after `timeoutMs`. */
+/**
+ * Polls until `probe` returns something other than undefined or false. After `timeoutMs`, rejects with `description`.
+ */
 export async function eventually<T>(
-  what: string,
-  ask: () => Promise<T | undefined | false>,
-  { timeoutMs = hangTimeoutMs, everyMs = 20 }: { timeoutMs?: number; everyMs?: number } = {},
+  description: string,
+  probe: () => Promise<T | undefined | false>,
+  { timeoutMs = hangTimeoutMs, intervalMs = 20 }: { timeoutMs?: number; intervalMs?: number } = {},
 ): Promise<T> {
   const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
-    const answer = await ask();
-    if (answer !== undefined && answer !== false) return answer;
-    if (performance.now() > deadlineMs) throw new Error(`waited ${timeoutMs} ms in vain for ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, everyMs));
+    const result = await probe();
+    if (result !== undefined && result !== false) return result;
+    if (performance.now() > deadlineMs) throw new Error(`waited ${timeoutMs} ms in vain for ${description}`);
+    await new Promise((resolve) => setTimeout(resolve, intervalMs));
   }
 }
 
-/** Id of the node that a majority of the answering nodes, all of one term, call their leader. */
-export async function agreedLeader(
+/** Waits until all `clients` report the same term and leader, and returns both. The leader must be one of them. */
+export async function waitForLeader(
   clients: readonly QuorateClient[],
   timeoutMs = hangTimeoutMs,
 ): Promise<{ id: string; term: number }> {
   return eventually(
     'an agreed leader',
     async () => {
-      const answers = await Promise.all(clients.map(async (client) => client.cluster()));
-      const views = answers.filter((view) => view !== undefined);
+      const statuses = await Promise.all(clients.map(async (client) => client.cluster()));
+      const views = statuses.filter((view) => view !== undefined);
       const term = Math.max(...views.map((view) => view.term));
       const leader = views.find((view) => view.term === term && view.role === 'leader');
       const agreeing = views.filter((view) => view.term === term && view.leader === leader?.id);

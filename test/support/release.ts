@@ -1,14 +1,14 @@
-/** A released version out of test/releases, unpacked to be run. It brings its own libraries. */
+/** Unpacks an earlier release from test/releases. Each archive includes its dependencies. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 
-/** By release number, or by the commit of a build that had none. */
+/** A version number, or the commit of an unnumbered build. */
 export type Release = '0.2.0' | '862e87b' | 'a611b5d' | '0.3.1' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0';
 
-/** The command of that version, and how to get rid of it. */
+/** Returns the path of the release's executable, and a function that removes the unpacked files. */
 export function unpackRelease(release: Release): { readonly program: string; readonly remove: () => void } {
   const archive = readFileSync(join(import.meta.dirname, `../releases/quorate-${release}.tar.zst`));
   const directory = mkdtempSync(join(tmpdir(), 'quorate-release-'));

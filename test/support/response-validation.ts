@@ -10,25 +10,25 @@ import type { Route, SchemaName } from '../../src/api/v1/route.ts';
 import * as schemas from '../../src/api/v1/schemas/index.ts';
 
 /** Validation blocks the event loop that the server shares, so only this much of a response is checked. */
-const bytesMax = 256 * 1_024;
+const maxCheckedBytes = 256 * 1_024;
 
 const violations = new Set<string>();
 
 /** Returns and clears the violations found so far. */
 export function takeViolations(): string[] {
-  const found = [...violations];
+  const result = [...violations];
   violations.clear();
-  return found;
+  return result;
 }
 
 /** Returns what is wrong with a response. If the body is incomplete, only its complete lines are checked. */
 export function findViolations(route: Route, status: number, type: string, body: string, isComplete = true): string[] {
   const { json, eventBatch, lines, events, binary } = route.response;
-  const whole = isComplete ? [body] : [];
+  const completeBodies = isComplete ? [body] : [];
   const completeLines = body.split('\n').slice(0, -1);
   const formats: Record<string, [SchemaName | undefined, string[]]> = {
-    'application/json': [status === 200 ? json : 'errorResponse', whole],
-    'application/cloudevents-batch+json': [eventBatch, whole],
+    'application/json': [status === 200 ? json : 'errorResponse', completeBodies],
+    'application/cloudevents-batch+json': [eventBatch, completeBodies],
     'application/x-ndjson': [lines, completeLines],
     'text/event-stream': [events, completeLines.flatMap((line) => /^data: ?(.+)/.exec(line)?.[1] ?? [])],
   };
@@ -56,12 +56,12 @@ function observeStream(stream: Readable, check: (body: string, isComplete: boole
   let bytes = 0;
   const emit = stream.emit.bind(stream) as (event: string, ...values: unknown[]) => boolean;
   stream.emit = (event: string, ...values: unknown[]) => {
-    if (event === 'data' && bytes <= bytesMax) {
+    if (event === 'data' && bytes <= maxCheckedBytes) {
       const chunk = Buffer.from(values[0] as Uint8Array);
       chunks.push(chunk);
       bytes += chunk.length;
     }
-    if (event === 'close') check(Buffer.concat(chunks).toString(), stream.readableEnded && bytes <= bytesMax);
+    if (event === 'close') check(Buffer.concat(chunks).toString(), stream.readableEnded && bytes <= maxCheckedBytes);
     return emit(event, ...values);
   };
 }
@@ -82,7 +82,7 @@ function observeResponse(route: Route, reply: FastifyReply, payload: unknown): v
   if (status === 200) report(findUndeclaredHeaders(route, reply));
   if (payload instanceof Readable) observeStream(payload, check);
   else if (typeof payload === 'string' || payload instanceof Uint8Array)
-    check(Buffer.from(payload.slice(0, bytesMax)).toString(), payload.length <= bytesMax);
+    check(Buffer.from(payload.slice(0, maxCheckedBytes)).toString(), payload.length <= maxCheckedBytes);
 }
 
 subscribe('fastify.initialization', (message) => {

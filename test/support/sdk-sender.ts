@@ -1,6 +1,6 @@
 /**
- * An application with one of OpenTelemetry's own exporters: makes traces with the SDK and exports them batch by batch, one
- * after the other as the SDK's batch processor does. What the exporter reports is all it knows.
+ * An application that uses an official OpenTelemetry exporter. It creates traces with the SDK and exports one batch at
+ * a time, like the SDK's batch processor. It relies only on the result that the exporter reports.
  */
 import { type Attributes, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { OTLPTraceExporter as GrpcExporter } from '@opentelemetry/exporter-trace-otlp-grpc';
@@ -12,28 +12,28 @@ import { BasicTracerProvider, type ReadableSpan, type SpanExporter } from '@open
 export const senderKinds = ['http/json', 'http/protobuf', 'grpc'] as const;
 export type SenderKind = (typeof senderKinds)[number];
 
-/** ExportResultCode.SUCCESS, of a package that applications do not depend on themselves. */
-const succeeded = 0;
-/** Long enough for the exporter's own retries to outlast a missing majority. */
+/** ExportResultCode.SUCCESS. Its package is only a transitive dependency. */
+const successCode = 0;
+/** Long enough for the exporter's retries to outlast a loss of quorum. */
 const timeoutMillis = 40_000;
 const spansPerBatch = 10;
 
 export interface SenderOptions {
   readonly kind: SenderKind;
-  /** Base URL of the node's HTTP API, and `HOST:PORT` of its gRPC. */
+  /** The base URL of the node's HTTP API. `grpc` is `HOST:PORT`. */
   readonly http: string;
   readonly grpc: string;
 }
 
 export class SdkSender {
   readonly kind: SenderKind;
-  /** Span ids by trace id, of every batch that the exporter reported as a success. */
+  /** Span IDs by trace ID, for every batch that the exporter reported as successful. */
   readonly acked = new Map<string, Set<string>>();
-  /** Batches that it gave up. */
+  /** The number of batches that the exporter gave up on. */
   failures = 0;
   batches = 0;
   readonly #exporter: SpanExporter;
-  readonly #ended: ReadableSpan[] = [];
+  readonly #endedSpans: ReadableSpan[] = [];
   readonly #provider: BasicTracerProvider;
   #running: Promise<void> | null = null;
   #stopped = false;
@@ -52,7 +52,7 @@ export class SdkSender {
       spanProcessors: [
         {
           onStart: () => undefined,
-          onEnd: (span) => void this.#ended.push(span),
+          onEnd: (span) => void this.#endedSpans.push(span),
           forceFlush: async () => undefined,
           shutdown: async () => undefined,
         },
@@ -60,12 +60,12 @@ export class SdkSender {
     });
   }
 
-  /** Exports batches until `stop`. */
+  /** Exports batches until `stop` is called. */
   start(): void {
     this.#running = this.#run();
   }
 
-  /** Resolves once the batch under way is reported. */
+  /** Resolves when the batch in flight has finished. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#running;
@@ -76,21 +76,21 @@ export class SdkSender {
     while (!this.#stopped) await this.exportBatch();
   }
 
-  /** Makes a trace and exports it. Resolves with what the exporter reported. */
-  async exportBatch(more: Attributes = {}): Promise<'success' | 'failure'> {
+  /** Creates and exports one trace, and returns the exporter's result. */
+  async exportBatch(extraAttributes: Attributes = {}): Promise<'success' | 'failure'> {
     const tracer = this.#provider.getTracer('test', '1.0');
     let context = ROOT_CONTEXT;
     for (let n = 0; n < spansPerBatch; n += 1) {
-      const attributes = { step: n, share: n / 7, big: 2 ** 53 - 1, tags: ['a', 'b'], ...more };
+      const attributes = { step: n, share: n / 7, big: 2 ** 53 - 1, tags: ['a', 'b'], ...extraAttributes };
       const span = tracer.startSpan(`step ${n}`, { attributes }, context);
       context = trace.setSpan(context, span);
       span.addEvent('begun', { n });
       span.end();
     }
-    const spans = this.#ended.splice(0);
+    const spans = this.#endedSpans.splice(0);
     const { code } = await new Promise<{ readonly code: number }>((resolve) => this.#exporter.export(spans, resolve));
     this.batches += 1;
-    if (code !== succeeded) {
+    if (code !== successCode) {
       this.failures += 1;
       return 'failure';
     }

@@ -1,46 +1,49 @@
-/** Tokens and keys must never be in a log. Tests can tell them by their form, so all tests watch for them. */
+/**
+ * Test credentials, and a detector for secrets in logs. Tokens and keys have recognizable formats, so every test can
+ * check that they are never logged.
+ */
 import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { pino } from 'pino';
 import type { Logger } from '../../src/common/logger.ts';
 
-/** The key of `--redact-hash` in tests. */
+/** The key for `--redact-hash` in tests. */
 export const testHashKey = 'k'.repeat(32);
 /**
- * A token as `quorate token create` makes it, the header of any token, a private key, and the key above, as text or as the
- * bytes of a buffer.
+ * Matches a token from `quorate token create`, an Authorization header, a private key, and `testHashKey` as a string or
+ * as a serialized buffer.
  */
-const secret = /qrt_[\w-]{8,}|\b(?:bearer|basic) [\w.~+/-]{12,}|PRIVATE KEY|k{32}|(?:107,){31}/i;
+const secretPattern = /qrt_[\w-]{8,}|\b(?:bearer|basic) [\w.~+/-]{12,}|PRIVATE KEY|k{32}|(?:107,){31}/i;
 
-/** The token of a client in a test. The same name always has the same one. */
-export const testToken = (name: string): string => `qrt_${createHash('sha256').update(name).digest('base64url')}`;
+/** Derives a deterministic token from a client name. */
+export const deriveTestToken = (name: string): string => `qrt_${createHash('sha256').update(name).digest('base64url')}`;
 
-/** An entry for `tokens` in the file of `--auth`. */
-export const tokenEntry = (name: string, roles: readonly string[], rest: object = {}): object => ({
+/** Creates an entry for `tokens` in the `--auth` file. */
+export const createTokenEntry = (name: string, roles: readonly string[], extraFields: object = {}): object => ({
   name,
-  sha256: createHash('sha256').update(testToken(name)).digest('hex'),
+  sha256: createHash('sha256').update(deriveTestToken(name)).digest('hex'),
   roles,
-  ...rest,
+  ...extraFields,
 });
 
-/** Notes each line of a log that has a secret in it. */
-export class LeakWatch {
+/** Records every log line that contains a secret. */
+export class LeakDetector {
   readonly #leaks: string[] = [];
 
-  look(line: string): void {
-    if (secret.test(line)) this.#leaks.push(line);
+  scan(line: string): void {
+    if (secretPattern.test(line)) this.#leaks.push(line);
   }
 
-  /** The log of a node in this process, at the finest level. It shows nothing. */
-  readonly logger: Logger = pino({ level: 'trace' }, { write: (line: string) => this.look(line) });
+  /** A trace-level logger for an in-process node. Its lines are scanned and then discarded. */
+  readonly logger: Logger = pino({ level: 'trace' }, { write: (line: string) => this.scan(line) });
 
-  /** Throws if a secret was in the log. */
+  /** Throws if a secret was logged. */
   check(): void {
     if (this.#leaks.length > 0) throw new Error(`there is a secret in the log: ${this.#leaks.join('\n')}`);
   }
 }
 
-/** Writes the file of `--auth`, and returns its path. */
+/** Writes an `--auth` file and returns its path. */
 export function writeAuthFile(path: string, file: object): string {
   writeFileSync(path, JSON.stringify(file));
   return path;

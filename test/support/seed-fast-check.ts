@@ -1,5 +1,5 @@
-/** Setup file: seeds every fast-check property from `freshSeed` instead of the clock. */
+/** Setup file: seeds every fast-check property from `testSeed` instead of the clock. */
 import fc from 'fast-check';
-import { freshSeed } from './seeded-random.ts';
+import { testSeed } from './seeded-random.ts';
 
-fc.configureGlobal({ seed: freshSeed });
+fc.configureGlobal({ seed: testSeed });

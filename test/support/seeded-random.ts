@@ -1,6 +1,6 @@
 /** The seed of all randomized tests. It is fixed so that runs are repeatable; `SEED=n` selects another one. */
-export const freshSeed = Number(process.env['SEED'] || 1);
+export const testSeed = Number(process.env['SEED'] || 1);
 
-if (!Number.isSafeInteger(freshSeed)) throw new Error(`SEED must be an integer, got "${process.env['SEED']}"`);
+if (!Number.isSafeInteger(testSeed)) throw new Error(`SEED must be an integer, got "${process.env['SEED']}"`);
 
 export { SeededRandom } from '../../cluster/sample/seeded-random.ts';

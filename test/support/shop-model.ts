@@ -1,6 +1,6 @@
 /**
- * What the spans of the workload say: ten services of a shop, what they call, and attributes with the cardinalities
- * such attributes have (few routes, many users, every message id once). Compression is only as honest as these are.
+ * The data model of the workload: ten shop services, their call graph, and attributes with realistic cardinalities (few
+ * routes, many users, unique message IDs). Measured compression ratios depend on these cardinalities.
  */
 import { encodeAttribute, type AttributeValue, spanKindCodes } from '../../cluster/sample/span-fields.ts';
 import { bytesField, messageField } from './protobuf-writer.ts';
@@ -11,14 +11,16 @@ export { encodeAttribute, spanKindCodes };
 
 type Attributes = readonly (readonly [key: string, value: AttributeValue])[];
 
-/** One kind of work a service does: its span's name and kind, who instruments it, and what it says of itself. */
+/** One operation of a service: the name, kind, instrumentation scope and attributes of its spans. */
 export interface Operation {
   readonly name: string;
   readonly kind: number;
   readonly scope: Encoded;
-  /** Seven attributes that are always there, and up to five more. */
-  readonly describe: (random: SeededRandom, failed: boolean) => { always: Attributes; sometimes: Attributes };
-  /** ms. */
+  /** Returns seven attributes that are always present, and up to five optional ones. */
+  readonly generateAttributes: (
+    random: SeededRandom,
+    failed: boolean,
+  ) => { required: Attributes; optional: Attributes };
   readonly medianMs: number;
 }
 
@@ -79,56 +81,59 @@ const countries = ['DE', 'US', 'FR', 'IT', 'NL', 'PL', 'JP', 'BR'];
 
 const scopes = new Map<string, Encoded>();
 
-/** An encoded InstrumentationScope; the same buffer for the same name, so that its spans are packed together. */
-function scope(name: string, version: string): Encoded {
+/**
+ * Encodes an InstrumentationScope. Returns the same buffer for the same name, because spans are grouped by its
+ * identity.
+ */
+function getScope(name: string, version: string): Encoded {
   const encoded = scopes.get(name) ?? messageField(1, [bytesField(1, name), bytesField(2, version)]);
   scopes.set(name, encoded);
   return encoded;
 }
 
-const hex = (random: SeededRandom, bytes: number): string => random.bytes(bytes).toString('hex');
-const skewedNumber = (random: SeededRandom, below: number): number => Math.floor(below * random.fraction() ** 3);
-const address = (random: SeededRandom): string =>
+const randomHex = (random: SeededRandom, bytes: number): string => random.bytes(bytes).toString('hex');
+const skewedNumber = (random: SeededRandom, bound: number): number => Math.floor(bound * random.fraction() ** 3);
+const randomAddress = (random: SeededRandom): string =>
   `10.${skewedNumber(random, 4)}.${skewedNumber(random, 30)}.${random.below(250)}`;
 
-function httpServer(service: string, noun: string): Operation {
+function createHttpServerOperation(service: string, noun: string): Operation {
   const method = noun.length % 2 === 0 ? 'GET' : 'POST';
   const route = `/${noun}/{id}`;
   return {
     name: `${method} ${route}`,
     kind: spanKindCodes.server,
     medianMs: 24,
-    scope: scope('otel/http', '0.58.1'),
-    describe: (random, failed) => ({
-      always: [
+    scope: getScope('otel/http', '0.58.1'),
+    generateAttributes: (random, failed) => ({
+      required: [
         ['http.method', method],
         ['http.route', route],
         ['http.target', `/${noun}/${skewedNumber(random, 5_000)}`],
         ['http.status', failed ? 500 : random.below(30) === 0 ? 404 : 200],
-        ['peer.ip', address(random)],
+        ['peer.ip', randomAddress(random)],
         ['user.id', `u${skewedNumber(random, 60_000)}`],
         ['http.flavor', '1.1'],
       ],
-      sometimes: [
+      optional: [
         ['agent', random.pickSkewed(browsers)],
         ['user.tier', random.pickSkewed(tiers)],
         ['geo', random.pickSkewed(countries)],
-        ['session', hex(random, 4)],
+        ['session', randomHex(random, 4)],
         ['http.bytes', Math.floor(random.logNormal(2_000, 1))],
       ],
     }),
   };
 }
 
-function rpcClient(service: string, callee: string): Operation {
+function createRpcClientOperation(service: string, callee: string): Operation {
   const method = `${callee === 'cart' ? 'Get' : 'List'}${callee.slice(0, 1).toUpperCase()}${callee.slice(1)}`;
   return {
     name: `${callee}.v1.${method}`,
     kind: spanKindCodes.client,
     medianMs: 9,
-    scope: scope('otel/grpc', '0.58.1'),
-    describe: (random, failed) => ({
-      always: [
+    scope: getScope('otel/grpc', '0.58.1'),
+    generateAttributes: (random, failed) => ({
+      required: [
         ['rpc.system', 'grpc'],
         ['rpc.service', `${callee}.v1`],
         ['rpc.method', method],
@@ -137,10 +142,10 @@ function rpcClient(service: string, callee: string): Operation {
         ['port', 8080],
         ['thread', random.below(32)],
       ],
-      sometimes: [
+      optional: [
         ['retries', random.below(2)],
         ['rpc.bytes', Math.floor(random.logNormal(40, 1))],
-        ['request.id', hex(random, 6)],
+        ['request.id', randomHex(random, 6)],
         ['canary', random.below(10) === 0],
         ['tenant', `t${skewedNumber(random, 300)}`],
       ],
@@ -148,15 +153,15 @@ function rpcClient(service: string, callee: string): Operation {
   };
 }
 
-function database(service: string, noun: string): Operation {
+function createDatabaseOperation(service: string, noun: string): Operation {
   const table = `${service}_${noun}`;
   return {
     name: `SELECT ${table}`,
     kind: spanKindCodes.client,
     medianMs: 3,
-    scope: scope('otel/sql', '0.51.0'),
-    describe: (random) => ({
-      always: [
+    scope: getScope('otel/sql', '0.51.0'),
+    generateAttributes: (random) => ({
+      required: [
         ['db.system', 'postgresql'],
         ['db.name', 'shop'],
         ['db.op', 'SELECT'],
@@ -165,7 +170,7 @@ function database(service: string, noun: string): Operation {
         ['peer', `db-${random.below(3)}`],
         ['thread', random.below(32)],
       ],
-      sometimes: [
+      optional: [
         ['db.statement', `SELECT * FROM ${table} WHERE id = $1`],
         ['db.pool', random.below(16)],
         ['cached', random.below(2) === 0],
@@ -176,14 +181,14 @@ function database(service: string, noun: string): Operation {
   };
 }
 
-function internal(service: string, noun: string): Operation {
+function createInternalOperation(service: string, noun: string): Operation {
   return {
     name: `${service}.price_${noun}`,
     kind: spanKindCodes.internal,
     medianMs: 1,
-    scope: scope(`shop/${service}`, '7.3.1'),
-    describe: (random) => ({
-      always: [
+    scope: getScope(`shop/${service}`, '7.3.1'),
+    generateAttributes: (random) => ({
+      required: [
         ['code.fn', `price_${noun}`],
         ['code.line', 40 + noun.length],
         ['thread', random.below(32)],
@@ -192,35 +197,35 @@ function internal(service: string, noun: string): Operation {
         ['currency', random.pickSkewed(['EUR', 'USD', 'JPY', 'PLN'])],
         ['amount', { double: skewedNumber(random, 900) + 0.99 }],
       ],
-      sometimes: [
+      optional: [
         ['user.tier', random.pickSkewed(tiers)],
         ['discount', random.below(30)],
         ['flag', random.pick(['on', 'off'])],
-        ['order.id', hex(random, 4)],
+        ['order.id', randomHex(random, 4)],
         ['stock', skewedNumber(random, 900)],
       ],
     }),
   };
 }
 
-function queue(service: string, noun: string): Operation {
+function createPublishOperation(service: string, noun: string): Operation {
   return {
     name: `publish ${noun}`,
     kind: spanKindCodes.producer,
     medianMs: 2,
-    scope: scope('otel/amqp', '0.49.0'),
-    describe: (random) => ({
-      always: [
+    scope: getScope('otel/amqp', '0.49.0'),
+    generateAttributes: (random) => ({
+      required: [
         ['mq.system', 'rabbitmq'],
         ['mq.dest', noun],
-        ['mq.id', hex(random, 6)],
+        ['mq.id', randomHex(random, 6)],
         ['peer', `mq-${random.below(3)}`],
         ['mq.bytes', Math.floor(random.logNormal(700, 0.8))],
         ['thread', random.below(32)],
         ['persistent', true],
       ],
-      sometimes: [
-        ['order.id', hex(random, 4)],
+      optional: [
+        ['order.id', randomHex(random, 4)],
         ['priority', random.below(5)],
         ['geo', random.pickSkewed(countries)],
       ],
@@ -228,12 +233,12 @@ function queue(service: string, noun: string): Operation {
   };
 }
 
-function resource(random: SeededRandom, service: string, language: string, instance: number): Encoded {
-  const pod = `${service}-${hex(random, 5)}-${hex(random, 3)}`;
+function encodeResource(random: SeededRandom, service: string, language: string, instance: number): Encoded {
+  const pod = `${service}-${randomHex(random, 5)}-${randomHex(random, 3)}`;
   return messageField(1, [
     encodeAttribute(1, 'service.name', service),
     encodeAttribute(1, 'service.version', `7.${service.length}.1`),
-    encodeAttribute(1, 'service.instance.id', `${hex(random, 4)}-${hex(random, 2)}-${instance}`),
+    encodeAttribute(1, 'service.instance.id', `${randomHex(random, 4)}-${randomHex(random, 2)}-${instance}`),
     encodeAttribute(1, 'k8s.pod.name', pod),
     encodeAttribute(1, 'k8s.namespace.name', 'shop'),
     encodeAttribute(1, 'host.name', `node-${random.below(12)}`),
@@ -244,18 +249,24 @@ function resource(random: SeededRandom, service: string, language: string, insta
   ]);
 }
 
-/** The ten services, each running twice. */
-export function shopServices(random: SeededRandom): Service[] {
+/** Creates the ten services, with two instances each. */
+export function createShopServices(random: SeededRandom): Service[] {
   return Object.entries(languages).map(([name, language]) => {
-    const own = name as keyof typeof languages;
+    const service = name as keyof typeof languages;
     return {
       name,
-      calls: calls[own],
-      instances: [0, 1].map((instance) => resource(random, name, language, instance)),
+      calls: calls[service],
+      instances: [0, 1].map((instance) => encodeResource(random, name, language, instance)),
       operations: [
-        ...nouns[own].flatMap((noun) => [httpServer(name, noun), database(name, noun), internal(name, noun)]),
-        ...calls[own].map((callee) => rpcClient(name, callee)),
-        ...(own === 'checkout' || own === 'payment' || own === 'email' ? [queue(name, `${name}.events`)] : []),
+        ...nouns[service].flatMap((noun) => [
+          createHttpServerOperation(name, noun),
+          createDatabaseOperation(name, noun),
+          createInternalOperation(name, noun),
+        ]),
+        ...calls[service].map((callee) => createRpcClientOperation(name, callee)),
+        ...(service === 'checkout' || service === 'payment' || service === 'email'
+          ? [createPublishOperation(name, `${name}.events`)]
+          : []),
       ],
     };
   });

@@ -1,4 +1,4 @@
-/** Everything that a stopped node has on disk, for tests of what must not be there: files as they are, and opened. */
+/** Searches a node's data directory, both raw and decompressed, to verify that data has been physically removed. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { constants, zstdDecompressSync } from 'node:zlib';
@@ -6,51 +6,57 @@ import { Level } from 'level';
 
 const zstdMagic = Buffer.from('28b52ffd', 'hex');
 
-/** What the compressed frames in these bytes hold, also in values that LevelDB has replaced but not forgotten yet. */
-function* framesIn(bytes: Buffer): Generator<Buffer, void, void> {
-  for (let at = bytes.indexOf(zstdMagic); at >= 0; at = bytes.indexOf(zstdMagic, at + 1))
+/** Decompresses every zstd frame in `bytes`. This also finds overwritten values that LevelDB has not compacted yet. */
+function* decompressFrames(bytes: Buffer): Generator<Buffer, void, void> {
+  for (let offset = bytes.indexOf(zstdMagic); offset >= 0; offset = bytes.indexOf(zstdMagic, offset + 1))
     try {
-      // The file may have only a piece of the frame.
-      yield zstdDecompressSync(bytes.subarray(at), { finishFlush: constants.ZSTD_e_continue });
+      // The file may contain only part of the frame.
+      yield zstdDecompressSync(bytes.subarray(offset), { finishFlush: constants.ZSTD_e_continue });
     } catch {
-      // These bytes only look like a frame.
+      // The magic number occurred by chance.
     }
 }
 
-/** The write-ahead log of LevelDB without its headers, which part large values: one for each piece, and none spans two blocks of 32 KiB. */
-function withoutHeaders(log: Buffer): Buffer {
+/**
+ * Strips the record headers from a LevelDB write-ahead log, because they split large values. Each fragment has one
+ * header, and no fragment crosses a 32 KiB block boundary.
+ */
+function stripRecordHeaders(log: Buffer): Buffer {
   const [blockBytes, headerBytes] = [32_768, 7];
-  const pieces: Buffer[] = [];
+  const fragments: Buffer[] = [];
   for (let block = 0; block < log.length; block += blockBytes) {
     const end = Math.min(block + blockBytes, log.length);
-    for (let at = block; at + headerBytes < end;) {
-      const next = at + headerBytes + log.readUInt16LE(at + 4);
-      pieces.push(log.subarray(at + headerBytes, Math.min(next, end)));
-      at = next;
+    for (let offset = block; offset + headerBytes < end;) {
+      const next = offset + headerBytes + log.readUInt16LE(offset + 4);
+      fragments.push(log.subarray(offset + headerBytes, Math.min(next, end)));
+      offset = next;
     }
   }
-  return Buffer.concat(pieces);
+  return Buffer.concat(fragments);
 }
 
-/** Which of the words occur anywhere below the data directory. Without `opens`, LevelDB may be in use, and only its files are read. */
-export async function wordsStored(
+/**
+ * Returns the keywords that occur anywhere in the data directory. If `openDatabases` is false, only the raw files are
+ * read, so the node may still be running.
+ */
+export async function findStoredKeywords(
   dataDir: string,
-  words: readonly string[],
-  { opens = true }: { readonly opens?: boolean } = {},
+  keywords: readonly string[],
+  { openDatabases = true }: { readonly openDatabases?: boolean } = {},
 ): Promise<string[]> {
   const found = new Set<string>();
   const search = (bytes: Buffer): void => {
-    for (const word of words) if (bytes.includes(word)) found.add(word);
+    for (const keyword of keywords) if (bytes.includes(keyword)) found.add(keyword);
   };
   const databases = new Set<string>();
   for (const entry of readdirSync(dataDir, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
     const file = join(entry.parentPath, entry.name);
-    if (opens && entry.name === 'CURRENT') databases.add(dirname(file));
+    if (openDatabases && entry.name === 'CURRENT') databases.add(dirname(file));
     const bytes = readFileSync(file);
-    for (const each of entry.name.endsWith('.log') ? [bytes, withoutHeaders(bytes)] : [bytes]) {
-      search(each);
-      for (const raw of framesIn(each)) search(raw);
+    for (const content of entry.name.endsWith('.log') ? [bytes, stripRecordHeaders(bytes)] : [bytes]) {
+      search(content);
+      for (const raw of decompressFrames(content)) search(raw);
     }
   }
   for (const path of databases) {
@@ -58,10 +64,10 @@ export async function wordsStored(
     for await (const [key, value] of database.iterator()) {
       search(key);
       search(value);
-      for (let at = value.indexOf(zstdMagic); at >= 0; at = value.indexOf(zstdMagic, at + 1))
-        search(zstdDecompressSync(value.subarray(at)));
+      for (let offset = value.indexOf(zstdMagic); offset >= 0; offset = value.indexOf(zstdMagic, offset + 1))
+        search(zstdDecompressSync(value.subarray(offset)));
     }
     await database.close();
   }
-  return words.filter((word) => found.has(word));
+  return keywords.filter((keyword) => found.has(keyword));
 }

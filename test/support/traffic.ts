@@ -1,45 +1,45 @@
 /**
- * Concurrent writers and readers on all nodes of a cluster, everything they do recorded. They know nothing of the
- * faults a test makes meanwhile: a refused connection, a 503 and a timeout are outcomes like others.
+ * Runs concurrent writers and readers against all nodes of a cluster, and records their operations. They are unaware of
+ * injected faults: a refused connection, a 503 and a timeout are ordinary outcomes.
  */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { giveBackExpired } from './expiry.ts';
+import { restoreExpiredSpans } from './expiry.ts';
 import { checkHistory, HistoryRecorder } from './history.ts';
 import type { HistoryCounts } from './history.ts';
-import { smallExport } from './otlp-workload.ts';
+import { createSmallExport } from './otlp-workload.ts';
 import { eventually } from './quorate-client.ts';
-import type { Found, QuorateClient } from './quorate-client.ts';
+import type { LookupResult, QuorateClient } from './quorate-client.ts';
 import { SeededRandom } from './seeded-random.ts';
 
-/** Traces written and read at a time; each is retired for a new one after so many exports. */
-const openTraces = 6;
+/** The number of traces in use at a time. Each is replaced after `exportsPerTrace` exports. */
+const activeTraceCount = 6;
 const exportsPerTrace = 30;
-/** So many that it comes in over a few pieces of what is kept, and still on one page. */
-const exportsPerCutTrace = 200;
+/** With retention: enough exports for a trace to expire in several steps, but few enough to fit on one page. */
+const exportsPerExpiringTrace = 200;
 const writersPerNode = 2;
 const readersPerNode = 2;
 const clientTimeoutMs = 3_000;
-const restMsMax = 8;
+const maxDelayMs = 8;
 
-/** Nodes to write to and read from. */
+/** The nodes to write to and read from. */
 export interface TrafficTarget {
   readonly ids: readonly string[];
   readonly clients: readonly QuorateClient[];
 }
 
-interface OpenTrace {
+interface TrafficTrace {
   readonly id: string;
-  readonly begunMs: number;
+  readonly createdMs: number;
   exports: number;
 }
 
 export interface TrafficOptions {
   /**
-   * The nodes keep spans for so long. Traces are longer then, and every second reader looks for one that expires about now; what
-   * is lacking must be as old as that, and its answer must say so.
+   * The retention period of the nodes. If set, traces are longer, and half of the reads target a trace that is about to
+   * expire or expiring. Missing spans must be older than this, and the response must report the expiry.
    */
   readonly retentionMs?: number;
 }
@@ -48,11 +48,11 @@ export class Traffic {
   readonly recorder = new HistoryRecorder(() => performance.now());
   readonly #cluster: TrafficTarget;
   readonly #random: SeededRandom;
-  readonly #open: OpenTrace[] = [];
-  readonly #traces: OpenTrace[] = [];
+  readonly #activeTraces: TrafficTrace[] = [];
+  readonly #traces: TrafficTrace[] = [];
   readonly #retentionMs: number;
-  readonly #unanswered: string[] = [];
-  readonly #acksThrough = new Map<string, number>();
+  readonly #readErrors: string[] = [];
+  readonly #acksByNode = new Map<string, number>();
   #running: Promise<void>[] = [];
   #stopped = false;
 
@@ -66,11 +66,11 @@ export class Traffic {
   start(): void {
     this.#stopped = false;
     this.#running = [];
-    for (const client of this.#cluster.clients) this.through(client);
+    for (const client of this.#cluster.clients) this.addNode(client);
   }
 
-  /** Starts writers and readers of one more node; those of a node that is retired end by themselves. */
-  through(client: QuorateClient): void {
+  /** Starts writers and readers for another node. They stop automatically when the node is retired. */
+  addNode(client: QuorateClient): void {
     this.#running.push(
       ...Array.from({ length: writersPerNode }, async (_, n) =>
         this.#write(`writer ${n} through ${client.id}`, client),
@@ -79,42 +79,45 @@ export class Traffic {
     );
   }
 
-  #goesOn({ id }: QuorateClient): boolean {
+  #shouldContinue({ id }: QuorateClient): boolean {
     return !this.#stopped && this.#cluster.ids.includes(id);
   }
 
-  /** Why reads had no answer, so far. */
-  get unanswered(): readonly string[] {
-    return this.#unanswered;
+  /** The error messages of all failed reads so far. */
+  get readErrors(): readonly string[] {
+    return this.#readErrors;
   }
 
-  /** Exports acked through these nodes so far. */
-  acks(ids: readonly string[] = this.#cluster.ids): number {
-    return ids.reduce((sum, id) => sum + (this.#acksThrough.get(id) ?? 0), 0);
+  /** Returns the number of exports that the nodes `ids` have acknowledged. */
+  countAcks(ids: readonly string[] = this.#cluster.ids): number {
+    return ids.reduce((sum, id) => sum + (this.#acksByNode.get(id) ?? 0), 0);
   }
 
-  /** Resolves when `more` exports have been acked, from now on, through these nodes: the cluster is at work. */
-  async moreAcks(more: number, ids: readonly string[] = this.#cluster.ids): Promise<void> {
-    const enough = this.acks(ids) + more;
-    await eventually(`${more} more acks through ${ids.join(', ')}`, async () => this.acks(ids) >= enough);
+  /**
+   * Waits until the nodes `ids` have acknowledged `count` more exports, which shows that the cluster is making
+   * progress.
+   */
+  async waitForAcks(count: number, ids: readonly string[] = this.#cluster.ids): Promise<void> {
+    const targetCount = this.countAcks(ids) + count;
+    await eventually(`${count} more acks through ${ids.join(', ')}`, async () => this.countAcks(ids) >= targetCount);
   }
 
-  /** Lets every operation under way end. */
+  /** Stops the clients and waits for the operations in flight. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await Promise.all(this.#running);
   }
 
   /**
-   * Stops, reads every trace once more through every one of these nodes, and checks all that was seen. They must be up.
-   * Throws the explanation, and where the history was kept, when it is not linearizable.
+   * Stops the clients, reads every trace through each of the nodes `ids`, and checks the history. The nodes must be up.
+   * If the history is not linearizable, throws with the explanation and the path of the saved history.
    */
   async finish(ids: readonly string[] = this.#cluster.ids): Promise<HistoryCounts> {
     await this.readAll(ids);
     return this.check();
   }
 
-  /** The same without the check. */
+  /** Like `finish`, but without the check. */
   async readAll(ids: readonly string[] = this.#cluster.ids): Promise<void> {
     await this.stop();
     const clients = this.#cluster.clients.filter(({ id }) => ids.includes(id));
@@ -122,18 +125,18 @@ export class Traffic {
       clients.map(async (client) => {
         for (const { id } of this.#traces) {
           const read = this.recorder.read(`last reader of ${client.id}`, id, 'linearizable');
-          // A freshly started node may still answer 503; a ready cluster must not go on doing so.
-          const ask = async (): Promise<Found | undefined> => client.lookUp(id).catch(() => undefined);
-          const { spanIds, expired } = await eventually(`an answer of ${client.id}`, ask);
-          read.returned(spanIds, expired);
+          // A node that has just started may return 503, but a healthy cluster must eventually respond.
+          const tryLookUp = async (): Promise<LookupResult | undefined> => client.lookUp(id).catch(() => undefined);
+          const { spanIds, expired } = await eventually(`an answer of ${client.id}`, tryLookUp);
+          read.complete(spanIds, expired);
         }
       }),
     );
   }
 
-  /** Checks all that was seen until now. */
+  /** Checks the history recorded so far. */
   check(): HistoryCounts {
-    const history = giveBackExpired(this.recorder.history(), this.#retentionMs);
+    const history = restoreExpiredSpans(this.recorder.history(), this.#retentionMs);
     const verdict = checkHistory(history);
     if (verdict.ok) return verdict;
     const path = join(mkdtempSync(join(tmpdir(), 'quorate-history-')), 'history.json');
@@ -142,66 +145,66 @@ export class Traffic {
   }
 
   async #write(name: string, client: QuorateClient): Promise<void> {
-    while (this.#goesOn(client)) {
+    while (this.#shouldContinue(client)) {
       const trace = this.#pickTrace();
-      const sent = smallExport(this.#random, { spans: this.#random.between(1, 3), traceId: trace.id });
+      const request = createSmallExport(this.#random, { spans: this.#random.between(1, 3), traceId: trace.id });
       trace.exports += 1;
-      // A retry is sent through any node, as applications do: the spans must not appear twice.
-      let through = client;
+      // A retry may go to any node, as in real applications. The spans must not be duplicated.
+      let addNode = client;
       for (let attempt = 0; attempt < 3 && !this.#stopped; attempt += 1) {
-        const adds = sent.spanIds.map((id) => this.recorder.add(name, trace.id, id));
-        const { outcome } = await through.export(sent.body, clientTimeoutMs);
-        for (const add of adds) add.end(outcome);
+        const adds = request.spanIds.map((id) => this.recorder.add(name, trace.id, id));
+        const { outcome } = await addNode.export(request.body, clientTimeoutMs);
+        for (const add of adds) add.finish(outcome);
         if (outcome === 'ok') {
-          this.#acksThrough.set(through.id, (this.#acksThrough.get(through.id) ?? 0) + 1);
+          this.#acksByNode.set(addNode.id, (this.#acksByNode.get(addNode.id) ?? 0) + 1);
           break;
         }
         await delay(this.#random.below(40));
-        if (outcome === 'unknown') through = this.#random.pick(this.#cluster.clients);
+        if (outcome === 'unknown') addNode = this.#random.pick(this.#cluster.clients);
       }
-      await delay(this.#random.below(restMsMax));
+      await delay(this.#random.below(maxDelayMs));
     }
   }
 
   async #read(name: string, client: QuorateClient): Promise<void> {
-    while (this.#goesOn(client)) {
+    while (this.#shouldContinue(client)) {
       const trace = this.#pickTraceToRead().id;
       const consistency = this.#random.below(5) === 0 ? 'stale' : 'linearizable';
       const read = this.recorder.read(name, trace, consistency);
       try {
         const { spanIds, expired } = await client.lookUp(trace, consistency, clientTimeoutMs);
-        read.returned(spanIds, expired);
+        read.complete(spanIds, expired);
       } catch (error) {
-        // A read without an answer says nothing.
-        this.#unanswered.push(error instanceof Error ? error.message : String(error));
+        // A failed read is not part of the history.
+        this.#readErrors.push(error instanceof Error ? error.message : String(error));
         await delay(this.#random.below(40));
       }
-      await delay(this.#random.below(restMsMax));
+      await delay(this.#random.below(maxDelayMs));
     }
   }
 
-  /** Mostly what is being written, sometimes what was written long ago, or expires. */
-  #pickTraceToRead(): OpenTrace {
+  /** Usually picks a trace that is being written, and sometimes an old or expiring one. */
+  #pickTraceToRead(): TrafficTrace {
     if (Number.isFinite(this.#retentionMs) && this.#random.below(2) === 0) {
       const nowMs = performance.now();
-      const edge = this.#traces.filter(({ begunMs }) => {
-        const ageMs = nowMs - begunMs;
+      const expiring = this.#traces.filter(({ createdMs }) => {
+        const ageMs = nowMs - createdMs;
         return ageMs > this.#retentionMs && ageMs < 2 * this.#retentionMs;
       });
-      if (edge.length > 0) return this.#random.pick(edge);
+      if (expiring.length > 0) return this.#random.pick(expiring);
     }
-    const old = this.#random.below(8) === 0 && this.#traces.length > 0;
-    return old ? this.#random.pick(this.#traces) : this.#pickTrace();
+    const shouldPickOld = this.#random.below(8) === 0 && this.#traces.length > 0;
+    return shouldPickOld ? this.#random.pick(this.#traces) : this.#pickTrace();
   }
 
-  #pickTrace(): OpenTrace {
-    const at = this.#random.below(openTraces);
-    const open = this.#open[at];
-    const exportsMax = Number.isFinite(this.#retentionMs) ? exportsPerCutTrace : exportsPerTrace;
-    if (open !== undefined && open.exports < exportsMax) return open;
-    const fresh = { id: this.#random.bytes(16).toString('hex'), begunMs: performance.now(), exports: 0 };
-    this.#open[at] = fresh;
-    this.#traces.push(fresh);
-    return fresh;
+  #pickTrace(): TrafficTrace {
+    const slot = this.#random.below(activeTraceCount);
+    const active = this.#activeTraces[slot];
+    const maxExports = Number.isFinite(this.#retentionMs) ? exportsPerExpiringTrace : exportsPerTrace;
+    if (active !== undefined && active.exports < maxExports) return active;
+    const created = { id: this.#random.bytes(16).toString('hex'), createdMs: performance.now(), exports: 0 };
+    this.#activeTraces[slot] = created;
+    this.#traces.push(created);
+    return created;
   }
 }

@@ -4,7 +4,9 @@ import { encodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { baseKey } from '../../src/store/log/log-keys.ts';
 
-/** Leaves the base record of a stopped node as a trim up to `index` does. Resolves with the time of that entry. */
+/**
+ * Rewrites the base record of a stopped node as if the log had been trimmed up to `index`. Returns that entry's time.
+ */
 export async function trimLog(dataDir: string, index: number): Promise<number> {
   const platform = await openRealPlatform({ dataDir });
   const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });

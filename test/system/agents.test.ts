@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { attributeOf } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { metric } from '../support/metrics.ts';
+import { fetchMetric } from '../support/metrics.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 
 const MiB = 1 << 20;
@@ -64,7 +64,7 @@ test('stores all large agent spans without exceeding the memory budget', async (
   } finally {
     clearInterval(sampler);
   }
-  expect(await metric(node.http, 'quorate_otlp_spans_accepted_total')).toBe(clients * spansPerExport);
+  expect(await fetchMetric(node.http, 'quorate_otlp_spans_accepted_total')).toBe(clients * spansPerExport);
   console.log(`at most ${(peakBytes / MiB).toFixed(0)} MiB; ${rejections} exports were refused at first`);
   expect(rejections).toBeGreaterThan(0);
   expect(peakBytes).toBeLessThan(maxOverheadBytes + 2 * maxAdmissionBytes);

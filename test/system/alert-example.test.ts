@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { traceIdOf } from '../support/json-spans.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { deriveTraceId } from '../support/json-spans.ts';
 import { eventually } from '../support/quorate-client.ts';
 
 test('retries the first alert until the webhook accepts it', async () => {
@@ -24,7 +24,7 @@ test('retries the first alert until the webhook accepts it', async () => {
   });
   await once(webhook.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => webhook.close().closeAllConnections());
-  const cwd = directoryForTest('alerts');
+  const cwd = createTestDirectory('alerts');
   const args = [
     join(import.meta.dirname, '../../examples/alert-on-error'),
     'till',
@@ -34,7 +34,7 @@ test('retries the first alert until the webhook accepts it', async () => {
   onTestFinished(() => void example.kill());
   await eventually('a saved position', async () => readdirSync(cwd).length > 0);
 
-  const traceId = traceIdOf('failed');
+  const traceId = deriveTraceId('failed');
   const body = JSON.stringify([
     { traceId, id: '1'.repeat(16), localEndpoint: { serviceName: 'till' }, tags: { error: 'true' } },
   ]);

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { FederatedCells } from '../gateway/federation/federated-cells.ts';
-import { archivedNode, fakeDuckDb, silentDuckDb } from '../support/archived-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { startArchivedNode, writeFakeDuckDb, writeHangingDuckDb } from '../support/archived-node.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 
-const directory = directoryForTest('archive-federation', afterAll);
+const directory = createTestDirectory('archive-federation', afterAll);
 const duckdbs = ['duckdb-1', 'duckdb-2'].map((name) => join(directory, name));
 let cells: FederatedCells;
 let traceIds: readonly (readonly string[])[];
@@ -19,7 +19,7 @@ let traceIds: readonly (readonly string[])[];
 beforeAll(async () => {
   const archived = await Promise.all(
     duckdbs.map((duckdb, index) =>
-      archivedNode({ location: join(directory, `archive-${index}`), duckdb }, { seed: index + 1, traces: 2 }),
+      startArchivedNode({ location: join(directory, `archive-${index}`), duckdb }, { seed: index + 1, traces: 2 }),
     ),
   );
   traceIds = archived.map((cell) => cell.traceIds);
@@ -31,7 +31,7 @@ const search = (signal: AbortSignal | null = null, url = cells.url): Promise<Res
   fetch(`${url}/api/v1/traces?archive=true&q=service:small`, { signal });
 
 test('a search merges the results of both archives, and lookups find the traces', async () => {
-  duckdbs.forEach((path, index) => fakeDuckDb(path, traceIds[index] ?? []));
+  duckdbs.forEach((path, index) => writeFakeDuckDb(path, traceIds[index] ?? []));
   expect(await (await fetch(`${cells.url}/api/v1/traces/archived`)).json()).toMatchObject({ hasArchive: true });
   const response = await search();
   const text = await response.text();
@@ -47,7 +47,7 @@ test.each(['a node', 'a gateway'])(
   'canceling a search sent to %s terminates DuckDB',
   async (target) => {
     const programs = target === 'a node' ? duckdbs.slice(0, 1) : duckdbs;
-    for (const path of programs) silentDuckDb(path);
+    for (const path of programs) writeHangingDuckDb(path);
     const controller = new AbortController();
     const url = target === 'a node' ? cells.nodes[0]?.url : cells.url;
     const response = search(controller.signal, url).catch((error: unknown) => error);

@@ -3,16 +3,16 @@ import { copyFileSync, globSync, readFileSync, renameSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Outcome, run } from '../cli/run-quorate.ts';
-import { fakeDuckDb } from '../support/archived-node.ts';
+import { writeFakeDuckDb } from '../support/archived-node.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { metric } from '../support/metrics.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { fetchMetric } from '../support/metrics.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { trimLog } from '../support/trim-log.ts';
 
-const directory = directoryForTest('archive-integrity', afterAll);
+const directory = createTestDirectory('archive-integrity', afterAll);
 const location = join(directory, 'archive');
 const duckdb = join(directory, 'duckdb');
 const audit = join(directory, 'audit.jsonl');
@@ -30,7 +30,7 @@ let firstBytes: Buffer;
 
 const quorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: node.url });
 const get = (path: string): Promise<Response> => fetch(node.url + path);
-const countFaultyFiles = (): Promise<number> => metric(node.url, 'quorate_archive_faulty_files');
+const countFaultyFiles = (): Promise<number> => fetchMetric(node.url, 'quorate_archive_faulty_files');
 const listParquetFiles = (): string[] => globSync('spans/**/*.parquet', { cwd: location }).toSorted();
 const verify = (...flags: string[]): Promise<Outcome> => quorate('verify', '--url', node.url, ...flags);
 const containing = (text: string): string => expect.stringContaining(text) as string;
@@ -39,7 +39,7 @@ const containing = (text: string): string => expect.stringContaining(text) as st
  * Exports one span per trace, waits until the archive holds `spansAfter` spans, and returns the last archived index.
  */
 async function exportAndArchive(traceIds: readonly string[], spansAfter: number): Promise<number> {
-  const body = Buffer.concat(traceIds.map((traceId) => smallExport(random, { spans: 1, traceId }).body));
+  const body = Buffer.concat(traceIds.map((traceId) => createSmallExport(random, { spans: 1, traceId }).body));
   const headers = { 'content-type': 'application/x-protobuf' };
   expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
   let status = { spans: 0, archivedTo: 0 };
@@ -51,7 +51,7 @@ async function exportAndArchive(traceIds: readonly string[], spansAfter: number)
 }
 
 beforeAll(async () => {
-  fakeDuckDb(duckdb, [split, onlySecond]);
+  writeFakeDuckDb(duckdb, [split, onlySecond]);
   const settings = {
     QUORATE_ARCHIVE: location,
     QUORATE_ARCHIVE_EVERY: '1s',

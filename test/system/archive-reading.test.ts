@@ -14,16 +14,16 @@ import { asIndex, emptyLog } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { buildBlock, toAsyncIterable } from '../archive/process/block-fixtures.ts';
 import { entryAfter } from '../store/support.ts';
-import { silentDuckDb } from '../support/archived-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { writeHangingDuckDb } from '../support/archived-node.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-const directory = directoryForTest('archive-reading', afterAll);
+const directory = createTestDirectory('archive-reading', afterAll);
 const location = join(directory, 'archive');
 const random = new SeededRandom(1);
-const { traceId, body } = smallExport(random, { spans: 3 });
+const { traceId, body } = createSmallExport(random, { spans: 3 });
 const id = Buffer.from(traceId, 'hex');
 const reader = new ReadingProcess({
   location,
@@ -47,7 +47,7 @@ async function writeArchiveFile(exports: readonly Uint8Array[]): Promise<Archive
 }
 
 test('returns a trace as it was sent, and rules out files with locally cached filters', async () => {
-  const file = await writeArchiveFile([body, smallExport(random, { spans: 5 }).body]);
+  const file = await writeArchiveFile([body, createSmallExport(random, { spans: 5 }).body]);
   const [match] = await reader.locateTrace(id, [file]);
   expect(match).toEqual({ file, groups: [0] });
 
@@ -71,7 +71,7 @@ test('returns a trace as it was sent, and rules out files with locally cached fi
 });
 
 test('rejects a file that was replaced by another valid file, and reports its name', async () => {
-  const others = Array.from({ length: 20 }, () => smallExport(random, { spans: 5 }).body);
+  const others = Array.from({ length: 20 }, () => createSmallExport(random, { spans: 5 }).body);
   const file = await writeArchiveFile([...others, body]);
   const [match] = await reader.locateTrace(id, [file]);
   const smallerFile = await writeArchiveFile([body]);
@@ -83,7 +83,7 @@ test('rejects a file that was replaced by another valid file, and reports its na
 });
 
 test('one process serves 16 concurrent lookups', async () => {
-  const otherExports = Array.from({ length: 40 }, () => smallExport(random, { spans: 500 }).body);
+  const otherExports = Array.from({ length: 40 }, () => createSmallExport(random, { spans: 500 }).body);
   const file = await writeArchiveFile([...otherExports, body]);
   const [match] = await reader.locateTrace(id, [file]);
   const matches = match === undefined ? [] : [match];
@@ -116,7 +116,7 @@ test.runIf(process.platform === 'linux')(
   'after Ctrl+C, the process exits with the node and its temporary files are removed',
   async () => {
     const program = join(directory, 'silent');
-    silentDuckDb(program);
+    writeHangingDuckDb(program);
     const nodeDirectory = join(directory, 'stopped');
     const stoppingReader = new ReadingProcess({ location, duckdb: program, directory: nodeDirectory });
     const file = await writeArchiveFile([body]);

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { run } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -26,14 +26,14 @@ const waitForOutput = async (cluster: TestCluster, args: readonly string[], text
 };
 
 test('skipping a file and stopping the archive both unblock retention', { timeout: 180_000 }, async () => {
-  const location = join(directoryForTest('given-up'), 'archive');
+  const location = join(createTestDirectory('given-up'), 'archive');
   const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '2s' };
-  const cluster = await clusterForTest({ settings });
+  const cluster = await startTestCluster({ settings });
   const [first, second] = cluster.clients;
   if (first === undefined || second === undefined) throw new Error('there are three nodes');
   const random = new SeededRandom(6);
   const send = async (): Promise<void> => {
-    const { outcome } = await first.export(smallExport(random, { spans: 2 }).body);
+    const { outcome } = await first.export(createSmallExport(random, { spans: 2 }).body);
     expect(outcome).toBe('ok');
   };
   await send();

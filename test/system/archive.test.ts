@@ -11,8 +11,8 @@ import { createWritingProcess } from '../../src/archive/process/writing-process.
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { readSegment } from '../../src/store/log/log-segment.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
-import { smallExport, type SmallExport } from '../support/otlp-workload.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { createSmallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -32,15 +32,15 @@ test(
   'archives each acknowledged span exactly once, byte for byte, while leaders are killed',
   { timeout: 180_000 },
   async () => {
-    const directory = directoryForTest('archived');
+    const directory = createTestDirectory('archived');
     const location = join(directory, 'archive');
     const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' };
-    const cluster = await clusterForTest({ settings });
+    const cluster = await startTestCluster({ settings });
     const random = new SeededRandom(5);
     const acked: SmallExport[] = [];
     for (let round = 0; round < 3; round += 1) {
       for (let sent = 0; sent < 60; sent += 1) {
-        const request = smallExport(random, { spans: 2 });
+        const request = createSmallExport(random, { spans: 2 });
         const { outcome } = await random.pick(cluster.clients).export(request.body);
         if (outcome === 'ok') acked.push(request);
       }

@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { OneNode } from '../api/one-node.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { testToken, tokenEntry } from '../support/secrets.ts';
+import { deriveTestToken, createTokenEntry } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { trimLog } from '../support/trim-log.ts';
 
-const directory = directoryForTest('archived-traces', afterAll);
+const directory = createTestDirectory('archived-traces', afterAll);
 const location = join(directory, 'archive');
 const duckdb = join(directory, 'duckdb');
 const archive = { location, everyMs: 1_000, keep: [], duckdb };
@@ -27,7 +27,7 @@ let lateTraceId: string;
 let oldTraceId: string;
 
 async function store(traceId?: string): Promise<string> {
-  const { traceId: id, body } = smallExport(random, { spans: 2, ...(traceId === undefined ? {} : { traceId }) });
+  const { traceId: id, body } = createSmallExport(random, { spans: 2, ...(traceId === undefined ? {} : { traceId }) });
   const headers = { 'content-type': protobuf };
   const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(response.status).toBe(200);
@@ -120,10 +120,10 @@ test('verifies the candidates from DuckDB, and omits a trace that does not exist
 test('returns 404 to a client that may read only another service', async () => {
   await node.stopAndKeepData();
   const auth = join(directory, 'auth.json');
-  const entry = tokenEntry('mail', ['read'], { services: ['mail'] });
+  const entry = createTokenEntry('mail', ['read'], { services: ['mail'] });
   writeFileSync(auth, JSON.stringify({ tokens: [entry] }));
   node = await OneNode.start({ archive, auth }, node.data);
-  const response = await get(`/api/v1/traces/${lateTraceId}`, { authorization: `Bearer ${testToken('mail')}` });
+  const response = await get(`/api/v1/traces/${lateTraceId}`, { authorization: `Bearer ${deriveTestToken('mail')}` });
   expect(response.status).toBe(404);
   await node.stopAndKeepData();
   node = await OneNode.start({ archive }, node.data);

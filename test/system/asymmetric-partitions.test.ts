@@ -12,7 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { LinkProxies, type CutKind } from '../support/link-proxies.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -38,7 +38,7 @@ test.each([
     onTestFinished(() => links.close());
     const mapPeerAddress = async (from: string, to: string, address: string): Promise<string> =>
       from === to ? unusedAddress : links.open(from, to, address);
-    const cluster = await clusterForTest({ nodes, mapPeerAddress });
+    const cluster = await startTestCluster({ nodes, mapPeerAddress });
     const directedLinks = cluster.ids.flatMap((from) => cluster.others(from).map(({ id: to }) => ({ from, to })));
     expect(directedLinks).toHaveLength(nodes * (nodes - 1));
     const traffic = new Traffic(cluster, nodes);
@@ -59,8 +59,8 @@ test.each([
             return view?.leader !== undefined && view.leader !== leader;
           });
         }
-        const before = new Map(cluster.ids.map((id) => [id, traffic.acks([id])]));
-        const countNewAcks = (id: string): number => traffic.acks([id]) - (before.get(id) ?? 0);
+        const before = new Map(cluster.ids.map((id) => [id, traffic.countAcks([id])]));
+        const countNewAcks = (id: string): number => traffic.countAcks([id]) - (before.get(id) ?? 0);
         await eventually(
           `acks while ${from} -> ${to} is cut (${kind}; ${leader} leads)`,
           async () => {
@@ -70,7 +70,7 @@ test.each([
           { timeoutMs: 20_000 },
         );
         links.heal();
-        await Promise.all(cluster.ids.map(async (id) => traffic.moreAcks(3, [id])));
+        await Promise.all(cluster.ids.map(async (id) => traffic.waitForAcks(3, [id])));
       }
     }
     const counts = await traffic.finish();

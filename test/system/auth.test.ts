@@ -7,26 +7,26 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { run } from '../cli/run-quorate.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 
 function writeAuthFiles(): { auth: string; tokenFile: string; directory: string } {
-  const directory = directoryForTest('auth');
-  const tokens = [tokenEntry('shop', ['write']), tokenEntry('ops', ['read', 'admin'])];
+  const directory = createTestDirectory('auth');
+  const tokens = [createTokenEntry('shop', ['write']), createTokenEntry('ops', ['read', 'admin'])];
   const tokenFile = join(directory, 'ops.token');
-  writeFileSync(tokenFile, testToken('ops'));
+  writeFileSync(tokenFile, deriveTestToken('ops'));
   return { directory, tokenFile, auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) };
 }
 
 test('with tokens, a span exported to one node is readable on the others, and admin commands work', async () => {
   const { auth, tokenFile } = writeAuthFiles();
-  const cluster = await clusterForTest({ settings: { QUORATE_AUTH: auth } });
+  const cluster = await startTestCluster({ settings: { QUORATE_AUTH: auth } });
   const shop = createSampleShop(new SeededRandom(1));
   const sampleSpans: SampleSpans = new Map();
   const traceId = shop.encode(shop.checkout(), Date.now(), sampleSpans);
-  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
+  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   const [first, ...others] = cluster.nodes.map(({ http }) => http);
   const response = await fetch(`${first}/v1/traces`, {
     method: 'POST',

@@ -6,8 +6,8 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { run } from '../cli/run-quorate.ts';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -45,7 +45,7 @@ class Writers {
   async #write(client: QuorateClient, random: SeededRandom): Promise<void> {
     for (let traceId = '', count = 0; !this.#stopped; count += 1) {
       if (count % 50 === 0) traceId = random.bytes(16).toString('hex');
-      const { body, spanIds } = smallExport(random, { spans: 1, traceId, noiseBytes: 2_000 });
+      const { body, spanIds } = createSmallExport(random, { spans: 1, traceId, noiseBytes: 2_000 });
       const sent: SentSpan = { traceId, spanId: spanIds[0] ?? '', ackedMs: Infinity };
       this.sent.push(sent);
       if ((await client.export(body)).outcome === 'ok') sent.ackedMs = Date.now();
@@ -61,7 +61,7 @@ async function fetchSpanIds(client: QuorateClient, sent: readonly SentSpan[]): P
 }
 
 test('restores a backup taken under load after all disks are lost', { timeout: 300_000 }, async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const backup = join(cluster.directory, 'backup');
   const backUp = async (id: string) => run(['backup', '--url', cluster.client(id).url, '--to', backup]);
   const writers = new Writers(cluster.clients);
@@ -120,10 +120,10 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   // A new node joins with an empty disk, and the same backup continues from the new cluster.
   await cluster.retire('n2');
   await cluster.retire('n3');
-  await cluster.newcomer('n4');
+  await cluster.startJoiningNode('n4');
   await eventually('n4 is added', async () => {
-    const { status, answer } = await first.admin('POST', '/api/v1/cluster/members', { id: 'n4' });
-    return status === 200 || JSON.stringify(answer).includes('is a member already');
+    const { status, json } = await first.admin('POST', '/api/v1/cluster/members', { id: 'n4' });
+    return status === 200 || JSON.stringify(json).includes('is a member already');
   });
   await cluster.node('n4').waitUntilReady();
   expect(await fetchSpanIds(cluster.client('n4'), writers.sent)).toEqual(storedSpanIds);

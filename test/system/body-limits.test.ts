@@ -12,7 +12,7 @@ import { TestCluster } from '../support/cluster.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { type BodyRoute, recordBodyRoutes } from '../support/route-table.ts';
 import { writeAuthFile } from '../support/secrets.ts';
-import { type Files, writeFiles } from '../support/signed-in.ts';
+import { type OidcFiles, writeOidcFiles } from '../support/oidc-files.ts';
 
 const MiB = 1 << 20;
 /** A process exits if its heap exceeds this. Parsing 5 MiB of nested brackets takes more. */
@@ -26,7 +26,7 @@ const bodies = [limits.jsonBodyBytesMax, limits.translatedBytesMax, 16 * MiB].ma
 const contentTypes = ['application/json', 'application/json; charset=utf-8', 'text/plain'];
 
 let provider: IdentityProvider;
-let files: Files;
+let files: OidcFiles;
 let cluster: TestCluster;
 const gateways: LocalGateway[] = [];
 const targets = new Map<string, { readonly url: string; readonly routes: readonly BodyRoute[] }>();
@@ -45,7 +45,7 @@ async function addGateway(name: string, flags: readonly string[], config: Parame
 
 beforeAll(async () => {
   provider = await IdentityProvider.start();
-  files = writeFiles('https://traces.example', provider.url);
+  files = writeOidcFiles('https://traces.example', provider.url);
   const { auth, oidc } = files;
   writeAuthFile(auth, { anonymous: ['read', 'write', 'admin', 'metrics'] });
   const { started, routes } = await recordBodyRoutes(() => OneNode.start({ auth, oidc }));

@@ -8,8 +8,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { exportOf, spanFields } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { metric } from '../support/metrics.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { fetchMetric } from '../support/metrics.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -88,7 +88,7 @@ test.each(bombs)('%s', { timeout: 120_000 }, async (name, headers, createBody) =
   const leader = await cluster.leader();
   const node = cluster.node(leader.id);
   const body = new Uint8Array(createBody());
-  await metric(node.http, 'quorate_event_loop_delay_p99_seconds');
+  await fetchMetric(node.http, 'quorate_event_loop_delay_p99_seconds');
   let peakBytes = 0;
   const sampler = setInterval(
     () => (peakBytes = Math.max(peakBytes, readAnonymousRssBytes(node.process?.pid ?? 0))),
@@ -112,13 +112,13 @@ test.each(bombs)('%s', { timeout: 120_000 }, async (name, headers, createBody) =
   const [writer, reader] = cluster.others(leader.id);
   const random = new SeededRandom(7);
   for (let n = 0; n < 5; n += 1) {
-    const { body: validBody, traceId, spanIds } = smallExport(random, { spans: 2 });
+    const { body: validBody, traceId, spanIds } = createSmallExport(random, { spans: 2 });
     expect(await writer?.export(validBody)).toMatchObject({ outcome: 'ok' });
     expect((await reader?.spanIds(traceId))?.toSorted()).toEqual([...spanIds].toSorted());
   }
   await bombsSent;
   clearInterval(sampler);
-  const loopDelaySeconds = await metric(node.http, 'quorate_event_loop_delay_p99_seconds');
+  const loopDelaySeconds = await fetchMetric(node.http, 'quorate_event_loop_delay_p99_seconds');
   const statusSummary = [...statuses].map(([status, count]) => `${count} x ${status}`).join(', ');
   console.log(
     `${name}: ${statusSummary}; at most ${(peakBytes / MiB).toFixed(0)} MiB; loop delay p99 ${(loopDelaySeconds * 1e3).toFixed(0)} ms`,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 
 const loader = join(import.meta.dirname, 'fake-node.ts');
 
@@ -114,7 +114,7 @@ describe('cluster/bootstrap', () => {
 });
 
 it('`quorate dev` restarts a killed node, as documented in docs/install.md', async () => {
-  const data = directoryForTest('dev');
+  const data = createTestDirectory('dev');
   const args = ['dev', '--base-port', String(await findFreeBasePort()), '--data', data];
   const running = new BootstrapProcess(args, { NODE_OPTIONS: `--import=${loader}` }, currentProgram);
   bootstrap = running;

@@ -8,11 +8,11 @@ import { OneNode } from '../api/one-node.ts';
 import { type Outcome, run } from '../cli/run-quorate.ts';
 import { OneGateway } from '../gateway/one-gateway.ts';
 import { call, createExport, createTraceId } from '../gateway/proxied-cells.ts';
-import { archivedNode, fakeDuckDb } from '../support/archived-node.ts';
+import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
 import type { Settings, TestCluster } from '../support/cluster.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
-import { changeMembers, members } from '../support/members.ts';
-import { metric } from '../support/metrics.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { changeMembers, membersPath } from '../support/membership.ts';
+import { fetchMetric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { trimLog } from '../support/trim-log.ts';
@@ -29,7 +29,7 @@ const getUrl = (cluster: TestCluster): string => cluster.node('n1').http;
 async function startGateway(
   cells: Readonly<Record<string, readonly [state: CellState, url: string]>>,
 ): Promise<string> {
-  const file = join(directoryForTest('cells-file'), 'cells.json');
+  const file = join(createTestDirectory('cells-file'), 'cells.json');
   const entries = Object.entries(cells).map(([name, [state, url]]) => ({ name, state, urls: [url] }));
   writeFileSync(file, JSON.stringify({ cells: entries }));
   const gateway = await OneGateway.start({ cells: file });
@@ -52,9 +52,9 @@ async function countSpans(url: string, traceId: string): Promise<number> {
 }
 
 test('per-service retention rules apply to whole traces, although their spans arrive in separate exports', async () => {
-  const directory = directoryForTest('cell-rules');
+  const directory = createTestDirectory('cell-rules');
   const start = (name: string): Promise<TestCluster> =>
-    clusterForTest({
+    startTestCluster({
       nodes: 1,
       extendDeadlines: true,
       settings: { ...createSettings(join(directory, name)), QUORATE_ARCHIVE_KEEP: 'payment=400d,*=30d' },
@@ -77,16 +77,16 @@ test('per-service retention rules apply to whole traces, although their spans ar
   );
   expect(globSync('*/spans/*', { cwd: directory }).toSorted()).toEqual(['a/spans/keep=400d', 'b/spans/keep=400d']);
   for (const cell of ['a', 'b'])
-    expect(await metric(url, `quorate_gateway_failover_spans_total{cell="${cell}"}`)).toBe(0);
+    expect(await fetchMetric(url, `quorate_gateway_failover_spans_total{cell="${cell}"}`)).toBe(0);
 });
 
 test('a retired cell shrinks to one node, whose archive stays readable, provable, holdable and deletable', async () => {
-  const directory = directoryForTest('retired-cell');
+  const directory = createTestDirectory('retired-cell');
   const traceId = createTraceId();
-  for (const name of ['old', 'current']) fakeDuckDb(join(directory, `${name}-duckdb`), [traceId]);
+  for (const name of ['old', 'current']) writeFakeDuckDb(join(directory, `${name}-duckdb`), [traceId]);
   const [old, current] = await Promise.all([
-    clusterForTest({ nodes: 3, extendDeadlines: true, settings: createSettings(join(directory, 'old')) }),
-    clusterForTest({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
+    startTestCluster({ nodes: 3, extendDeadlines: true, settings: createSettings(join(directory, 'old')) }),
+    startTestCluster({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
   ]);
   // The first file of a new cluster has no proofs if it begins before the members have agreed on their format level.
   for (const cluster of [old, current])
@@ -104,7 +104,7 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
   );
 
   for (const id of ['n3', 'n2']) {
-    await changeMembers(old.client('n1'), 'DELETE', `${members}/${id}`);
+    await changeMembers(old.client('n1'), 'DELETE', `${membersPath}/${id}`);
     await old.retire(id);
   }
   const { archivedTo, spans } = await fetchArchive(old);
@@ -163,10 +163,10 @@ test.each([
 ] as const)('reports a cell that runs %s, and fails both a hold and a deletion', async (release, remainingSpans) => {
   const { program, remove } = unpackRelease(release);
   onTestFinished(remove);
-  const directory = directoryForTest('old-cell');
+  const directory = createTestDirectory('old-cell');
   const [current, old] = await Promise.all([
-    clusterForTest({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
-    clusterForTest({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
+    startTestCluster({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
+    startTestCluster({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
   ]);
   for (const cluster of [old, current])
     await eventually('an archive', async () => (await fetchArchive(cluster)).holdsBack);
@@ -194,15 +194,15 @@ test.each([
 });
 
 test('a flipped bit in the archive of one cell is reported by lookups and deletions through the gateway', async () => {
-  const directory = directoryForTest('corrupt-cell');
+  const directory = createTestDirectory('corrupt-cell');
   const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
   const [intact, { node: corrupt, traceIds }] = await Promise.all([
     OneNode.start(),
-    archivedNode({ location, duckdb }),
+    startArchivedNode({ location, duckdb }),
   ]);
   onTestFinished(async () => void (await Promise.all([intact.stop(), corrupt.stop()])));
   const [traceId = ''] = traceIds;
-  fakeDuckDb(duckdb, traceIds);
+  writeFakeDuckDb(duckdb, traceIds);
   const [name = ''] = globSync('spans/**/*.parquet', { cwd: location });
   const bytes = readFileSync(join(location, name));
   bytes.writeUInt8(bytes.readUInt8(100) ^ 1, 100);

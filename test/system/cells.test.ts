@@ -8,7 +8,7 @@ import type { HistogramCounts } from '../../src/query/aggregate/span-histogram.t
 import { TestCluster } from '../support/cluster.ts';
 import { type AddOperation, checkHistory, type History, type HistoryOperation } from '../support/history.ts';
 import { TestGateways } from '../support/gateways.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -32,10 +32,10 @@ test(
     onTestFinished(async () => gateways.stop());
     const traffic = new Traffic(gateways, 14);
     traffic.start();
-    await traffic.moreAcks(200);
+    await traffic.waitForAcks(200);
 
     await Promise.all(first.nodes.map((node) => node.kill('SIGKILL')));
-    await traffic.moreAcks(200);
+    await traffic.waitForAcks(200);
     const path = `${gateways.gateways[0]?.http}/api/v1/traces/${'a'.repeat(32)}`;
     const linearizable = await fetch(path);
     expect([linearizable.status, await linearizable.text()]).toEqual([
@@ -46,7 +46,7 @@ test(
     expect([stale.status, stale.headers.get('quorate-partial')]).toEqual([404, 'c1']);
 
     await first.startAll();
-    await traffic.moreAcks(200);
+    await traffic.waitForAcks(200);
     await traffic.readAll();
     const history = traffic.recorder.history();
     const verdict = checkHistory(await partitionByCell(history, cells));
@@ -80,7 +80,7 @@ test('cluster/bootstrap --cells starts cells and a gateway, and Ctrl-C stops the
   });
   await bootstrap.waitForOutput(/All cells are ready/);
   const gateway = new QuorateClient({ id: 'gateway', url: `http://localhost:${base + 1}` });
-  const { body, spanIds } = smallExport(new SeededRandom(1), { spans: 2, traceId: 'c'.repeat(32) });
+  const { body, spanIds } = createSmallExport(new SeededRandom(1), { spans: 2, traceId: 'c'.repeat(32) });
   expect((await gateway.export(body)).outcome).toBe('ok');
   expect((await gateway.spanIds('c'.repeat(32))).toSorted()).toEqual([...spanIds].toSorted());
   gateway.close();

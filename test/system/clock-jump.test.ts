@@ -6,10 +6,10 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { TestCluster, TestClusterOptions } from '../support/cluster.ts';
-import { giveBackExpired } from '../support/expiry.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { restoreExpiredSpans } from '../support/expiry.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { checkHistory } from '../support/history.ts';
-import { metric } from '../support/metrics.ts';
+import { fetchMetric } from '../support/metrics.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 import { FakeClocks } from './fake-clocks.ts';
@@ -23,7 +23,7 @@ const withoutClockGuard = {
 async function start(options: TestClusterOptions): Promise<{ cluster: TestCluster; clocks: FakeClocks }> {
   const clocks = new FakeClocks();
   onTestFinished(() => clocks.remove());
-  const cluster = await clusterForTest({ ...options, wrapper: clocks.wrapper });
+  const cluster = await startTestCluster({ ...options, wrapper: clocks.wrapper });
   return { cluster, clocks };
 }
 
@@ -70,20 +70,20 @@ test('a jump of eight days with --retention 7d loses nothing, and raises an acti
   const { cluster, clocks } = await start({ settings: { QUORATE_RETENTION: '7d' } });
   const traffic = new Traffic(cluster, 31);
   traffic.start();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   const { id, alarm } = await jumpLeaderClock(cluster, clocks);
   expect(alarm).toMatch(
     /^the clock of this node is 691\d\d\d s ahead of the clocks of the voters: set it right \(NTP\)/,
   );
-  expect(await metric(cluster.client(id).url, 'quorate_clock_alarm')).toBe(1);
+  expect(await fetchMetric(cluster.client(id).url, 'quorate_clock_alarm')).toBe(1);
   for (const client of cluster.clients)
     expect(await runClusterStatus(client)).toContain(`clock alarm on ${id}: ${alarm.slice(0, 24)}`);
-  await traffic.moreAcks(300);
+  await traffic.waitForAcks(300);
   expect((await cluster.leader()).id).toBe(id);
 
   // Restarting with the wrong clock must not expire anything either.
   await cluster.node(id).kill('SIGKILL');
-  await traffic.moreAcks(
+  await traffic.waitForAcks(
     50,
     cluster.others(id).map((other) => other.id),
   );
@@ -95,7 +95,7 @@ test('a jump of eight days with --retention 7d loses nothing, and raises an acti
       .catch(() => undefined);
     return response?.status === 200 && (await cluster.leader()).id === id;
   });
-  await traffic.moreAcks(600);
+  await traffic.waitForAcks(600);
   await eventually('the alarm', async () => (await cluster.client(id).cluster())?.clockAlarm);
   expect(await readAll(traffic)).toEqual({ lost: 0, ok: true });
   for (const client of cluster.clients) expect(await fetchTrimIndex(client)).toBe(0);
@@ -108,7 +108,7 @@ test('without the clock guard, the same jump loses acknowledged spans', async ()
   const { cluster, clocks } = await start({ settings: { QUORATE_RETENTION: '7d' }, plant: withoutClockGuard });
   const traffic = new Traffic(cluster, 31);
   traffic.start();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   const { id } = await jumpLeaderClock(cluster, clocks);
   await eventually('a trim', async () => (await fetchTrimIndex(cluster.client(id))) > 0, { timeoutMs: 120_000 });
   const { lost, ok } = await readAll(traffic);
@@ -124,7 +124,7 @@ test("after a leadership transfer, spans expire by the new leader's clock and ne
   await eventually('a trim', async () => (await fetchTrimIndex(cluster.client('n1'))) > 0, { timeoutMs: 120_000 });
   const { id } = await jumpLeaderClock(cluster, clocks);
   const successor = cluster.others(id)[0] as QuorateClient;
-  await traffic.moreAcks(50);
+  await traffic.waitForAcks(50);
   const before = await fetchTrimIndex(successor);
   await eventually(`${successor.id} leads`, async () => {
     const response = await successor
@@ -136,5 +136,5 @@ test("after a leadership transfer, spans expire by the new leader's clock and ne
     await eventually('a trim', async () => (await fetchTrimIndex(client)) > before, { timeoutMs: 120_000 });
   expect(await runClusterStatus(successor)).toContain(`clock alarm on ${id}: `);
   await traffic.stop();
-  expect(checkHistory(giveBackExpired(traffic.recorder.history(), retentionMs))).toMatchObject({ ok: true });
+  expect(checkHistory(restoreExpiredSpans(traffic.recorder.history(), retentionMs))).toMatchObject({ ok: true });
 });

@@ -13,7 +13,7 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { bucketCount, getPostingBucket } from '../../src/store/index/postings.ts';
-import { smallExport, type SmallExport } from '../support/otlp-workload.ts';
+import { createSmallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -80,11 +80,11 @@ async function fill(fixture: Fixture, ids: readonly string[], count: number, tra
     const random = new SeededRandom(stored.size + count + Number(id.slice(1)));
     for (let written = 0; written < count; written += 1) {
       // Filler traces that are never read. They make an index flush larger than a block of LevelDB's write-ahead log.
-      const bodies = Array.from({ length: 4 }, () => smallExport(random, { spans: 1 }).body);
+      const bodies = Array.from({ length: 4 }, () => createSmallExport(random, { spans: 1 }).body);
       const tracked = written % trackEvery === 0 ? createTrackedExport(random) : null;
       if (tracked !== null) bodies.push(tracked.body);
-      const { outcome, why } = await fixture.client(id).export(Buffer.concat(bodies));
-      if (outcome !== 'ok') throw new Error(`${id}: ${why}`);
+      const { outcome, detail } = await fixture.client(id).export(Buffer.concat(bodies));
+      if (outcome !== 'ok') throw new Error(`${id}: ${detail}`);
       const spans = stored.get(tracked?.traceId ?? '');
       for (const span of tracked?.spanIds ?? []) spans?.add(span);
     }
@@ -99,14 +99,14 @@ async function fill(fixture: Fixture, ids: readonly string[], count: number, tra
 function createTrackedExport(random: SeededRandom): SmallExport {
   const traceId = stored.size < bucketCount ? createIdInUnusedBucket(random) : random.pick([...stored.keys()]);
   if (!stored.has(traceId)) stored.set(traceId, new Set());
-  return smallExport(random, { spans: 2, traceId });
+  return createSmallExport(random, { spans: 2, traceId });
 }
 
 function createIdInUnusedBucket(random: SeededRandom): string {
   const toBucket = (id: string): number => getPostingBucket(computeFingerprint(Buffer.from(id, 'hex')));
   const taken = new Set([...stored.keys()].map(toBucket));
   for (;;) {
-    const { traceId } = smallExport(random, { spans: 1 });
+    const { traceId } = createSmallExport(random, { spans: 1 });
     if (!taken.has(toBucket(traceId))) return traceId;
   }
 }
@@ -221,7 +221,7 @@ async function runRow(row: CorruptionRow): Promise<void> {
   const traffic = new Traffic(fixture, 1);
   traffic.start();
   const reader = new Reader(fixture);
-  await traffic.moreAcks(20, others);
+  await traffic.waitForAcks(20, others);
   let exitStatus: string | null = null;
   const spawn = (remainingRestarts: number): void => {
     fixture.victim.spawn();
@@ -235,8 +235,8 @@ async function runRow(row: CorruptionRow): Promise<void> {
     timeoutMs: 60_000,
   });
   const serving = exitStatus === null ? fixture.ids : others;
-  await traffic.moreAcks(20, others);
-  if (serving.length > others.length) await traffic.moreAcks(20, [victim]);
+  await traffic.waitForAcks(20, others);
+  if (serving.length > others.length) await traffic.waitForAcks(20, [victim]);
   await reader.readAll(serving);
   await reader.stop();
   await traffic.finish(serving);

@@ -9,9 +9,9 @@ import { beforeAll, expect, test } from 'vitest';
 import { measureStoredBytes, readWrittenBytes } from '../../bench/harness/measure.ts';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
-import { kernelSyncs, tracedInto } from '../support/kernel-trace.ts';
+import { readKernelSyncs, buildStraceCommand } from '../support/strace.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
-import { agreedLeader, QuorateClient } from '../support/quorate-client.ts';
+import { waitForLeader, QuorateClient } from '../support/quorate-client.ts';
 
 const exports = 64;
 
@@ -29,7 +29,7 @@ let concurrentCosts: readonly Cost[];
 beforeAll(async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-cost-'));
   const getStracePath = (id: string): string => join(directory, `${id}.strace`);
-  const cluster = await LocalCluster.start({ data: directory, wrapper: (id) => tracedInto(getStracePath(id)) });
+  const cluster = await LocalCluster.start({ data: directory, wrapper: (id) => buildStraceCommand(getStracePath(id)) });
   const clients = cluster.nodes.map((node) => new QuorateClient({ id: node.id, url: node.http }));
   const workload = new OtlpWorkload({ seed: 5, batches: exports, spansPerBatch: 512, startMs: 1_750_000_000_000 });
   let sent = 0;
@@ -39,7 +39,7 @@ beforeAll(async () => {
     const client = clients[sent % clients.length];
     sent += 1;
     const response = await client?.export(body);
-    expect(response?.outcome, response?.why).toBe('ok');
+    expect(response?.outcome, response?.detail).toBe('ok');
     return body.length;
   };
   const measureCost = async (send: () => Promise<number[]>): Promise<() => Cost[]> => {
@@ -51,7 +51,7 @@ beforeAll(async () => {
     // The strace output is complete only after the nodes have exited.
     return () =>
       cluster.nodes.map(({ id, data }, n) => {
-        const syncs = kernelSyncs(getStracePath(id)).filter(({ endedMs }) => endedMs >= startMs && endedMs < endMs);
+        const syncs = readKernelSyncs(getStracePath(id)).filter(({ endedMs }) => endedMs >= startMs && endedMs < endMs);
         const countSyncs = (prefix: string): number =>
           syncs.filter(({ path }) => path.startsWith(join(data, prefix))).length;
         const bytes = (kind: 'stored' | 'written'): number =>
@@ -66,7 +66,7 @@ beforeAll(async () => {
   };
 
   try {
-    await agreedLeader(clients);
+    await waitForLeader(clients);
     const serial = await measureCost(async () => {
       const sizes: number[] = [];
       while (sizes.length < exports) sizes.push(await exportNext());

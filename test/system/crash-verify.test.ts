@@ -10,8 +10,8 @@ import { expect, test } from 'vitest';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { run } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -35,7 +35,7 @@ class Workload {
     const traceIds: string[] = [];
     for (let sent = 1; sent <= maxExports && !this.#isStopped; sent += 1) {
       const client = random.pick(cluster.clients);
-      const { body, traceId } = smallExport(random, { spans: 2, noiseBytes: 16_000 });
+      const { body, traceId } = createSmallExport(random, { spans: 2, noiseBytes: 16_000 });
       if ((await client.export(body)).outcome === 'ok') this.counts.stored = traceIds.push(traceId);
       if (sent % 20 === 0 && traceIds.length > 0) {
         // Some of these are still in the log, and others only in the archive.
@@ -67,8 +67,8 @@ test.each([
   { timeout: 1_800_000 },
   async ({ mode, seed }) => {
     const random = new SeededRandom(seed);
-    const directory = directoryForTest('crash-verify');
-    const cluster = await clusterForTest({
+    const directory = createTestDirectory('crash-verify');
+    const cluster = await startTestCluster({
       settings: (id) => ({
         ...{ QUORATE_MODE: mode, QUORATE_RETENTION_BYTES: '4MB', QUORATE_AUDIT: join(directory, `${id}.audit`) },
         ...{ QUORATE_ARCHIVE: join(directory, 'archive'), QUORATE_ARCHIVE_EVERY: '3s' },

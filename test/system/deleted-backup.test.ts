@@ -6,11 +6,11 @@ import { cpSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { run } from '../cli/run-quorate.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { Traffic } from '../support/traffic.ts';
-import { exportWithWord } from '../support/word-in-span.ts';
+import { createKeywordExport } from '../support/keyword-export.ts';
 
 const [secret, harmless] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 const [deleted, kept] = ['1'.repeat(32), '2'.repeat(32)];
@@ -25,9 +25,9 @@ test(
   'a deleted trace is purged from the archive and the backup, and stays deleted after a restore',
   { timeout: 400_000 },
   async () => {
-    const location = join(directoryForTest('deleted-archive'), 'archive');
+    const location = join(createTestDirectory('deleted-archive'), 'archive');
     const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' };
-    const cluster = await clusterForTest({ nodes: 1, settings });
+    const cluster = await startTestCluster({ nodes: 1, settings });
     const [node] = cluster.nodes;
     const [client] = cluster.clients;
     if (node === undefined || client === undefined) throw new Error('there is a node');
@@ -36,22 +36,22 @@ test(
       join(cluster.directory, name),
     ) as [string, string, string];
 
-    for (const body of [exportWithWord(deleted, secret), exportWithWord(kept, harmless)])
+    for (const body of [createKeywordExport(deleted, secret), createKeywordExport(kept, harmless)])
       expect(await client.export(body)).toMatchObject({ outcome: 'ok' });
     await quorate('backup', '--url', url, '--to', backup);
     cpSync(backup, oldBackup, { recursive: true });
     // The directory is created with the first file.
     const areBothArchived = async (): Promise<boolean> =>
-      existsSync(location) && (await wordsStored(location, [secret, harmless])).length === 2;
+      existsSync(location) && (await findStoredKeywords(location, [secret, harmless])).length === 2;
     await eventually('both are archived', areBothArchived, { timeoutMs: 60_000 });
 
     await quorate('trace', 'delete', deleted, '--url', url);
     const isArchivePurged = async (): Promise<boolean> =>
       /archive .*clean since/.test(await quorate('deletions', '1', '--url', url));
     await eventually('the archive to be purged', isArchivePurged, { timeoutMs: 90_000 });
-    expect(await wordsStored(location, [secret, harmless])).toEqual([harmless]);
+    expect(await findStoredKeywords(location, [secret, harmless])).toEqual([harmless]);
     expect(await quorate('backup', '--url', url, '--to', backup)).toContain('Deleted traces were taken out of a file');
-    expect(await wordsStored(backup, [secret, harmless])).toEqual([harmless]);
+    expect(await findStoredKeywords(backup, [secret, harmless])).toEqual([harmless]);
     await quorate('backup', 'verify', backup);
     await quorate('deletions', '--export', deletionList, '--url', url);
 
@@ -68,34 +68,35 @@ test(
         /n1 +clean/.test(await quorate('deletions', '1', '--url', url));
       await eventually('the restored node to be purged', isNodePurged, { timeoutMs: 90_000 });
       expect(await node.stop()).toBe('exit code 0');
-      expect(await wordsStored(node.data, [secret, harmless])).toEqual([harmless]);
+      expect(await findStoredKeywords(node.data, [secret, harmless])).toEqual([harmless]);
     }
   },
 );
 
 test('a deleted trace is purged from all nodes, the archive and the backup while leaders are killed under load', async () => {
-  const location = join(directoryForTest('deleted-under-load'), 'archive');
-  const cluster = await clusterForTest({ settings: { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' } });
+  const location = join(createTestDirectory('deleted-under-load'), 'archive');
+  const cluster = await startTestCluster({ settings: { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' } });
   const client = cluster.client('n1');
   const { url } = client;
   const backup = join(cluster.directory, 'backup');
-  const waitOptions = { timeoutMs: 180_000, everyMs: 200 };
+  const waitOptions = { timeoutMs: 180_000, intervalMs: 200 };
   const traffic = new Traffic(cluster, 42);
   traffic.start();
-  const body = Buffer.concat([exportWithWord(deleted, secret), exportWithWord(kept, harmless)]);
+  const body = Buffer.concat([createKeywordExport(deleted, secret), createKeywordExport(kept, harmless)]);
   await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
   await eventually('a backup', async () => (await run(['backup', '--url', url, '--to', backup])).code === 0);
   const files = join(location, 'spans');
-  const isArchived = async (): Promise<boolean> => existsSync(files) && (await wordsStored(files, [secret])).length > 0;
+  const isArchived = async (): Promise<boolean> =>
+    existsSync(files) && (await findStoredKeywords(files, [secret])).length > 0;
   await eventually('the trace to be archived', isArchived, waitOptions);
-  expect(await wordsStored(backup, [secret])).toEqual([secret]);
+  expect(await findStoredKeywords(backup, [secret])).toEqual([secret]);
 
   await eventually('a deletion', async () => {
     await run(['trace', 'delete', deleted, '--url', url]);
     return (await client.spanIds(deleted).catch(() => null))?.length === 0;
   });
   for (const acks of [5, 100]) {
-    await traffic.moreAcks(acks);
+    await traffic.waitForAcks(acks);
     const leader = cluster.node((await cluster.leader()).id);
     await leader.kill('SIGKILL');
     await leader.start();
@@ -109,5 +110,5 @@ test('a deleted trace is purged from all nodes, the archive and the backup while
   await quorate('backup', '--url', url, '--to', backup);
   for (const node of cluster.nodes) expect(await node.stop()).toBe('exit code 0');
   for (const copy of [location, backup, ...cluster.nodes.map(({ data }) => data)])
-    expect([copy, await wordsStored(copy, [secret, harmless])]).toEqual([copy, [harmless]]);
+    expect([copy, await findStoredKeywords(copy, [secret, harmless])]).toEqual([copy, [harmless]]);
 });

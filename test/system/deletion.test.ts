@@ -12,14 +12,14 @@ import { decodeEntry } from '../../src/store/log/entry.ts';
 import { entriesEnd, entryKey } from '../../src/store/log/log-keys.ts';
 import { run } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { Traffic } from '../support/traffic.ts';
-import { exportWithWord } from '../support/word-in-span.ts';
+import { createKeywordExport } from '../support/keyword-export.ts';
 
 const waitOptions = { timeoutMs: 60_000 };
 
@@ -66,7 +66,7 @@ async function expectPurged(cluster: TestCluster, markers: Readonly<Record<strin
   await waitUntilPurged(cluster, Object.keys(markers).length);
   for (const node of cluster.nodes) expect(await node.stop()).toBe('exit code 0');
   for (const { id, data } of cluster.nodes)
-    expect([id, ...(await wordsStored(data, Object.values(markers)))]).toEqual([id]);
+    expect([id, ...(await findStoredKeywords(data, Object.values(markers)))]).toEqual([id]);
 }
 
 /** Removes the first block that a purge has rewritten from the log of a stopped node. */
@@ -80,28 +80,29 @@ async function dropRewrittenBlock(dataDir: string): Promise<void> {
 }
 
 test('two traces deleted under load while leaders are killed are purged everywhere, and stay deleted', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const random = new SeededRandom(40);
   const [early, fresh] = ['1'.repeat(32), '2'.repeat(32)];
   const markers = { [early]: 'Ada-Lovelace-4711', [fresh]: 'Grace-Hopper-1906' };
   const traffic = new Traffic(cluster, 40);
   traffic.start();
   const [first = cluster.client('n1')] = cluster.clients;
-  const large = smallExport(random, { spans: 500, noiseBytes: 300 });
-  await send(first, Buffer.concat([exportWithWord(early, markers[early] ?? ''), large.body]));
-  for (let index = 0; index < 5; index += 1) await send(first, smallExport(random, { spans: 2, traceId: early }).body);
-  await traffic.moreAcks(300);
+  const large = createSmallExport(random, { spans: 500, noiseBytes: 300 });
+  await send(first, Buffer.concat([createKeywordExport(early, markers[early] ?? ''), large.body]));
+  for (let index = 0; index < 5; index += 1)
+    await send(first, createSmallExport(random, { spans: 2, traceId: early }).body);
+  await traffic.waitForAcks(300);
 
   // This client is unaware of the deletion and keeps resending its spans.
   let isDone = false;
   const sending = (async () => {
-    while (!isDone) await random.pick(cluster.clients).export(exportWithWord(fresh, markers[fresh] ?? ''), 3_000);
+    while (!isDone) await random.pick(cluster.clients).export(createKeywordExport(fresh, markers[fresh] ?? ''), 3_000);
   })();
   for (const traceId of [early, fresh]) {
     const { id } = await cluster.leader();
     const [other = first] = cluster.others(id);
     const deleted = deleteTrace(other, traceId);
-    await traffic.moreAcks(random.between(1, 20));
+    await traffic.waitForAcks(random.between(1, 20));
     await cluster.node(id).kill('SIGKILL');
     await deleted;
     await cluster.node(id).start();
@@ -124,7 +125,7 @@ test('two traces deleted under load while leaders are killed are purged everywhe
     for (const [traceId, marker] of Object.entries(markers))
       await eventually(
         'the span to be rejected as deleted',
-        async () => /^200 .*deleted/s.test((await client.export(exportWithWord(traceId, marker))).why),
+        async () => /^200 .*deleted/s.test((await client.export(createKeywordExport(traceId, marker))).detail),
         waitOptions,
       );
     expect(await client.spanIds(large.traceId)).toHaveLength(500);
@@ -141,15 +142,15 @@ test('two traces deleted under load while leaders are killed are purged everywhe
 test('deletes a trace stored by release a611b5d after an upgrade, and leaves all other traces byte for byte unchanged', async () => {
   const { program, remove } = unpackRelease('a611b5d');
   onTestFinished(remove);
-  const cluster = await clusterForTest({ program });
+  const cluster = await startTestCluster({ program });
   const random = new SeededRandom(41);
   const [secret, marker] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
   const [first = cluster.client('n1')] = cluster.clients;
   const others: string[] = [];
   for (let index = 0; index < 40; index += 1) {
-    const { traceId, body } = smallExport(random, { spans: random.between(1, 30), noiseBytes: 100 });
+    const { traceId, body } = createSmallExport(random, { spans: random.between(1, 30), noiseBytes: 100 });
     others.push(traceId);
-    await send(first, index % 10 === 5 ? Buffer.concat([body, exportWithWord(secret, marker)]) : body);
+    await send(first, index % 10 === 5 ? Buffer.concat([body, createKeywordExport(secret, marker)]) : body);
   }
   const fetchTraceHex = async ({ url }: QuorateClient, traceId: string): Promise<string> => {
     const response = await fetch(`${url}/api/v1/traces/${traceId}`, { headers: { accept: 'application/x-protobuf' } });

@@ -12,9 +12,9 @@ import { currentProgram } from '../../cluster/local-process.ts';
 import { formatRange, formatReleases } from '../../src/raft/format-level.ts';
 import { run } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { changeMembers, members } from '../support/members.ts';
-import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { changeMembers, membersPath } from '../support/membership.ts';
+import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { addRawSpans, type RawSpans } from '../support/raw-spans.ts';
 import { unpackRelease } from '../support/release.ts';
@@ -64,13 +64,13 @@ test('preserves everything that 0.2.0-dev stored, byte for byte, after all nodes
 
   // Start with a log that has been trimmed and contains membership changes.
   await eventually('a trimmed log', async () => {
-    await n1.export(smallExport(random, { spans: 5, noiseBytes: 40_000 }).body);
+    await n1.export(createSmallExport(random, { spans: 5, noiseBytes: 40_000 }).body);
     return ((await n1.cluster())?.retention.trimmedTo ?? 0) > 0;
   });
-  await cluster.newcomer('n4', oldProgram);
-  await changeMembers(n1, 'POST', members, { id: 'n4' });
+  await cluster.startJoiningNode('n4', oldProgram);
+  await changeMembers(n1, 'POST', membersPath, { id: 'n4' });
   await cluster.node('n4').waitUntilReady();
-  await changeMembers(n1, 'DELETE', `${members}/n4`);
+  await changeMembers(n1, 'DELETE', `${membersPath}/n4`);
   await cluster.retire('n4');
   for (const node of nodes) await node.stop();
   for (const node of nodes) node.environment = {};
@@ -96,9 +96,9 @@ test('preserves everything that 0.2.0-dev stored, byte for byte, after all nodes
   // exports.
   const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: Date.now() });
   for (let index = 0; index < 40; index += 1) await send(index, Buffer.from(workload.body(index)));
-  await send(1, smallExport(random, { spans: 1, noiseBytes: 700_000 }).body);
-  const { traceId } = smallExport(random, { spans: 1 });
-  for (let index = 0; index < 20; index += 1) await send(index, smallExport(random, { spans: 50, traceId }).body);
+  await send(1, createSmallExport(random, { spans: 1, noiseBytes: 700_000 }).body);
+  const { traceId } = createSmallExport(random, { spans: 1 });
+  for (let index = 0; index < 20; index += 1) await send(index, createSmallExport(random, { spans: 50, traceId }).body);
 
   // One node crashes instead of stopping cleanly.
   await nodes[2]?.kill();
@@ -126,7 +126,7 @@ test('preserves everything that 0.2.0-dev stored, byte for byte, after all nodes
 });
 
 test('0.2.0-dev and this version report that they cannot form a cluster, and a node-by-node upgrade loses nothing', async () => {
-  const directory = directoryForTest('early-build');
+  const directory = createTestDirectory('early-build');
   const cluster = await LocalCluster.prepare({ data: directory });
   onTestFinished(async () => void (await cluster.stop()));
   const [n1, n2, n3] = cluster.nodes as [LocalNode, LocalNode, LocalNode];
@@ -136,7 +136,7 @@ test('0.2.0-dev and this version report that they cannot form a cluster, and a n
   const sent: string[] = [];
   const send = async ({ id, http: url }: LocalNode): Promise<void> => {
     const client = new QuorateClient({ id, url });
-    const { body, traceId } = smallExport(random, { spans: 2 });
+    const { body, traceId } = createSmallExport(random, { spans: 2 });
     await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
     sent.push(traceId);
     client.close();

@@ -9,9 +9,9 @@ import { jetstream, jetstreamManager, RetentionPolicy } from '@nats-io/jetstream
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../support/cluster.ts';
-import { type HeardEvent, listen } from '../support/event-listener.ts';
+import { type CommitEvent, streamEvents } from '../support/event-stream-client.ts';
 import { NatsServer } from '../support/nats-server.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -22,7 +22,7 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 
 /** Streams events from randomly chosen nodes, and resumes from its last position after each disconnect. */
 class Subscriber {
-  readonly events = new Map<string, HeardEvent>();
+  readonly events = new Map<string, CommitEvent>();
   disconnects = 0;
   readonly #stop = new AbortController();
   readonly #running: Promise<void>;
@@ -36,7 +36,10 @@ class Subscriber {
     while (!this.#stop.signal.aborted) {
       const url = `${random.pick(clients).url}/api/v1/events`;
       try {
-        for await (const { place: reached, event } of listen(url, { after: position, signal: this.#stop.signal })) {
+        for await (const { cursor: reached, event } of streamEvents(url, {
+          after: position,
+          signal: this.#stop.signal,
+        })) {
           if (event !== null) this.events.set(event.id, event);
           position = reached;
           // Occasionally switch nodes even without a failure.
@@ -60,7 +63,7 @@ async function fetchEventIds({ url }: QuorateClient): Promise<string[]> {
   const ids: string[] = [];
   for (let path = '/api/v1/events?after=0'; ;) {
     const response = await fetch(url + path);
-    const events = (await response.json()) as HeardEvent[];
+    const events = (await response.json()) as CommitEvent[];
     const next = /<(.+)>/.exec(response.headers.get('link') ?? '')?.[1] ?? '';
     ids.push(...events.map(({ id }) => id));
     if (next === path) return ids;
@@ -89,7 +92,7 @@ test(
     let isDone = false;
     const write = async (client: QuorateClient, random: SeededRandom): Promise<void> => {
       while (!isDone) {
-        const { traceId, body } = smallExport(random, { spans: 3 });
+        const { traceId, body } = createSmallExport(random, { spans: 3 });
         if ((await client.export(body)).outcome === 'ok') acked.add(traceId);
         else await sleep(50);
       }
@@ -158,7 +161,7 @@ test('a stream buffers exports while the cluster has no quorum, and the nodes in
   const [first = '', second = ''] = cluster.ids;
   await Promise.all([first, second].map(async (id) => cluster.node(id).kill('SIGKILL')));
   const random = new SeededRandom(5);
-  const sent = Array.from({ length: 20 }, () => smallExport(random, { spans: 2 }));
+  const sent = Array.from({ length: 20 }, () => createSmallExport(random, { spans: 2 }));
   const stream = jetstream(admin);
   await stream.publish('otel.spans', 'no export');
   for (const { body } of sent) await stream.publish('otel.spans', body);

@@ -3,8 +3,8 @@
  * span reported as exported is on every node exactly once, although retries send some spans twice.
  */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
-import { metric } from '../support/metrics.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { fetchMetric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 
@@ -12,7 +12,7 @@ test(
   'exporters retry through the loss of the leader and of the quorum, without losing or duplicating spans',
   { timeout: 240_000 },
   async () => {
-    const cluster = await clusterForTest();
+    const cluster = await startTestCluster();
     const leader = await cluster.leader();
     const [survivor, other] = cluster.others(leader.id).map(({ id }) => cluster.node(id));
     if (survivor === undefined || other === undefined) throw new Error('three nodes have two followers');
@@ -35,7 +35,7 @@ test(
 
     // Without a quorum, the survivor returns 503, and the HTTP exporters retry until the quorum is restored.
     const countRejections = async (encoding: string, protocol: string): Promise<number> =>
-      metric(
+      fetchMetric(
         survivor.http,
         `quorate_otlp_requests_total{protocol="${protocol}",encoding="${encoding}",code="unavailable"}`,
       );

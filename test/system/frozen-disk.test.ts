@@ -56,20 +56,20 @@ test("the other nodes keep serving and nothing is lost while the leader's disk i
   const traffic = new Traffic(cluster, 21);
   traffic.start();
   for (let round = 0; round < rounds; round += 1) {
-    await traffic.moreAcks(100);
+    await traffic.waitForAcks(100);
     const { id: frozen } = await cluster.leader();
     const others = cluster.others(frozen).map(({ id }) => id);
     disk(frozen).freeze();
     try {
       const mtimes = readHardStateMtimes(cluster.node(frozen).data);
       await delay(frozenMs);
-      await Promise.all(others.map(async (id) => traffic.moreAcks(30, [id])));
+      await Promise.all(others.map(async (id) => traffic.waitForAcks(30, [id])));
       // The hard state is unchanged, so no acknowledgement relied on this disk.
       expect(readHardStateMtimes(cluster.node(frozen).data)).toEqual(mtimes);
     } finally {
       disk(frozen).thaw();
     }
-    await Promise.all(cluster.ids.map(async (id) => traffic.moreAcks(30, [id])));
+    await Promise.all(cluster.ids.map(async (id) => traffic.waitForAcks(30, [id])));
     await eventually(`${frozen} to be ready`, async () => cluster.client(frozen).isReady());
   }
   const counts = await traffic.finish();

@@ -12,8 +12,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { HttpClient } from '../support/http.ts';
-import { smallExport } from '../support/otlp-workload.ts';
-import { agreedLeader, eventually, QuorateClient } from '../support/quorate-client.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
+import { waitForLeader, eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
 
@@ -81,7 +81,7 @@ class Fixture {
   async makeLeader(): Promise<void> {
     await eventually(`${victim} to lead`, async () => {
       await this.client('n2').admin('POST', '/api/v1/cluster/leader', { to: victim });
-      return (await agreedLeader(this.#clients)).id === victim;
+      return (await waitForLeader(this.#clients)).id === victim;
     });
   }
 
@@ -136,7 +136,7 @@ class Fixture {
   /** Exports a span through the victim. Returns null if there is no response. */
   async exportThroughVictim(): Promise<{ status: number; retryAfter: string | undefined; text: string } | null> {
     const http = new HttpClient(this.victim.http);
-    const { body } = smallExport(new SeededRandom(Date.now()), { spans: 1 });
+    const { body } = createSmallExport(new SeededRandom(Date.now()), { spans: 1 });
     const headers = { 'content-type': 'application/x-protobuf' };
     try {
       const response = await http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: 8_000 });
@@ -185,22 +185,22 @@ test('with little free space, the leader steps down, rejects exports and serves 
   const traffic = new Traffic(fixture, 1);
   traffic.start();
   await fixture.makeLeader();
-  await traffic.moreAcks(50);
+  await traffic.waitForAcks(50);
   fixture.fillDisk(24 * MiB);
   await expectExportsRejected(fixture);
   const otherClients = others.map((id) => fixture.client(id));
-  expect(others).toContain((await eventually('another leader', async () => agreedLeader(otherClients))).id);
-  await traffic.moreAcks(100, others);
+  expect(others).toContain((await eventually('another leader', async () => waitForLeader(otherClients))).id);
+  await traffic.waitForAcks(100, others);
 
-  const { body, traceId, spanIds } = smallExport(new SeededRandom(7), { spans: 3 });
+  const { body, traceId, spanIds } = createSmallExport(new SeededRandom(7), { spans: 3 });
   expect((await fixture.client('n2').export(body)).outcome).toBe('ok');
   expect((await fixture.client(victim).spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
   await expectExportsRejected(fixture);
 
   fixture.removeFillerFiles();
-  await traffic.moreAcks(50, [victim]);
+  await traffic.waitForAcks(50, [victim]);
   await fixture.makeLeader();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   await traffic.finish();
   expect(fixture.exits).toEqual([]);
 }, 300_000);
@@ -210,18 +210,18 @@ test('a disk that fills completely twice causes no crash loop or data loss, and 
   const traffic = new Traffic(fixture, 2);
   traffic.start();
   await fixture.makeLeader();
-  await traffic.moreAcks(50);
-  const { body, traceId, spanIds } = smallExport(new SeededRandom(8), { spans: 3 });
+  await traffic.waitForAcks(50);
+  const { body, traceId, spanIds } = createSmallExport(new SeededRandom(8), { spans: 3 });
   expect((await fixture.client(victim).export(body)).outcome).toBe('ok');
   await fixture.fillUntilExit();
-  await traffic.moreAcks(100, others);
+  await traffic.waitForAcks(100, others);
   await expectExportsRejected(fixture);
   // The node exited, was restarted, and deleted its ballast to open its data.
   const exitCount = fixture.exits.length;
   expect(exitCount).toBeGreaterThan(0);
   expect(fixture.lines.join('\n')).toMatch(/could not be written, because the disk is full/);
   expect(fixture.lines.join('\n')).toContain('deletes its ballast file');
-  await traffic.moreAcks(200, others);
+  await traffic.waitForAcks(200, others);
   expect(fixture.exits).toHaveLength(exitCount);
   for (const exitStatus of fixture.exits) expect(exitStatus).toBe('n1: exit code 1');
   // The node still serves its data from the space that the ballast freed.
@@ -234,14 +234,14 @@ test('a disk that fills completely twice causes no crash loop or data loss, and 
   fixture.fillDisk(0);
   fixture.victim.spawn();
   await fixture.victim.waitForLine('This node goes on by itself once');
-  await traffic.moreAcks(200, others);
+  await traffic.waitForAcks(200, others);
   await delay(3_000);
   expect(fixture.exits).toHaveLength(exitCount);
   expect(fixture.victim.process).not.toBeNull();
 
   fixture.removeFillerFiles();
   await fixture.victim.waitUntilReady();
-  await traffic.moreAcks(50, [victim]);
+  await traffic.waitForAcks(50, [victim]);
   await traffic.finish();
   expect(fixture.exits).toHaveLength(exitCount);
   await eventually('the ballast again', async () => fixture.ballastBytes === ballastBytes, { timeoutMs: 60_000 });

@@ -3,9 +3,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { LocalProcess } from '../../cluster/local-process.ts';
 import type { Settings, TestCluster } from '../support/cluster.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { TestGateways } from '../support/gateways.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -18,7 +18,7 @@ const random = new SeededRandom(24);
 async function startClusterAndGateways(
   settings: Settings = {},
 ): Promise<{ readonly cluster: TestCluster; readonly gateways: TestGateways }> {
-  const cluster = await clusterForTest({ settings });
+  const cluster = await startTestCluster({ settings });
   // List all members, because a gateway may start while n1 is down.
   const gateways = await TestGateways.start(3, ['--members', cluster.nodes.map(({ http }) => http).join()]);
   onTestFinished(async () => gateways.stop());
@@ -51,7 +51,10 @@ test(
   { timeout: (killSeconds + 300) * 1_000 },
   async () => {
     const { cluster, gateways } = await startClusterAndGateways();
-    const address = { http: `http://${await gateways.balance('http')}`, grpc: await gateways.balance('grpc') };
+    const address = {
+      http: `http://${await gateways.startLoadBalancer('http')}`,
+      grpc: await gateways.startLoadBalancer('grpc'),
+    };
     const senders = [...senderKinds, ...senderKinds].map((kind) => new SdkSender({ kind, ...address }));
     for (const sender of senders) sender.start();
     const kills = await killAtRandom([cluster.nodes, gateways.gateways], killSeconds);
@@ -88,12 +91,12 @@ test('in AP mode, a client reads its own writes through any gateway', async () =
   const { cluster, gateways } = await startClusterAndGateways({ QUORATE_MODE: 'ap' });
   const [writer, reader] = gateways.clients as [QuorateClient, QuorateClient];
   for (let remaining = 300; remaining > 0; remaining -= 1) {
-    const { body, traceId, spanIds } = smallExport(random, { spans: 2 });
+    const { body, traceId, spanIds } = createSmallExport(random, { spans: 2 });
     expect(await writer.export(body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
     expect((await reader.spanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
   }
   // Replicated spans remain readable while a member is down.
-  const { body, traceId } = smallExport(random, { spans: 1 });
+  const { body, traceId } = createSmallExport(random, { spans: 1 });
   await writer.export(body);
   await eventually('replication to all members', async () =>
     (await Promise.all(cluster.clients.map((client) => client.spanIds(traceId, 'stale')))).every(
@@ -109,12 +112,12 @@ test('the history observed through gateways is linearizable', { timeout: (killSe
   const { cluster, gateways } = await startClusterAndGateways();
   const traffic = new Traffic(gateways, 24);
   traffic.start();
-  await traffic.moreAcks(50);
+  await traffic.waitForAcks(50);
   await killAtRandom([cluster.nodes, gateways.gateways], killSeconds);
   await eventually('all gateways', async () =>
     (await Promise.all(gateways.clients.map((client) => client.isReady()))).every(Boolean),
   );
-  await traffic.moreAcks(50);
+  await traffic.waitForAcks(50);
   const counts = await traffic.finish();
   console.log(counts);
   expect(counts.acked).toBeGreaterThan(killSeconds * 10);

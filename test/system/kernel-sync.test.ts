@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
-import { kernelSyncs, type KernelSync, tracedInto } from '../support/kernel-trace.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { readKernelSyncs, type KernelSync, buildStraceCommand } from '../support/strace.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import type { Plant } from '../support/plant.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -37,7 +37,7 @@ async function run(plant?: Plant): Promise<Run> {
   const startedMs = Date.now();
   const cluster = await LocalCluster.start({
     data: directory,
-    wrapper: (id) => tracedInto(getStracePath(id)),
+    wrapper: (id) => buildStraceCommand(getStracePath(id)),
     ...(plant === undefined
       ? {}
       : { environment: { PLANT: JSON.stringify(plant), NODE_OPTIONS: `--import=${plantLoader}` } }),
@@ -50,8 +50,8 @@ async function run(plant?: Plant): Promise<Run> {
     for (let n = 0; n < writes; n += 1) {
       const client = clients[n % clients.length];
       const startMs = Date.now();
-      const response = await client?.export(smallExport(random, { spans: 2 }).body);
-      expect(response?.outcome, response?.why).toBe('ok');
+      const response = await client?.export(createSmallExport(random, { spans: 2 }).body);
+      expect(response?.outcome, response?.detail).toBe('ok');
       acks.push({ startMs, endMs: Date.now() + 1 });
     }
   } finally {
@@ -61,7 +61,7 @@ async function run(plant?: Plant): Promise<Run> {
     bootstrapRangeMs: [startedMs, readyMs],
     acks,
     stoppedMs: acks.at(-1)?.endMs ?? readyMs,
-    syncs: cluster.nodes.map(({ id }) => kernelSyncs(getStracePath(id))),
+    syncs: cluster.nodes.map(({ id }) => readKernelSyncs(getStracePath(id))),
   };
 }
 

@@ -1,6 +1,6 @@
 /** `kill -9` under load: an acknowledged span survives the crash of any one process, or of all at once. */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -11,24 +11,24 @@ test(
   `the history is linearizable across ${rounds} rounds of killing leaders and followers under load`,
   { timeout: 600_000 },
   async () => {
-    const cluster = await clusterForTest();
+    const cluster = await startTestCluster();
     const traffic = new Traffic(cluster, 1);
     const random = new SeededRandom(2);
     traffic.start();
     for (let round = 0; round < rounds; round += 1) {
       const leader = await cluster.leader();
-      await traffic.moreAcks(random.between(5, 150));
+      await traffic.waitForAcks(random.between(5, 150));
       const victim = round % 3 === 2 ? random.pick(cluster.others(leader.id)).id : leader.id;
       await cluster.node(victim).kill('SIGKILL');
       const survivors = cluster.others(victim);
-      await traffic.moreAcks(
+      await traffic.waitForAcks(
         random.between(5, 60),
         survivors.map(({ id }) => id),
       );
       if (victim === leader.id) expect((await cluster.leader(survivors)).term).toBeGreaterThan(leader.term);
       await cluster.node(victim).start();
     }
-    await traffic.moreAcks(50);
+    await traffic.waitForAcks(50);
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(rounds * 10);
     expect(counts.linearizableReads).toBeGreaterThan(rounds * 10);
@@ -38,28 +38,28 @@ test(
 );
 
 test('no acknowledged span is lost when all nodes are killed at once, twice', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 3);
   traffic.start();
   for (let round = 0; round < 2; round += 1) {
-    await traffic.moreAcks(200);
+    await traffic.waitForAcks(200);
     await Promise.all(cluster.nodes.map(async (node) => node.kill('SIGKILL')));
     await cluster.startAll();
     // Require acks through each node, to prove that it is a full member again.
-    await Promise.all(cluster.ids.map(async (id) => traffic.moreAcks(20, [id])));
+    await Promise.all(cluster.ids.map(async (id) => traffic.waitForAcks(20, [id])));
   }
   const counts = await traffic.finish();
   expect(counts.acked).toBeGreaterThan(400);
 });
 
 test('a graceful stop of all nodes under load exits with 0 and loses no acknowledged span', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 4);
   traffic.start();
-  await traffic.moreAcks(200);
+  await traffic.waitForAcks(200);
   const exitStatuses = await Promise.all(cluster.nodes.map(async (node) => node.stop()));
   expect(exitStatuses).toEqual(['exit code 0', 'exit code 0', 'exit code 0']);
   await cluster.startAll();
-  await eventually('acks after the restart', async () => traffic.acks() > 250, { timeoutMs: 40_000 });
+  await eventually('acks after the restart', async () => traffic.countAcks() > 250, { timeoutMs: 40_000 });
   await traffic.finish();
 });

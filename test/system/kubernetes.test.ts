@@ -11,8 +11,8 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { run } from '../cli/run-quorate.ts';
 import { podOf, type StatefulSet } from '../cluster/pod.ts';
 import type { Settings, TestCluster } from '../support/cluster.ts';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -79,7 +79,7 @@ class Writer {
     const random = new SeededRandom(19);
     let ackedMs = performance.now();
     for (let clientIndex = 0; !this.#stopped;) {
-      const { body, traceId, spanIds } = smallExport(random, { spans: 2 });
+      const { body, traceId, spanIds } = createSmallExport(random, { spans: 2 });
       const response = await clients[clientIndex % clients.length]?.export(body, 2_000);
       if (response?.outcome !== 'ok') {
         clientIndex += 1;
@@ -94,7 +94,7 @@ class Writer {
 }
 
 test('writes continue while the controller replaces any number of pods at once', async () => {
-  const cluster = await clusterForTest({ settings: getPodSettings });
+  const cluster = await startTestCluster({ settings: getPodSettings });
   const controller = new Controller(cluster);
   const writer = new Writer(cluster);
   const replaceAll = async (...ids: readonly string[]): Promise<void> => {
@@ -112,7 +112,7 @@ test('writes continue while the controller replaces any number of pods at once',
 });
 
 test('all pods can stop and restart at once after `ok-to-stop --all`', async () => {
-  const cluster = await clusterForTest({ settings: getPodSettings });
+  const cluster = await startTestCluster({ settings: getPodSettings });
   const controller = new Controller(cluster);
   const result = await run(['cluster', 'ok-to-stop', '--all'], { QUORATE_URL: cluster.node('n1').http });
   expect(result.code).toBe(0);

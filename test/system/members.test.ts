@@ -4,8 +4,8 @@
  */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
-import { changeMembers, members } from '../support/members.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { changeMembers, membersPath } from '../support/membership.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 
@@ -13,34 +13,34 @@ test(
   'no acknowledged span is lost when members are added and replaced, a disk is wiped, and the leader is removed',
   { timeout: 600_000 },
   async () => {
-    const cluster = await clusterForTest();
+    const cluster = await startTestCluster();
     const traffic = new Traffic(cluster, 11);
     traffic.start();
-    await traffic.moreAcks(200);
+    await traffic.waitForAcks(200);
 
-    const n4 = await cluster.newcomer('n4');
-    await changeMembers(cluster.client('n2'), 'POST', members, { id: 'n4' });
+    const n4 = await cluster.startJoiningNode('n4');
+    await changeMembers(cluster.client('n2'), 'POST', membersPath, { id: 'n4' });
     await cluster.node('n4').waitUntilReady();
-    traffic.through(n4);
-    await traffic.moreAcks(50, ['n4']);
+    traffic.addNode(n4);
+    await traffic.waitForAcks(50, ['n4']);
 
     const wiped = cluster.others((await cluster.leader()).id, 'n4')[0]?.id ?? '';
     await cluster.node(wiped).kill('SIGKILL');
     rmSync(cluster.node(wiped).data, { recursive: true });
     await cluster.node(wiped).start();
-    await traffic.moreAcks(50, [wiped]);
+    await traffic.waitForAcks(50, [wiped]);
 
-    const n5 = await cluster.newcomer('n5');
+    const n5 = await cluster.startJoiningNode('n5');
     const leaving = cluster.others((await cluster.leader(cluster.others('n5'))).id, 'n4', 'n5')[0]?.id ?? '';
-    await changeMembers(n4, 'POST', members, { id: 'n5', replaces: leaving });
+    await changeMembers(n4, 'POST', membersPath, { id: 'n5', replaces: leaving });
     await cluster.node('n5').waitUntilReady();
     await eventually(`${leaving} to leave the cluster`, async () => !(await cluster.node(leaving).isReady()));
     expect(await cluster.retire(leaving)).toBe('exit code 0');
-    traffic.through(n5);
-    await traffic.moreAcks(50, ['n5']);
+    traffic.addNode(n5);
+    await traffic.waitForAcks(50, ['n5']);
 
     const oldLeader = await cluster.leader();
-    await changeMembers(cluster.others(oldLeader.id)[0] ?? n5, 'DELETE', `${members}/${oldLeader.id}`);
+    await changeMembers(cluster.others(oldLeader.id)[0] ?? n5, 'DELETE', `${membersPath}/${oldLeader.id}`);
     await eventually(`${oldLeader.id} to leave the cluster`, async () => !(await cluster.node(oldLeader.id).isReady()));
     expect(await cluster.retire(oldLeader.id)).toBe('exit code 0');
     const newLeader = await cluster.leader();
@@ -50,13 +50,13 @@ test(
     // Three members remain, so the cluster tolerates the failure of one.
     const victim = cluster.others(newLeader.id)[0]?.id ?? '';
     await cluster.node(victim).kill('SIGKILL');
-    await traffic.moreAcks(
+    await traffic.waitForAcks(
       50,
       cluster.others(victim).map(({ id }) => id),
     );
     // A node that has joined before reads the membership from its log.
     await cluster.node(victim).start();
-    await traffic.moreAcks(50, [victim]);
+    await traffic.waitForAcks(50, [victim]);
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(500);
   },

@@ -8,11 +8,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { modes } from '../../src/raft/types.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { LinkProxies } from '../support/link-proxies.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
-import { freshSeed, SeededRandom } from '../support/seeded-random.ts';
+import { testSeed, SeededRandom } from '../support/seeded-random.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 const partitions = 50;
@@ -34,19 +34,19 @@ test(
     onTestFinished(() => links.close());
     const mapPeerAddress = async (from: string, to: string, address: string): Promise<string> =>
       from === to ? unusedAddress : links.open(from, to, address);
-    const cluster = await clusterForTest({ mapPeerAddress, settings: { QUORATE_MODE: 'ap' } });
-    const random = new SeededRandom(freshSeed);
+    const cluster = await startTestCluster({ mapPeerAddress, settings: { QUORATE_MODE: 'ap' } });
+    const random = new SeededRandom(testSeed);
     /** Acknowledgements by trace ID and span ID. */
     const acked = new Map<string, Map<string, Ack>>();
     let isDone = false;
 
     const write = async (client: QuorateClient): Promise<void> => {
       while (!isDone) {
-        const { traceId } = smallExport(random, { spans: 1 });
+        const { traceId } = createSmallExport(random, { spans: 1 });
         const spans = new Map<string, Ack>();
         acked.set(traceId, spans);
         for (let sent = 0; sent < exportsPerTrace && !isDone; sent += 1) {
-          const { body, spanIds } = smallExport(random, { spans: 2, traceId });
+          const { body, spanIds } = createSmallExport(random, { spans: 2, traceId });
           const { outcome, mode } = await client.export(body, 3_000);
           if (outcome === 'ok') for (const spanId of spanIds) spans.set(spanId, { node: client.id, mode });
           if (outcome === 'ok' && mode === 'ap' && random.below(10) === 0) {

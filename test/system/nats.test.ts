@@ -15,7 +15,7 @@ import { readRecoverySource } from '../../src/cli/offline/recovery-source.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { OneNode } from '../api/one-node.ts';
 import { NatsServer } from '../support/nats-server.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -69,7 +69,7 @@ async function startFixture(
 async function send({ url }: OneNode, exports = 1): Promise<void> {
   const client = new QuorateClient({ id: 'n1', url });
   for (let count = 0; count < exports; count += 1)
-    expect(await client.export(smallExport(random, { spans: 1 }).body)).toMatchObject({ outcome: 'ok' });
+    expect(await client.export(createSmallExport(random, { spans: 1 }).body)).toMatchObject({ outcome: 'ok' });
 }
 
 /** Returns the comma-separated trace IDs of each event in a stream. */
@@ -150,7 +150,7 @@ test('publishing and ingestion resume after a recovery, without duplicate events
   await before.stopAndKeepData();
   await recover(before.data);
   const after = await fixture.node('n1', { ingest: 'otel.spans' });
-  await jetstream(fixture.connection).publish('otel.spans', smallExport(random, { spans: 1 }).body);
+  await jetstream(fixture.connection).publish('otel.spans', createSmallExport(random, { spans: 1 }).body);
   await expectPublishedOnce(fixture, 4);
   await send(after);
   await expectPublishedOnce(fixture, 5);
@@ -169,7 +169,7 @@ test('reports the existing consumer of a work queue, and does not replace it', a
   await fixture.node('n1', { ingest: 'otel.spans' });
   await eventually('the warning', async () => /nats consumer rm SPANS mine/.test(fixture.warnings.join()));
   await fixture.manager.consumers.delete('SPANS', 'mine');
-  await jetstream(fixture.connection).publish('otel.spans', smallExport(random, { spans: 1 }).body);
+  await jetstream(fixture.connection).publish('otel.spans', createSmallExport(random, { spans: 1 }).body);
   await eventually('an empty stream', async () => (await fixture.manager.streams.info('SPANS')).state.messages === 0);
 });
 
@@ -180,7 +180,7 @@ test('ingestion resumes after the consumer or its stream is deleted and recreate
   await addStream();
   await fixture.node('n1', { ingest: 'otel.spans' });
   const expectIngested = async (): Promise<void> => {
-    await jetstream(fixture.connection).publish('otel.spans', smallExport(random, { spans: 1 }).body);
+    await jetstream(fixture.connection).publish('otel.spans', createSmallExport(random, { spans: 1 }).body);
     await eventually('an empty stream', async () => (await fixture.manager.streams.info('SPANS')).state.messages === 0);
   };
   await expectIngested();
@@ -212,7 +212,7 @@ test('publishes abbreviated events to a stream with a small message size limit',
   const fixture = await startFixture();
   await fixture.manager.streams.add({ name: 'EVENTS', subjects: ['quorate.events.>'], max_msg_size: 1_024 });
   const node = await fixture.node('n1');
-  const traces = Array.from({ length: 300 }, () => smallExport(random, { spans: 1 }).body);
+  const traces = Array.from({ length: 300 }, () => createSmallExport(random, { spans: 1 }).body);
   expect(await new QuorateClient({ id: 'n1', url: node.url }).export(Buffer.concat(traces))).toMatchObject({
     outcome: 'ok',
   });

@@ -3,16 +3,16 @@
  * the error responses.
  */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test('the history is linearizable when the quorum is lost and restored under load', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 8);
   traffic.start();
   for (let round = 0; round < 2; round += 1) {
-    await traffic.moreAcks(100);
+    await traffic.waitForAcks(100);
     const { id: leader } = await cluster.leader();
     const killed =
       round === 0 ? cluster.others(leader) : [cluster.client(leader), ...cluster.others(leader).slice(0, 1)];
@@ -22,7 +22,7 @@ test('the history is linearizable when the quorum is lost and restored under loa
       (await Promise.all(survivors.map(async (client) => client.isReady()))).every((ready) => !ready),
     );
     await cluster.startAll();
-    await Promise.all(cluster.ids.map(async (id) => traffic.moreAcks(10, [id])));
+    await Promise.all(cluster.ids.map(async (id) => traffic.waitForAcks(10, [id])));
   }
   expect((await traffic.finish()).acked).toBeGreaterThan(200);
 });

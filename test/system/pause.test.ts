@@ -3,19 +3,19 @@
  * leader.
  */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test('the history is linearizable when the leader is paused for longer than an election, five times', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 5);
   traffic.start();
   for (let round = 0; round < 5; round += 1) {
     const leader = await cluster.leader();
-    await traffic.moreAcks(30);
+    await traffic.waitForAcks(30);
     await cluster.node(leader.id).kill('SIGSTOP');
     const others = cluster.others(leader.id);
     const successor = await eventually('a successor of the paused leader', async () => {
@@ -23,28 +23,28 @@ test('the history is linearizable when the leader is paused for longer than an e
       return current.id !== leader.id && current;
     });
     expect(successor.term).toBeGreaterThan(leader.term);
-    await traffic.moreAcks(
+    await traffic.waitForAcks(
       60,
       others.map(({ id }) => id),
     );
     await cluster.node(leader.id).kill('SIGCONT');
     // Reads are queued in the paused node's socket, and it handles them as soon as it resumes.
-    await traffic.moreAcks(20, [leader.id]);
+    await traffic.waitForAcks(20, [leader.id]);
   }
   const counts = await traffic.finish();
   expect(counts.linearizableReads).toBeGreaterThan(100);
 });
 
 test('a read sent to a paused, deposed leader either includes the spans acknowledged meanwhile or fails', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const random = new SeededRandom(6);
-  const before = smallExport(random, { spans: 1 });
+  const before = createSmallExport(random, { spans: 1 });
   const { id: paused } = await cluster.leader();
   expect(await cluster.client(paused).export(before.body)).toMatchObject({ outcome: 'ok' });
   await cluster.node(paused).kill('SIGSTOP');
   const others = cluster.others(paused);
   await eventually('a successor', async () => (await cluster.leader(others)).id !== paused);
-  const duringPause = smallExport(random, { spans: 1, traceId: before.traceId });
+  const duringPause = createSmallExport(random, { spans: 1, traceId: before.traceId });
   expect(await random.pick(others).export(duringPause.body)).toMatchObject({ outcome: 'ok' });
   const pendingRead = cluster
     .client(paused)

@@ -1,14 +1,14 @@
 /** Tests the linearizability checker itself: it must reject stale reads from real nodes. */
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { assertLinearizable, checkHistory, HistoryRecorder } from '../support/history.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test('ordinary traffic detects nodes that serve reads without consulting the leader', async () => {
-  const cluster = await clusterForTest({
+  const cluster = await startTestCluster({
     plant: {
       file: 'src/replication/replica/read-index-queue.ts',
       find: 'this.#joining.add(reader);',
@@ -17,7 +17,7 @@ test('ordinary traffic detects nodes that serve reads without consulting the lea
   });
   const traffic = new Traffic(cluster, 10);
   traffic.start();
-  await traffic.moreAcks(300);
+  await traffic.waitForAcks(300);
   await traffic.stop();
   const verdict = checkHistory(traffic.recorder.history());
   if (verdict.ok) throw new Error(`the stale reads of ${verdict.linearizableReads} were not noticed`);
@@ -25,19 +25,19 @@ test('ordinary traffic detects nodes that serve reads without consulting the lea
 });
 
 test('detects a stale read from a lagging node that is recorded as linearizable', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const random = new SeededRandom(9);
   const { id: leader } = await cluster.leader();
   const [lagging, upToDate] = cluster.others(leader);
   if (lagging === undefined || upToDate === undefined) throw new Error('three nodes are needed');
-  const first = smallExport(random, { spans: 1 });
-  const second = smallExport(random, { spans: 1, traceId: first.traceId });
+  const first = createSmallExport(random, { spans: 1 });
+  const second = createSmallExport(random, { spans: 1, traceId: first.traceId });
 
   const recorder = new HistoryRecorder(() => performance.now());
   for (const { body, spanIds } of [first, second]) {
     const adds = spanIds.map((span) => recorder.add('writer', first.traceId, span));
     const { outcome } = await upToDate.export(body);
-    for (const add of adds) add.end(outcome);
+    for (const add of adds) add.finish(outcome);
     expect(outcome).toBe('ok');
     if (body === first.body) await cluster.node(lagging.id).kill('SIGKILL');
   }
@@ -45,7 +45,7 @@ test('detects a stale read from a lagging node that is recorded as linearizable'
   // The node restarts without peers, so it cannot learn about the second span.
   cluster.node(lagging.id).spawn();
   const read = recorder.read(`reader of ${lagging.id}`, first.traceId, 'linearizable');
-  read.returned(
+  read.complete(
     await eventually('a stale read', async () => lagging.spanIds(first.traceId, 'stale').catch(() => undefined)),
   );
 

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 
 const directory = join(import.meta.dirname, '../../cluster/prometheus');
 
@@ -27,7 +27,7 @@ test('every query of the dashboard is valid', async () => {
   const rules = panels
     .flatMap(({ targets }) => targets)
     .map(({ expr }, index) => ({ record: `query${index}`, expr: expr.replaceAll('$__rate_interval', '1m') }));
-  const tempDirectory = directoryForTest('promtool');
+  const tempDirectory = createTestDirectory('promtool');
   const file = join(tempDirectory, 'rules.yaml');
   writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }));
   expect(await promtool('check', 'rules', file)).toContain(`SUCCESS: ${rules.length} rules found`);

@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { type Outcome, run } from '../cli/run-quorate.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-const directory = directoryForTest('proofs', afterAll);
+const directory = createTestDirectory('proofs', afterAll);
 const [proof, checkpoints] = ['trace.proof', 'auditor.txt'].map((name) => join(directory, name)) as [string, string];
 
 test('verifies a proof offline, even after another trace in the same file was deleted', async () => {
@@ -18,7 +18,7 @@ test('verifies a proof offline, even after another trace in the same file was de
   const quorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: node.url, TZ: 'UTC' });
   try {
     const random = new SeededRandom(5);
-    const [kept, deleted] = [smallExport(random, { spans: 3 }), smallExport(random, { spans: 2 })];
+    const [kept, deleted] = [createSmallExport(random, { spans: 3 }), createSmallExport(random, { spans: 2 })];
     const headers = { 'content-type': 'application/x-protobuf' };
     const body = Buffer.concat([kept.body, deleted.body]);
     expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);

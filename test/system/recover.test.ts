@@ -7,8 +7,8 @@ import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { LocalNode } from '../../cluster/local-node.ts';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -27,15 +27,15 @@ test(
   'the recovered node serves every acknowledged span, admits two new nodes, and rejects a former voter',
   { timeout: 300_000 },
   async () => {
-    const cluster = await clusterForTest();
+    const cluster = await startTestCluster();
     const traffic = new Traffic(cluster, 12);
     traffic.start();
-    await traffic.moreAcks(200);
+    await traffic.waitForAcks(200);
     await traffic.stop();
 
     // Once every node has served a linearizable read, these spans are on every disk.
     const random = new SeededRandom(3);
-    const sent = Array.from({ length: 20 }, () => smallExport(random, { spans: 2 }));
+    const sent = Array.from({ length: 20 }, () => createSmallExport(random, { spans: 2 }));
     for (const { body } of sent) expect(await cluster.client('n2').export(body)).toMatchObject({ outcome: 'ok' });
     for (const client of cluster.clients) expect(await client.spanIds(sent.at(-1)?.traceId ?? '')).toHaveLength(2);
 
@@ -89,15 +89,15 @@ test(
     await cluster.retire('n2');
     await cluster.retire('n3');
     for (const id of ['n4', 'n5']) {
-      await cluster.newcomer(id);
+      await cluster.startJoiningNode(id);
       await eventually(`${id} is added`, async () => {
-        const { status, answer } = await first.admin('POST', '/api/v1/cluster/members', { id });
-        return status === 200 || JSON.stringify(answer).includes('is a member already');
+        const { status, json } = await first.admin('POST', '/api/v1/cluster/members', { id });
+        return status === 200 || JSON.stringify(json).includes('is a member already');
       });
       await cluster.node(id).waitUntilReady();
     }
     traffic.start();
-    await traffic.moreAcks(50, ['n4', 'n5']);
+    await traffic.waitForAcks(50, ['n4', 'n5']);
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(200);
 

@@ -8,10 +8,10 @@ import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { OneNode } from '../api/one-node.ts';
 import { run } from '../cli/run-quorate.ts';
 import { OneGateway } from '../gateway/one-gateway.ts';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { NatsServer } from '../support/nats-server.ts';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 
 const marker = 'zebrafinch';
 const redaction = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, prompts: true };
@@ -69,7 +69,7 @@ test.each([
   { mode: 'ap', redaction },
   { mode: 'cp', redaction: null },
 ] as const)('in mode $mode, content is stored only without the flag (prompts: $redaction.prompts)', async (config) => {
-  const directory = directoryForTest('redaction');
+  const directory = createTestDirectory('redaction');
   const broker = await NatsServer.start(directory);
   onTestFinished(() => broker.kill());
   const connection = await connect({ servers: broker.address });
@@ -110,5 +110,5 @@ test.each([
     await node.stopAndKeepData();
   }
   const markers = [marker, ...paths.map((path) => `${marker}-${path}`)];
-  expect(await wordsStored(node.data, markers)).toEqual(config.redaction === null ? markers : []);
+  expect(await findStoredKeywords(node.data, markers)).toEqual(config.redaction === null ? markers : []);
 });

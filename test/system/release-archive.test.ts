@@ -7,8 +7,8 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
 import { run } from '../cli/run-quorate.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -19,13 +19,13 @@ test.each<Release>(['0.5.0', '0.7.0'])(
   async (release) => {
     const { program, remove } = unpackRelease(release);
     onTestFinished(remove);
-    const location = join(directoryForTest('release-archive'), 'archive');
+    const location = join(createTestDirectory('release-archive'), 'archive');
     const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s' };
-    const cluster = await clusterForTest({ nodes: 1, program, settings });
+    const cluster = await startTestCluster({ nodes: 1, program, settings });
     const [node, client] = [cluster.node('n1'), cluster.client('n1')];
     const random = new SeededRandom(50);
     const store = async (): Promise<string> => {
-      const { traceId, body } = smallExport(random, { spans: 2 });
+      const { traceId, body } = createSmallExport(random, { spans: 2 });
       await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
       return traceId;
     };

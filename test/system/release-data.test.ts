@@ -10,7 +10,7 @@ import { currentProgram } from '../../cluster/local-process.ts';
 import { formatRange, formatReleases } from '../../src/raft/format-level.ts';
 import { run } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
+import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
@@ -96,7 +96,7 @@ test('counts stay complete while a 0.3.1 cluster is upgraded under load and its 
   const writing = (async () => {
     while (!isDone) {
       sent += 1;
-      const { outcome } = await random.pick(cluster.clients).export(smallExport(random, { spans: 1 }).body);
+      const { outcome } = await random.pick(cluster.clients).export(createSmallExport(random, { spans: 1 }).body);
       if (outcome === 'ok') acked += 1;
       await delay(30);
     }

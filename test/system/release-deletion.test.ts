@@ -2,18 +2,18 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
 import { run } from '../cli/run-quorate.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
-import { exportWithWord } from '../support/word-in-span.ts';
+import { createKeywordExport } from '../support/keyword-export.ts';
 
 test('a deletion made by 0.6.0 stays in effect after the upgrade', async () => {
   const { program, remove } = unpackRelease('0.6.0');
   onTestFinished(remove);
-  const cluster = await clusterForTest({ nodes: 1, program });
+  const cluster = await startTestCluster({ nodes: 1, program });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   const [deleted, kept] = ['1'.repeat(32), '2'.repeat(32)];
-  const body = Buffer.concat([exportWithWord(deleted, 'Ada'), exportWithWord(kept, 'Charles')]);
+  const body = Buffer.concat([createKeywordExport(deleted, 'Ada'), createKeywordExport(kept, 'Charles')]);
   await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
   expect(await run(['trace', 'delete', deleted, '--ticket', 'DSR-812', '--url', client.url])).toMatchObject({
     code: 0,
@@ -26,7 +26,7 @@ test('a deletion made by 0.6.0 stays in effect after the upgrade', async () => {
 
   node.program = currentProgram;
   await node.start();
-  expect((await client.export(exportWithWord(deleted, 'Ada'))).why).toMatch(/^200 .*deleted/s);
+  expect((await client.export(createKeywordExport(deleted, 'Ada'))).detail).toMatch(/^200 .*deleted/s);
   expect([await client.spanIds(deleted), await client.spanIds(kept)]).toEqual([[], [kept.slice(16)]]);
   await eventually('the upgraded node to report the purge', isPurged, { timeoutMs: 60_000 });
 });

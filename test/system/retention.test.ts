@@ -7,9 +7,9 @@ import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { TestCluster, TestClusterOptions } from '../support/cluster.ts';
-import { cutAnswers } from '../support/expiry.ts';
-import { clusterForTest } from '../support/for-test.ts';
-import { smallExport, type SmallExport, wideExport } from '../support/otlp-workload.ts';
+import { countPartlyExpiredReads } from '../support/expiry.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { createSmallExport, type SmallExport, createWideExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -27,7 +27,7 @@ function run(...args: readonly string[]): Promise<{ code: number; out: string; e
 }
 
 async function start(options: TestClusterOptions): Promise<TestCluster> {
-  const cluster = await clusterForTest(options);
+  const cluster = await startTestCluster(options);
   return cluster;
 }
 
@@ -52,7 +52,7 @@ class Writer {
   /** Sends `count` exports round-robin through the given clients, retrying each until it is acknowledged. */
   async write(count: number, noiseBytes: number, targets = this.#cluster.clients): Promise<void> {
     for (let n = 0; n < count; n += 1) {
-      await this.send(smallExport(this.#random, { spans: 1, noiseBytes }), targets);
+      await this.send(createSmallExport(this.#random, { spans: 1, noiseBytes }), targets);
     }
   }
 
@@ -145,7 +145,7 @@ test('reclaims index space, keeping less than half of the 20 MB or more written 
   for (let round = 0; round < 6; round += 1) {
     const before = await fetchTrimIndex(cluster.client('n1'));
     // Each trace adds about 7 bytes to the index.
-    for (let n = 0; n < 120; n += 1) await writer.send(wideExport(random, 4_000));
+    for (let n = 0; n < 120; n += 1) await writer.send(createWideExport(random, 4_000));
     await writer.writeUntil('space to be reclaimed', async () => {
       const sizes = cluster.nodes.map(({ data }) => measureAllocatedBytes(join(data, 'index')));
       return sizes.every((bytes) => bytes < 10 * MB) && (await haveAllTrimmed(cluster.clients, before));
@@ -168,13 +168,13 @@ test('reads that race with trims and kills are either complete or marked as part
     }
   };
   await waitForTrims(4, cluster.clients);
-  expect(cutAnswers(traffic.recorder.history())).toBeGreaterThan(0);
+  expect(countPartlyExpiredReads(traffic.recorder.history())).toBeGreaterThan(0);
   for (const role of ['leader', 'follower']) {
     const { id: leader } = await cluster.leader();
     const victim = role === 'leader' ? leader : (cluster.others(leader)[0]?.id ?? '');
     await waitForTrims(1, [cluster.client(victim)]);
     await cluster.node(victim).kill('SIGKILL');
-    await traffic.moreAcks(
+    await traffic.waitForAcks(
       20,
       cluster.others(victim).map(({ id }) => id),
     );
@@ -186,7 +186,7 @@ test('reads that race with trims and kills are either complete or marked as part
   // A read may fail for lack of a leader, but never because spans expired.
   const allowedFailure =
     /answered 503: \{"error":\{"code":"(unavailable|not-ready)","message":"(?!a part of the trace expired)/;
-  expect(traffic.unanswered.filter((why) => / answered | gave a /.test(why) && !allowedFailure.test(why))).toEqual([]);
+  expect(traffic.readErrors.filter((why) => / answered | gave a /.test(why) && !allowedFailure.test(why))).toEqual([]);
   await expectReplicasEqual(cluster, 3);
 });
 
@@ -214,8 +214,8 @@ async function startAndKill(cluster: TestCluster, id: string): Promise<void> {
 
 async function addMember(client: QuorateClient, body: object): Promise<void> {
   await eventually(`the change ${JSON.stringify(body)}`, async () => {
-    const { status, answer } = await client.admin('POST', '/api/v1/cluster/members', body);
-    return status === 200 || JSON.stringify(answer).includes('is a member already');
+    const { status, json } = await client.admin('POST', '/api/v1/cluster/members', body);
+    return status === 200 || JSON.stringify(json).includes('is a member already');
   });
 }
 
@@ -243,12 +243,12 @@ test(
     await writer.expectNewest(sizing.newest);
     await expectReplicasEqual(cluster, 3);
 
-    const n4 = await cluster.newcomer('n4');
+    const n4 = await cluster.startJoiningNode('n4');
     await addMember(cluster.client('n2'), { id: 'n4', replaces: 'n3' });
     await cluster.node('n4').waitUntilReady();
     await eventually('n3 to leave the cluster', async () => !(await cluster.node('n3').isReady()));
     await cluster.retire('n3');
-    const n5 = await cluster.newcomer('n5');
+    const n5 = await cluster.startJoiningNode('n5');
     await addMember(n4, { id: 'n5' });
     await cluster.node('n5').waitUntilReady();
     for (const client of [n4, n5]) expect(await fetchTrimIndex(client)).toBeGreaterThan(indexBeforeKill);
@@ -300,7 +300,7 @@ test('recovers a lost quorum from a trimmed log, and continues trimming', { time
   await writeUntilTrimmed(writer, [first]);
   await writeUntilTrimmed(writer, [first]);
   for (const id of ['n4', 'n5']) {
-    await cluster.newcomer(id);
+    await cluster.startJoiningNode(id);
     await addMember(first, { id });
     await cluster.node(id).waitUntilReady();
   }

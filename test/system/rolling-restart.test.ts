@@ -2,9 +2,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { TestCluster } from '../support/cluster.ts';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { type HttpAnswer, HttpClient } from '../support/http.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -47,19 +47,19 @@ class RetryingClients {
 
   async #write(first: QuorateClient, second: QuorateClient): Promise<void> {
     while (!this.#stopped) {
-      const { body, traceId, spanIds } = smallExport(this.#random, { spans: 2 });
+      const { body, traceId, spanIds } = createSmallExport(this.#random, { spans: 2 });
       const firstAttempt = await first.export(body);
       const response = firstAttempt.outcome === 'ok' ? firstAttempt : await second.export(body);
       if (firstAttempt.outcome !== 'ok') this.retried += 1;
       if (response.outcome === 'ok') this.acked.set(traceId, spanIds);
-      else this.failures.push(`${first.id}: ${firstAttempt.why}; then ${second.id}: ${response.why}`);
+      else this.failures.push(`${first.id}: ${firstAttempt.detail}; then ${second.id}: ${response.detail}`);
       await delay(this.#random.below(60));
     }
   }
 }
 
 test('during a rolling restart, no write fails twice and every acknowledged span reaches every node', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const clients = new RetryingClients(cluster);
   clients.start();
   await clients.waitForAcks(50);
@@ -88,7 +88,7 @@ async function listLeaderFirst(cluster: TestCluster): Promise<readonly string[]>
 }
 
 test('POST /api/v1/cluster/leader on any node transfers leadership under load, without a redirect', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const clients = new RetryingClients(cluster);
   clients.start();
   for (const client of cluster.clients) {

@@ -21,17 +21,17 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     onTestFinished(() => cluster.stop());
     const traffic = new Traffic(cluster, 21);
     traffic.start();
-    await traffic.moreAcks(100);
+    await traffic.waitForAcks(100);
 
     /** Stops a node gracefully, and starts another version on its data. */
     const restartAs = async (id: string, program: string): Promise<void> => {
       const node = cluster.node(id);
       expect(await node.stop()).toBe('exit code 0');
       const others = cluster.others(id).map(({ id: other }) => other);
-      await traffic.moreAcks(20, others);
+      await traffic.waitForAcks(20, others);
       node.program = program;
       await node.start();
-      await traffic.moreAcks(20, [id]);
+      await traffic.waitForAcks(20, [id]);
     };
     /** Lists the leader last, so that upgraded nodes vote for and follow the other version for as long as possible. */
     const listLeaderLast = async (): Promise<readonly string[]> => {
@@ -48,12 +48,12 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
       await restartAs(last, oldProgram);
       return false;
     });
-    await traffic.moreAcks(100);
+    await traffic.waitForAcks(100);
     const switchToAp = (id: string): Promise<{ status: number }> =>
       cluster.client(id).admin('POST', '/api/v1/cluster/mode', { mode: 'ap' });
     if (release === '0.2.0') expect((await switchToAp(second)).status).toBe(409);
     for (const id of [second, first]) await restartAs(id, oldProgram);
-    await traffic.moreAcks(100);
+    await traffic.waitForAcks(100);
     for (const id of await listLeaderLast()) await restartAs(id, currentProgram);
     await eventually(`format level ${formatRange.newest} on every node`, async () => {
       const states = await Promise.all(cluster.clients.map((client) => client.cluster()));
@@ -62,14 +62,14 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
       );
     });
 
-    const n4 = await cluster.newcomer('n4');
+    const n4 = await cluster.startJoiningNode('n4');
     await eventually('n4 is added', async () => {
       const { status } = await cluster.client(first).admin('POST', '/api/v1/cluster/members', { id: 'n4' });
       return status === 200;
     });
     await cluster.node('n4').waitUntilReady();
-    traffic.through(n4);
-    await traffic.moreAcks(50, ['n4']);
+    traffic.addNode(n4);
+    await traffic.waitForAcks(50, ['n4']);
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(400);
     expect(counts.linearizableReads).toBeGreaterThan(100);

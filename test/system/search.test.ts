@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
+import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient, type SearchPage } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -26,7 +26,7 @@ class Writers {
 
   async #write(client: QuorateClient, random: SeededRandom): Promise<void> {
     while (!this.#stopped) {
-      const { body, traceId } = smallExport(random, { spans: 2 });
+      const { body, traceId } = createSmallExport(random, { spans: 2 });
       if ((await client.export(body)).outcome === 'ok') this.acked.push(traceId);
       else await delay(20);
       // Each scan covers all traces so far. At full speed, the writers would outpace the readers on a slow machine.
@@ -111,7 +111,7 @@ test(
     for (let round = 0; round < 10; round += 1)
       await Promise.all(Array.from({ length: 8 }, (_, offset) => first.export(workload.body(8 * round + offset))));
     const random = new SeededRandom(9);
-    const { body, traceId } = smallExport(random, { spans: 2 });
+    const { body, traceId } = createSmallExport(random, { spans: 2 });
     expect((await first.export(body)).outcome).toBe('ok');
 
     for (const node of cluster.nodes) await node.stop();

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -91,7 +91,7 @@ test("a node with another cluster's data exits, and the other nodes keep serving
   expect(exitStatus).toBe('exit code 1');
   expect(messages).toEqual([expect.stringMatching(/belongs to cluster [0-9a-f]{32}.*correct --cluster or --data/)]);
   const client = new QuorateClient({ id: 'n1', url: cluster.node('n1').http });
-  expect((await client.export(smallExport(new SeededRandom(1), { spans: 1 }).body)).outcome).toBe('ok');
+  expect((await client.export(createSmallExport(new SeededRandom(1), { spans: 1 }).body)).outcome).toBe('ok');
   await n3.start();
 });
 
@@ -151,7 +151,7 @@ test('waits on a full disk, and rejects a read-only disk and a data path that is
 test('two wiped nodes of three do not erase the third, and suggest recovery (rule B1, invariant W1)', async () => {
   const cluster = await startCluster();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
-  const { body, traceId, spanIds } = smallExport(new SeededRandom(2), { spans: 3 });
+  const { body, traceId, spanIds } = createSmallExport(new SeededRandom(2), { spans: 3 });
   expect((await clients[0]?.export(body))?.outcome).toBe('ok');
   await clients[2]?.spanIds(traceId);
   await cluster.stop();

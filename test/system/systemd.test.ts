@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { directoryForTest } from '../support/for-test.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { findFreeBasePort } from './bootstrap-process.ts';
 
@@ -17,7 +17,7 @@ const run = promisify(execFile);
 
 /** Writes a copy of the unit that refers to this repository instead of /opt. */
 function install(): { directory: string; service: string; text: string } {
-  const directory = directoryForTest('systemd');
+  const directory = createTestDirectory('systemd');
   const text = readFileSync(join(root, 'cluster/systemd/quorate@.service'), 'utf8').replaceAll('/opt/quorate', root);
   const service = join(directory, 'quorate@n1.service');
   writeFileSync(service, text);

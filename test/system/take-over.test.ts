@@ -15,16 +15,16 @@ import { sha256Hex } from '../../src/platform/digest.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { cleanEnvironment, run } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
-import { clusterForTest, directoryForTest } from '../support/for-test.ts';
+import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
-import { wordsStored } from '../support/stored-bytes.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { trimLog } from '../support/trim-log.ts';
-import { exportWithWord } from '../support/word-in-span.ts';
+import { createKeywordExport } from '../support/keyword-export.ts';
 
 const toTraceId = (trace: number): string => String(trace).repeat(32);
 const toMarker = (trace: number): string => `Ada-Lovelace-${trace}`;
-const polling = { everyMs: 200 };
+const polling = { intervalMs: 200 };
 
 async function quorate(...args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await run(args);
@@ -61,7 +61,7 @@ class ArchivingNode {
 
   static async start(location: string, options: { program?: string; nodes?: number } = {}): Promise<ArchivingNode> {
     const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s', QUORATE_ARCHIVE_PROOFS: 'true' };
-    return new ArchivingNode(await clusterForTest({ nodes: 1, settings, ...options }));
+    return new ArchivingNode(await startTestCluster({ nodes: 1, settings, ...options }));
   }
 
   /** Starts a cluster from the backup, and returns it with the output of `quorate restore`. */
@@ -92,7 +92,7 @@ class ArchivingNode {
   }
 
   async send(...traces: readonly number[]): Promise<void> {
-    const body = Buffer.concat(traces.map((trace) => exportWithWord(toTraceId(trace), toMarker(trace))));
+    const body = Buffer.concat(traces.map((trace) => createKeywordExport(toTraceId(trace), toMarker(trace))));
     await eventually('an acknowledgement', async () => (await this.client.export(body)).outcome === 'ok');
   }
 
@@ -143,12 +143,12 @@ class ArchivingNode {
 
 async function waitUntilPurged(location: string, trace: number): Promise<void> {
   // A file can vanish while it is being read.
-  const find = (): Promise<unknown> => wordsStored(join(location, 'spans'), [toMarker(trace)]).catch(() => null);
+  const find = (): Promise<unknown> => findStoredKeywords(join(location, 'spans'), [toMarker(trace)]).catch(() => null);
   await expect.poll(find, { interval: 200 }).toEqual([]);
 }
 
 test('a restored cluster only reads the archive until it takes over from a cluster that still runs', async () => {
-  const directory = directoryForTest('take-over');
+  const directory = createTestDirectory('take-over');
   const [location, backup] = [join(directory, 'archive'), join(directory, 'backup')];
   const previous = await ArchivingNode.start(location);
   await previous.send(1);
@@ -214,7 +214,7 @@ test('a restored cluster only reads the archive until it takes over from a clust
 });
 
 test('a take-over from a running 0.6.0 cluster renames the files, so that the old cluster cannot modify them', async () => {
-  const directory = directoryForTest('take-over-old');
+  const directory = createTestDirectory('take-over-old');
   const [location, backup] = [join(directory, 'archive'), join(directory, 'backup')];
   const previous = await ArchivingNode.start(location, { program: unpackOldRelease() });
   await previous.send(1);
@@ -252,7 +252,7 @@ test('a take-over from a running 0.6.0 cluster renames the files, so that the ol
 });
 
 test('a cluster that 0.6.0 recovered regains its archive and its holds', async () => {
-  const location = join(directoryForTest('take-over-recovered'), 'archive');
+  const location = join(createTestDirectory('take-over-recovered'), 'archive');
   const program = unpackOldRelease();
   const previous = await ArchivingNode.start(location, { program, nodes: 3 });
   await previous.send(1);

@@ -6,9 +6,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
 import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
-import { TestAuthority, trustForTests, writeCertificates } from '../support/certificates.ts';
+import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
 import { type Settings, TestCluster } from '../support/cluster.ts';
-import { smallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 import { run } from '../cli/run-quorate.ts';
@@ -32,7 +32,7 @@ class Certificates {
 
   /** Issues new certificates for all nodes. */
   async issue(authority: TestAuthority): Promise<void> {
-    for (const id of ids) this.#pairs.set(id, await authority.node(id));
+    for (const id of ids) this.#pairs.set(id, await authority.issueNodeCertificate(id));
   }
 
   write(trusted: string): void {
@@ -77,8 +77,8 @@ class StrictClients {
   async #work({ id, http: url }: LocalNode, reusesConnection: boolean): Promise<void> {
     let client = new QuorateClient({ id, url });
     while (!this.#isStopped) {
-      const { body, traceId, spanIds } = smallExport(this.#random, { spans: 2 });
-      const { outcome, why: reason } = await client.export(body);
+      const { body, traceId, spanIds } = createSmallExport(this.#random, { spans: 2 });
+      const { outcome, detail: reason } = await client.export(body);
       const result = await client.spanIds(traceId).catch(String);
       if (outcome !== 'ok' || result.length !== spanIds.length)
         this.failures.push(`${id}: ${reason}, then ${String(result)}`);
@@ -106,7 +106,7 @@ async function reloadCertificates(node: LocalNode): Promise<void> {
 
 test('rotating the CA in three steps under load causes no failed request and no election', async () => {
   const [oldCa, newCa] = [await TestAuthority.create(), await TestAuthority.create()];
-  trustForTests(oldCa, newCa);
+  trustAuthorities(oldCa, newCa);
   const certificates = await createCertificates(oldCa);
   const cluster = await TestCluster.start({ settings: (id) => certificates.settings(id) });
   onTestFinished(() => cluster.stop());
@@ -143,7 +143,7 @@ test('rotating the CA in three steps under load causes no failed request and no 
 
 test('rejects an impostor with the data of n1 and the certificate of n2, even after n1 changes its address', async () => {
   const authority = await TestAuthority.create();
-  trustForTests(authority);
+  trustAuthorities(authority);
   const certificates = await createCertificates(authority);
   const cluster = await TestCluster.start({ settings: (id) => certificates.settings(id) });
   onTestFinished(() => cluster.stop());
@@ -192,14 +192,14 @@ test('rejects an impostor with the data of n1 and the certificate of n2, even af
 
 test('a node with an untrusted certificate waits until its peers trust it', async () => {
   const [oldCa, newCa] = [await TestAuthority.create(), await TestAuthority.create()];
-  trustForTests(oldCa, newCa);
+  trustAuthorities(oldCa, newCa);
   const certificates = await createCertificates(oldCa);
   const cluster = await TestCluster.start({ settings: (id) => certificates.settings(id) });
   onTestFinished(() => cluster.stop());
   const n3 = cluster.node('n3');
   await n3.stop();
   const bundle = oldCa.certificate + newCa.certificate;
-  writeCertificates(certificates.getDirectory('n3'), await newCa.node('n3'), bundle);
+  writeCertificates(certificates.getDirectory('n3'), await newCa.issueNodeCertificate('n3'), bundle);
   n3.spawn();
   await Promise.all(['n1', 'n2'].map((id) => n3.waitForLine(`${id} refused this node: the certificate for n3`)));
   for (const id of ['n1', 'n2']) {
@@ -211,19 +211,19 @@ test('a node with an untrusted certificate waits until its peers trust it', asyn
 
 test('migrates a running cluster to TLS node by node under load, without losing acknowledged spans', async () => {
   const authority = await TestAuthority.create();
-  trustForTests(authority);
+  trustAuthorities(authority);
   const certificates = await createCertificates(authority);
   const cluster = await TestCluster.start();
   onTestFinished(() => cluster.stop());
   const traffic = new Traffic(cluster, 17);
   traffic.start();
-  await traffic.moreAcks(100);
+  await traffic.waitForAcks(100);
   const restartAll = async (modes: Settings): Promise<void> => {
     for (const node of cluster.nodes) {
       expect(await node.stop()).toBe('exit code 0');
       node.environment = { ...certificates.settings(node.id), ...modes };
       await node.start();
-      await traffic.moreAcks(30);
+      await traffic.waitForAcks(30);
     }
   };
   await restartAll({ QUORATE_TLS_MODE: 'prefer', QUORATE_PEER_TLS_MODE: 'prefer' });

@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { clusterForTest } from '../support/for-test.ts';
+import { startTestCluster } from '../support/fixtures.ts';
 import { Traffic } from '../support/traffic.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
@@ -19,13 +19,13 @@ function verify(url: string): Promise<{ code: number; stdout: string }> {
 }
 
 test('nodes restarted at different times under load compare equal, and a stopped node cannot be compared', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await startTestCluster();
   const traffic = new Traffic(cluster, 1);
   traffic.start();
   for (const id of ['n2', 'n3']) {
-    await traffic.moreAcks(30);
+    await traffic.waitForAcks(30);
     await cluster.node(id).stop();
-    await traffic.moreAcks(10, ['n1']);
+    await traffic.waitForAcks(10, ['n1']);
     await cluster.node(id).start();
   }
   const underLoad = await verify(cluster.node('n1').http);

@@ -7,8 +7,8 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { formNames } from '../support/agents/forms.ts';
-import { Talk } from '../support/agents/talk.ts';
+import { sdkFormatNames } from '../support/agents/sdk-formats.ts';
+import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { sendSpans, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
@@ -113,7 +113,9 @@ async function odd(cluster: TestCluster): Promise<void> {
   const ids = new Map<string, string>();
   for (const [name, spans] of Object.entries(oddTraces)) ids.set(name, await sendOdd(url, spans));
 
-  const talks = formNames.map((form) => new Talk(form, random, { startMs: Date.now() - 600_000 }));
+  const talks = sdkFormatNames.map(
+    (form) => new ConversationGenerator(form, random, { startMs: Date.now() - 600_000 }),
+  );
   const turns = talks.flatMap((talk) => talk.all());
   for (const { body } of turns)
     await fetch(`${url}/v1/traces`, {

@@ -6,7 +6,7 @@
  */
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { freshSeed } from '../support/seeded-random.ts';
+import { testSeed } from '../support/seeded-random.ts';
 import { deepFiles } from './deep-files.ts';
 import { countsFileVariable } from './pipeline/job-runner.ts';
 import { printSummary, type TestCounts } from './test-report.ts';
@@ -19,7 +19,7 @@ const { values, positionals: projects } = parseArgs({
 const countsFile = process.env[countsFileVariable];
 // A test that starts this script must not add to the counts of the outer run.
 delete process.env[countsFileVariable];
-process.env['SEED'] = String(freshSeed);
+process.env['SEED'] = String(testSeed);
 
 const { passed, failures, skipped, durations, rerunCommands } = runVitest(projects, values.only);
 

@@ -11,15 +11,15 @@ import {
   sumTokens,
   type StoryTrace,
 } from '../../ui/views/story/turn-summary.ts';
-import { spansOf } from '../support/agents/read-spans.ts';
-import { Talk } from '../support/agents/talk.ts';
+import { decodeTurnSpans } from '../support/agents/read-spans.ts';
+import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const conversation = new Conversation();
-const traces = new Talk('semconv', new SeededRandom(1), { startMs: 1_798_000_000_000 })
+const traces = new ConversationGenerator('semconv', new SeededRandom(1), { startMs: 1_798_000_000_000 })
   .all()
   .map((turn): StoryTrace => {
-    const spans = spansOf(turn);
+    const spans = decodeTurnSpans(turn);
     const { steps, ...summary } = runSync(conversation.readSteps(spans));
     const [first] = spans.toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano));
     const identity = { traceId: turn.traceId, startNs: `${first?.startTimeUnixNano}`, durationNs: '4000000000' };

@@ -3,7 +3,7 @@
  * usage reports all use this table, and `--redact-prompts` keeps the metadata among them (../redaction/genai-names.ts).
  * The keys of message content are in call.ts.
  *
- * These conventions change every few months. test/support/agents/forms.ts has a sample trace for each one.
+ * These conventions change every few months. test/support/agents/sdk-formats.ts has a sample trace for each one.
  */
 export const genAiKeys = {
   agent: ['gen_ai.agent.name', 'agent.name', 'ai.telemetry.functionId', 'graph.node.id', 'agent_id'],

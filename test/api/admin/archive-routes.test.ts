@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { OneNode } from '../one-node.ts';
 
-const directory = directoryForTest('take-over-routes', afterAll);
+const directory = createTestDirectory('take-over-routes', afterAll);
 let node: OneNode;
 
 beforeAll(async () => {

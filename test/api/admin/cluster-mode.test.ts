@@ -1,7 +1,7 @@
 /** The cluster mode as clients see it: in response headers, in the cluster status, and when they switch it. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { metric } from '../../support/metrics.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { fetchMetric } from '../../support/metrics.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -19,7 +19,7 @@ const getClusterStatus = async (): Promise<Record<string, unknown>> =>
   (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as Record<string, unknown>;
 
 test('in AP mode, reports the mode in response headers and rejects linearizable reads', async () => {
-  const { traceId, body } = smallExport(random, { spans: 1 });
+  const { traceId, body } = createSmallExport(random, { spans: 1 });
   expect((await post('/v1/traces', body, 'application/x-protobuf')).headers.get('quorate-mode')).toBe('ap');
   expect((await post('/v1/traces', '{}', 'application/json')).headers.get('quorate-mode')).toBe('cp');
   const lookup = await fetch(`${node.url}/api/v1/traces/${traceId}`);
@@ -33,8 +33,11 @@ test('in AP mode, reports the mode in response headers and rejects linearizable 
 
 test('reports unreplicated data in the status and the metrics', async () => {
   expect(await getClusterStatus()).toMatchObject({ mode: 'ap', modeEpoch: 1, unsettled: [] });
-  await eventually('all spans to be replicated', async () => (await metric(node.url, 'quorate_uncopied_spans')) === 0);
-  expect(await metric(node.url, 'quorate_uncopied_seconds')).toBe(0);
+  await eventually(
+    'all spans to be replicated',
+    async () => (await fetchMetric(node.url, 'quorate_uncopied_spans')) === 0,
+  );
+  expect(await fetchMetric(node.url, 'quorate_uncopied_seconds')).toBe(0);
   expect(await getClusterStatus()).toMatchObject({
     members: [{ modeEpoch: 1, askedMode: 'ap', uncopied: { blocks: 0 } }],
   });

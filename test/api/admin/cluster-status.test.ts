@@ -1,6 +1,6 @@
 /** The cluster status and history that a node reports for monitoring. See docs/http.md. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -14,7 +14,7 @@ const get = async (path: string): Promise<Record<string, unknown>> =>
 
 test('an export appears in the acknowledgment statistics, the timing of the last write, and the history', async () => {
   expect(await get('/api/v1/cluster')).toMatchObject({ acks: null, lastWrite: null, stalledMs: null });
-  const { body } = smallExport(new SeededRandom(1), { spans: 3 });
+  const { body } = createSmallExport(new SeededRandom(1), { spans: 3 });
   const headers = { 'content-type': 'application/x-protobuf' };
   expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 

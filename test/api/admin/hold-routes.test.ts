@@ -3,15 +3,15 @@ import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { directoryForTest } from '../../support/for-test.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
-const directory = directoryForTest('holds', afterAll);
+const directory = createTestDirectory('holds', afterAll);
 const path = '/api/v1/cluster/holds';
-const { traceId, body } = smallExport(new SeededRandom(1), { spans: 2 });
+const { traceId, body } = createSmallExport(new SeededRandom(1), { spans: 2 });
 let node: OneNode;
 
 const createTokenEntry = (name: string, rights: object): object => ({

@@ -3,16 +3,16 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { testToken, tokenEntry, writeAuthFile } from '../../support/secrets.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
 import { OneNode } from '../one-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-log-'));
 let node: OneNode;
 beforeAll(async () => {
   const tokens = [
-    tokenEntry('all', ['admin']),
-    tokenEntry('limited', ['read', 'admin'], { services: ['cart'] }),
-    tokenEntry('reader', ['read']),
+    createTokenEntry('all', ['admin']),
+    createTokenEntry('limited', ['read', 'admin'], { services: ['cart'] }),
+    createTokenEntry('reader', ['read']),
   ];
   node = await OneNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
 });
@@ -29,7 +29,7 @@ test.each([
   ['limited', '', 403, /limited may read only some services/],
   ['reader', '', 403, /role admin/],
 ])('the token "%s" with the query %j gets status %i', async (name, query, status, expectedBody) => {
-  const headers = { authorization: `Bearer ${testToken(name)}` };
+  const headers = { authorization: `Bearer ${deriveTestToken(name)}` };
   const response = await fetch(`${node.url}/api/v1/log${query}`, { headers });
   expect([response.status, await response.text()]).toEqual([status, expect.stringMatching(expectedBody)]);
 });

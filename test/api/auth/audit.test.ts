@@ -11,7 +11,7 @@ import { Audit } from '../../../src/api/auth/audit.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -23,7 +23,7 @@ const createTokenEntry = (name: string, roles: readonly string[]): object => ({
   sha256: createHash('sha256').update(`secret-of-${name}`).digest('hex'),
   roles,
 });
-const { traceId, body } = smallExport(new SeededRandom(5), { spans: 3 });
+const { traceId, body } = createSmallExport(new SeededRandom(5), { spans: 3 });
 const protobuf = { 'content-type': 'application/x-protobuf' };
 
 let node: OneNode;
@@ -93,7 +93,7 @@ test('logs span reads, but not exports or cluster status requests', async () => 
 });
 
 test('logs a read whose client disconnects in the middle of a large response', async () => {
-  const large = smallExport(new SeededRandom(6), { spans: 12_000 });
+  const large = createSmallExport(new SeededRandom(6), { spans: 12_000 });
   const headers = { ...authHeaders('shop'), ...protobuf };
   expect(await send('/v1/traces', { method: 'POST', headers, body: new Uint8Array(large.body) })).toBe(200);
   const [line] = await captureLines(1, async () => {

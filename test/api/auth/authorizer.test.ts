@@ -22,7 +22,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { silentLogger as logger } from '../../../src/common/logger.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { testToken, tokenEntry } from '../../support/secrets.ts';
+import { deriveTestToken, createTokenEntry } from '../../support/secrets.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 
 const pageOrigin = 'https://shop.example';
@@ -245,7 +245,7 @@ describe('role enforcement', () => {
   let server: HttpServer;
   let grpc: GrpcServer;
   beforeAll(async () => {
-    const tokens = names.map((name) => tokenEntry(name, [name]));
+    const tokens = names.map((name) => createTokenEntry(name, [name]));
     const authorizer = new FileAuthorizer(
       parseAuthFile(JSON.stringify({ tokens, people: names.map((name) => ({ group: name, roles: [name] })) })),
       {
@@ -262,7 +262,7 @@ describe('role enforcement', () => {
   afterAll(async () => Promise.all([server.close(), grpc.close()]));
 
   const authHeaders = (name: string): Record<string, string> =>
-    name === '' ? {} : { authorization: `Bearer ${name.startsWith('user.') ? name : testToken(name)}` };
+    name === '' ? {} : { authorization: `Bearer ${name.startsWith('user.') ? name : deriveTestToken(name)}` };
   /** Returns the status if it is an authentication or authorization failure, and null if the request was allowed. */
   const toAuthFailure = (status: number): number | null => (status === 401 || status === 403 ? status : null);
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { getVerifiedNames } from '../../../src/api/auth/client-certificate.ts';
 import type { KeyPair } from '../../../src/cli/commands/auth/certificate-authority.ts';
-import { expired, TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
+import { expiredValidity, TestAuthority, trustAuthorities, writeCertificates } from '../../support/certificates.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { HttpClient } from '../../support/http.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
@@ -16,7 +16,7 @@ import { OneNode } from '../one-node.ts';
 
 const authority = await TestAuthority.create();
 const untrustedAuthority = await TestAuthority.create();
-const { certificate: cert, key } = await authority.node('n1');
+const { certificate: cert, key } = await authority.issueNodeCertificate('n1');
 const server = createServer({ cert, key, ca: authority.certificate, requestCert: true, rejectUnauthorized: false });
 
 beforeAll(() => once(server.listen(0, '127.0.0.1'), 'listening'));
@@ -47,7 +47,7 @@ test('returns no names for a missing, untrusted, expired or server-only certific
   expect(getVerifiedNames(undefined)).toEqual([]);
   expect(await verifyClient(null)).toEqual([]);
   expect(await verifyClient(await untrustedAuthority.client('otel.mesh'))).toEqual([]);
-  expect(await verifyClient(await authority.client('otel.mesh', { validity: expired }))).toEqual([]);
+  expect(await verifyClient(await authority.client('otel.mesh', { validity: expiredValidity }))).toEqual([]);
   expect(await verifyClient(await authority.client('otel.mesh', { purposes: ['server'] }))).toEqual([]);
 });
 
@@ -55,8 +55,8 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
   const directory = mkdtempSync(join(tmpdir(), 'quorate-clients-'));
   let node: OneNode;
   beforeAll(async () => {
-    trustForTests(authority);
-    writeCertificates(directory, await authority.node('n1'), authority.certificate);
+    trustAuthorities(authority);
+    writeCertificates(directory, await authority.issueNodeCertificate('n1'), authority.certificate);
     node = await OneNode.start({ tls: { directory, mode: 'require', clientCertificates } });
   });
   afterAll(async () => {
@@ -66,7 +66,7 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
 
   /** Returns the status and error message that a client receives over HTTP and over gRPC. */
   async function sendRequests(keyPair: KeyPair | null): Promise<{ readonly http: string; readonly grpc: string }> {
-    const [http, grpc] = [new HttpClient(node.url, keyPair), new GrpcClient(node.grpcAddress, { own: keyPair })];
+    const [http, grpc] = [new HttpClient(node.url, keyPair), new GrpcClient(node.grpcAddress, { keyPair })];
     const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: hangTimeoutMs });
     const { error = { message: '' } } = JSON.parse(body.toString()) as { error?: { message: string } };
     const { code, message } = await grpc.export(Buffer.alloc(0));
@@ -80,7 +80,7 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
   });
 
   test.each([
-    ['expired', () => authority.client('otel.mesh', { validity: expired }), 'it has expired'],
+    ['expired', () => authority.client('otel.mesh', { validity: expiredValidity }), 'it has expired'],
     [
       'untrusted',
       () => untrustedAuthority.client('otel.mesh'),

@@ -77,7 +77,7 @@ test('rejects a request with two Authorization headers, even if they are valid',
 
 describe('a client certificate', async () => {
   const authority = await TestAuthority.create();
-  const { certificate: cert, key } = await authority.node('n1');
+  const { certificate: cert, key } = await authority.issueNodeCertificate('n1');
   const serverOptions = { cert, key, ca: authority.certificate, requestCert: true, rejectUnauthorized: false };
 
   /** Returns the head of a request from a client whose certificate has the given names. */

@@ -7,14 +7,14 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { encodeReference } from '../../otlp/reference.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { SdkSender, senderKinds } from '../../support/sdk-sender.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../../support/secrets.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
 import { OneNode } from '../one-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-auth-'));
 const path = join(directory, 'auth.json');
-const [old, next] = [tokenEntry('old', ['read']), tokenEntry('next', ['read'])];
-const limited = tokenEntry('limited', ['write'], { bytesPerSecond: '1MB' });
-const bomber = tokenEntry('bomber', ['write'], { bytesPerSecond: '1MB' });
+const [old, next] = [createTokenEntry('old', ['read']), createTokenEntry('next', ['read'])];
+const limited = createTokenEntry('limited', ['write'], { bytesPerSecond: '1MB' });
+const bomber = createTokenEntry('bomber', ['write'], { bytesPerSecond: '1MB' });
 let node: OneNode;
 
 beforeAll(async () => {
@@ -27,7 +27,7 @@ afterAll(async () => {
 });
 
 const fetchStatus = async (name: string): Promise<number> =>
-  (await fetch(`${node.url}/api/v1/cluster`, { headers: { authorization: `Bearer ${testToken(name)}` } })).status;
+  (await fetch(`${node.url}/api/v1/cluster`, { headers: { authorization: `Bearer ${deriveTestToken(name)}` } })).status;
 const fetchStatuses = (): Promise<number[]> => Promise.all(['old', 'next'].map(fetchStatus));
 
 test('rotates a token without an interval in which neither token is valid', async () => {
@@ -71,7 +71,7 @@ test.each(senderKinds)(
   'an SDK sends the token from its environment, as described in docs/security.md: %s',
   async (kind) => {
     const exportAs = async (name: string): Promise<string> => {
-      vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', `authorization=Bearer%20${testToken(name)}`);
+      vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', `authorization=Bearer%20${deriveTestToken(name)}`);
       const sender = new SdkSender({ kind, http: node.url, grpc: node.grpcAddress });
       vi.unstubAllEnvs();
       const outcome = await sender.exportBatch();
@@ -88,7 +88,7 @@ test('returns a retry delay to a client that exceeds its quota, over HTTP and gR
   const body = Buffer.from(
     encodeReference('TracesData', { resourceSpans: [{ scopeSpans: [{ spans: [span, span, span] }] }] }),
   );
-  const headers = { authorization: `Bearer ${testToken('limited')}` };
+  const headers = { authorization: `Bearer ${deriveTestToken('limited')}` };
   const post = (): Promise<Response> =>
     fetch(`${node.url}/v1/traces`, {
       method: 'POST',
@@ -115,7 +115,7 @@ test('returns a retry delay to a client that exceeds its quota, over HTTP and gR
 
 test("charges rejected decompression bombs to the client's quota", async () => {
   const headers = {
-    authorization: `Bearer ${testToken('bomber')}`,
+    authorization: `Bearer ${deriveTestToken('bomber')}`,
     'content-type': 'application/x-protobuf',
     'content-encoding': 'gzip',
   };

@@ -13,7 +13,7 @@ import { QuorateError } from '../../../src/common/errors.ts';
 import type { DetectedChange } from '../../../src/common/api-types.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
 const nowMs = 1_800_000_000_000;
@@ -99,7 +99,7 @@ async function startReceiver(
     server.close();
   });
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/hooks/s3cret`;
-  const file = join(directoryForTest('webhook'), 'webhook');
+  const file = join(createTestDirectory('webhook'), 'webhook');
   writeFileSync(file, `${url}\r\nAuthorization: Bearer t0ken\r\n`);
   return { url, file };
 }
@@ -174,7 +174,7 @@ test.each([
   ['https://chat.example/\nA: b\nAuthorization:', 'header 2 after its URL is none'],
   ['https://chat.example/\nToken: s3cret\u2026', 'header 1 after its URL is none'],
 ])('explains what is wrong with the --change-webhook file %j', async (content, message) => {
-  const path = join(directoryForTest('webhook'), 'webhook');
+  const path = join(createTestDirectory('webhook'), 'webhook');
   writeFileSync(path, content);
   const options = { clock: immediateClock, logger: silentLogger, meters: new Meters() };
   const error: unknown = await openWebhook(path, options).catch((thrown: unknown) => thrown);

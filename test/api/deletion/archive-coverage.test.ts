@@ -8,12 +8,12 @@ import { expect, onTestFinished, test } from 'vitest';
 import { findArchiveGaps } from '../../../src/api/deletion/location-gaps.ts';
 import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { decodeDeletions } from '../../../src/store/log/deletion-list.ts';
-import { archivedNode, fakeDuckDb } from '../../support/archived-node.ts';
+import { startArchivedNode, writeFakeDuckDb } from '../../support/archived-node.ts';
 import { deepTest, sampleCases } from '../../support/depth.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { trimLog } from '../../support/trim-log.ts';
-import { exportWithWord } from '../../support/word-in-span.ts';
+import { createKeywordExport } from '../../support/keyword-export.ts';
 import { OneNode } from '../one-node.ts';
 import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';
 
@@ -22,7 +22,7 @@ const where = `text:${keyword}`;
 
 async function storeRecentTrace({ url }: OneNode): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
-  const body = new Uint8Array(exportWithWord(recentId, keyword));
+  const body = new Uint8Array(createKeywordExport(recentId, keyword));
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
@@ -39,12 +39,12 @@ function findParquetFile(location: string): string {
 
 /** Starts a node with one trace that exists only in an archive file, and one in its log. */
 async function startArchived(): Promise<{ node: OneNode; archivedId: string; file: string; duckdb: string }> {
-  const directory = directoryForTest('archive-coverage');
+  const directory = createTestDirectory('archive-coverage');
   const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
-  const { node, traceIds } = await archivedNode({ location, duckdb });
+  const { node, traceIds } = await startArchivedNode({ location, duckdb });
   onTestFinished(async () => node.stop());
   const file = findParquetFile(location);
-  fakeDuckDb(duckdb, traceIds);
+  writeFakeDuckDb(duckdb, traceIds);
   await storeRecentTrace(node);
   return { node, archivedId: traceIds[0] ?? '', file, duckdb };
 }
@@ -80,7 +80,7 @@ test.each(
 deepTest(
   'a file that is known to be corrupt is reported until it is restored, even though the log has its spans',
   async () => {
-    const location = join(directoryForTest('archive-coverage'), 'archive');
+    const location = join(createTestDirectory('archive-coverage'), 'archive');
     const node = await OneNode.start({ archive: { location, everyMs: 1_000, keep: [], duckdb: null } });
     onTestFinished(async () => node.stop());
     const waitFor = (field: 'files' | 'faultyFiles'): Promise<unknown> =>

@@ -3,11 +3,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Deletion } from '../../../src/common/api-types.ts';
-import { directoryForTest } from '../../support/for-test.ts';
-import { testToken, tokenEntry } from '../../support/secrets.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { deriveTestToken, createTokenEntry } from '../../support/secrets.ts';
 import { OneNode } from '../one-node.ts';
 
-const directory = directoryForTest('deleting', afterAll);
+const directory = createTestDirectory('deleting', afterAll);
 const audit = join(directory, 'audit.log');
 const userId = 'unicorn-4711';
 let node: OneNode;
@@ -15,9 +15,9 @@ let node: OneNode;
 beforeAll(async () => {
   const auth = join(directory, 'auth.json');
   const tokens = [
-    tokenEntry('ada', ['admin', 'read', 'write']),
-    tokenEntry('bob', ['read']),
-    { ...tokenEntry('eve', ['admin', 'read']), services: ['cart'] },
+    createTokenEntry('ada', ['admin', 'read', 'write']),
+    createTokenEntry('bob', ['read']),
+    { ...createTokenEntry('eve', ['admin', 'read']), services: ['cart'] },
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
   node = await OneNode.start({ auth, audit });
@@ -26,7 +26,7 @@ afterAll(() => node.stop());
 
 async function request(client: string, path: string, body?: unknown) {
   const response = await fetch(node.url + path, {
-    headers: { authorization: `Bearer ${testToken(client)}`, 'content-type': 'application/json' },
+    headers: { authorization: `Bearer ${deriveTestToken(client)}`, 'content-type': 'application/json' },
     ...(body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }),
   });
   return { status: response.status, body: (await response.json()) as Record<string, unknown> };
@@ -57,7 +57,7 @@ test('previews, deletes and lists matching traces', async () => {
 });
 
 test('an empty list of IDs is rejected', async () => {
-  const headers = { authorization: `Bearer ${testToken('ada')}`, 'content-type': 'application/octet-stream' };
+  const headers = { authorization: `Bearer ${deriveTestToken('ada')}`, 'content-type': 'application/octet-stream' };
   const response = await fetch(`${node.url}/api/v1/deletions`, { method: 'POST', headers, body: new Uint8Array(0) });
   expect(response.status).toBe(400);
 });

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ArchiveStatus } from '../../../src/archive/archive-status.ts';
 import type { DeletionResult } from '../../../src/common/api-types.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { eventually } from '../../support/quorate-client.ts';
-import { wordsStored } from '../../support/stored-bytes.ts';
-import { exportWithWord } from '../../support/word-in-span.ts';
+import { findStoredKeywords } from '../../support/stored-bytes.ts';
+import { createKeywordExport } from '../../support/keyword-export.ts';
 import { OneNode } from '../one-node.ts';
 import { findTraces, listBlockingReasons } from './deletion-client.ts';
 
@@ -17,7 +17,7 @@ const post = ({ url }: OneNode, path: string, body: unknown): Promise<Response> 
   fetch(url + path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
 
 test('after archiving is stopped, deletions succeed and report that the archive still holds the traces', async () => {
-  const directory = directoryForTest('former-archive');
+  const directory = createTestDirectory('former-archive');
   const data = join(directory, 'n1');
   mkdirSync(data);
   const archive = { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null };
@@ -27,7 +27,7 @@ test('after archiving is stopped, deletions succeed and report that the archive 
   await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers,
-    body: new Uint8Array(exportWithWord(traceId, keyword)),
+    body: new Uint8Array(createKeywordExport(traceId, keyword)),
   });
   const getArchiveStatus = async (): Promise<ArchiveStatus> =>
     ((await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { archive: ArchiveStatus }).archive;
@@ -56,5 +56,5 @@ test('at startup, deletes the temporary files with spans that killed archive wor
     writeFileSync(join(node.data, subdirectory, 'quorate-draft-1'), keyword);
   }
   node = await OneNode.start({}, node.data);
-  expect(await wordsStored(node.data, [keyword], { opens: false })).toEqual([]);
+  expect(await findStoredKeywords(node.data, [keyword], { openDatabases: false })).toEqual([]);
 });

@@ -9,18 +9,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../../support/secrets.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { OneNode } from '../one-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-attacks-'));
-const token = testToken('ops');
+const token = deriveTestToken('ops');
 const bearer = `authorization: Bearer ${token}`;
 const clusterPath = '/api/v1/cluster';
 let node: OneNode;
 
 beforeAll(async () => {
-  const tokens = [tokenEntry('ops', ['read', 'write', 'admin', 'metrics']), tokenEntry('reader', ['read'])];
+  const tokens = [createTokenEntry('ops', ['read', 'write', 'admin', 'metrics']), createTokenEntry('reader', ['read'])];
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens });
   node = await OneNode.start({ auth, headersTimeoutMs: 2_000, requestTimeoutMs: 4_000 });
 });
@@ -104,7 +104,7 @@ describe('path and method manipulation', () => {
   });
 
   test('a reader cannot gain admin access through override headers', async () => {
-    const reader = `authorization: Bearer ${testToken('reader')}`;
+    const reader = `authorization: Bearer ${deriveTestToken('reader')}`;
     for (const header of ['x-http-method-override: POST', 'x-original-url: /api/v1/cluster/leader'])
       expect(parseStatuses(await sendRaw(formatHead('POST /api/v1/cluster/leader', reader, header)))).toEqual(['403']);
   });

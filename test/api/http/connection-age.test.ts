@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { drainSession } from '../../../src/api/otlp/grpc-server.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -46,7 +46,7 @@ test('gRPC clients reconnect without a failed call', async () => {
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
   const client = new GrpcClient(`127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   while (connections < 3) {
-    const calls = Array.from({ length: 10 }, async () => client.export(smallExport(random, { spans: 1 }).body));
+    const calls = Array.from({ length: 10 }, async () => client.export(createSmallExport(random, { spans: 1 }).body));
     for (const response of await Promise.all(calls)) expect(response).toMatchObject({ code: 0, message: '' });
   }
   client.close();

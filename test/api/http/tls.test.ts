@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Logger } from '../../../src/common/logger.ts';
-import { TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
+import { TestAuthority, trustAuthorities, writeCertificates } from '../../support/certificates.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../../support/sdk-sender.ts';
@@ -23,8 +23,8 @@ const logger: Logger = { debug: record, info: record, warn: record, error: recor
 let node: OneNode;
 beforeAll(async () => {
   for (const path of [directory, validDirectory])
-    writeCertificates(path, await authority.node('n1'), authority.certificate);
-  trustForTests(authority);
+    writeCertificates(path, await authority.issueNodeCertificate('n1'), authority.certificate);
+  trustAuthorities(authority);
   vi.stubEnv('OTEL_EXPORTER_OTLP_CERTIFICATE', join(directory, 'ca.crt'));
   node = await OneNode.start({ tls: { directory, mode: 'require', clientCertificates: 'none' } }, undefined, logger);
 });
@@ -77,7 +77,7 @@ test('uses reloaded certificates for new connections, and keeps existing connect
   const { port } = node.node.http;
   const existing = connectTls({ port, host: '127.0.0.1' });
   await once(existing, 'secureConnect');
-  const renewed = await authority.node('n1', { names: ['renewed', '127.0.0.1'] });
+  const renewed = await authority.issueNodeCertificate('n1', { names: ['renewed', '127.0.0.1'] });
   writeCertificates(directory, renewed, authority.certificate);
   await node.node.reloadFiles();
   const fresh = connectTls({ port, host: '127.0.0.1' });
@@ -92,8 +92,8 @@ test('uses reloaded certificates for new connections, and keeps existing connect
 test('ignores invalid certificate files, and counts the failure', async () => {
   const failures = 'quorate_tls_reload_failures_total{use="clients"}';
   expect(await node.metric(failures)).toBe(0);
-  const { certificate } = await authority.node('n1');
-  const { key } = await authority.node('n1');
+  const { certificate } = await authority.issueNodeCertificate('n1');
+  const { key } = await authority.issueNodeCertificate('n1');
   writeCertificates(directory, { certificate, key }, authority.certificate);
   await node.node.reloadFiles();
   await node.node.reloadFiles();

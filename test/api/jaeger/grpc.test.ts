@@ -9,12 +9,12 @@ import { writeObject } from '../../../src/otlp/write-object.ts';
 import {
   type Json,
   type JsonMap,
-  movedToNow,
-  ordered,
-  otlpSpans,
+  computeShiftSeconds,
+  normalizeTies,
+  flattenOtlpSpans,
   readCorpus,
-  sendInput,
-  sorted,
+  sendRecordedSpans,
+  normalizeJson,
 } from '../../support/corpus.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { OneGateway } from '../../gateway/one-gateway.ts';
@@ -26,7 +26,7 @@ interface GrpcExchange {
   readonly answer: { readonly status: number; readonly messages?: readonly JsonMap[] };
 }
 
-const timeShift = movedToNow();
+const timeShift = computeShiftSeconds();
 let node: OneNode;
 let gateway: OneGateway;
 let clients: Readonly<Record<'node' | 'gateway', GrpcClient>>;
@@ -34,7 +34,7 @@ beforeAll(async () => {
   node = await OneNode.start();
   gateway = await OneGateway.start({ members: [node.url] });
   clients = { node: new GrpcClient(node.grpcAddress), gateway: new GrpcClient(gateway.grpcAddress) };
-  await sendInput(node.url, timeShift);
+  await sendRecordedSpans(node.url, timeShift);
 });
 afterAll(async () => {
   for (const client of Object.values(clients)) client.close();
@@ -82,13 +82,13 @@ async function call(
 
 function normalize(messages: readonly JsonMap[]): Json {
   const traces = messages.flatMap(({ resourceSpans = [] }) => resourceSpans as readonly JsonMap[]);
-  if (traces.length > 0) return otlpSpans(traces);
+  if (traces.length > 0) return flattenOtlpSpans(traces);
   // The same items can be split across messages in different ways.
   const merged: Record<string, Json[]> = {};
   for (const message of messages)
     for (const [name, list] of Object.entries(message))
       merged[name] = [...(merged[name] ?? []), ...[list ?? []].flat()];
-  return sorted(merged);
+  return normalizeJson(merged);
 }
 
 /** Exchanges in which Quorate deliberately differs from Jaeger. Only the status code given here is checked. */
@@ -130,7 +130,7 @@ test.each(cases)('a %s matches the recorded response to %s', async (target, name
   if (request.method === 'FindTraceIDs') {
     const listTraceIds = (list: readonly JsonMap[]): string[] =>
       list.flatMap(({ traceIds }) => traceIds as readonly { readonly traceId: string }[]).map(({ traceId }) => traceId);
-    expect(ordered(listTraceIds(messages)).toSorted()).toEqual(listTraceIds(recorded.messages ?? []).toSorted());
+    expect(normalizeTies(listTraceIds(messages)).toSorted()).toEqual(listTraceIds(recorded.messages ?? []).toSorted());
     return;
   }
   const text = JSON.stringify(recorded.messages).replaceAll(
@@ -192,7 +192,7 @@ describe('a large trace', () => {
       const received = messages.flatMap(
         (bytes) => readObject(tracesData, new WireReader(bytes))['resourceSpans'] as unknown as readonly JsonMap[],
       );
-      expect(otlpSpans(received)).toEqual(otlpSpans(resources as unknown as readonly JsonMap[]));
+      expect(flattenOtlpSpans(received)).toEqual(flattenOtlpSpans(resources as unknown as readonly JsonMap[]));
     },
   );
 

@@ -4,22 +4,22 @@ import {
   type Exchange,
   type Json,
   type JsonMap,
-  movedToNow,
-  ordered,
+  computeShiftSeconds,
+  normalizeTies,
   readCorpus,
-  type RecordedAnswer,
-  sendInput,
-  sorted,
+  type RecordedResponse,
+  sendRecordedSpans,
+  normalizeJson,
 } from '../../support/corpus.ts';
 import { OneNode } from '../one-node.ts';
 
-const movedBy = movedToNow();
+const movedBy = computeShiftSeconds();
 const exchanges = readCorpus<Exchange>('jaeger-v1', movedBy);
 
 let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
-  await sendInput(node.url, movedBy);
+  await sendRecordedSpans(node.url, movedBy);
 });
 afterAll(async () => node.stop());
 
@@ -30,20 +30,20 @@ function comparableTrace({ traceID, spans, processes }: JsonMap): Json {
     warnings: null,
     process: (processes as JsonMap)[processID as string],
   }));
-  return sorted({ traceID, spans: spansOf });
+  return normalizeJson({ traceID, spans: spansOf });
 }
 
 function comparable(body: JsonMap): Json {
   const data = (body['data'] ?? []) as readonly Json[];
   const isTraces = data.some((one) => (one as JsonMap | null)?.['spans'] !== undefined);
-  return isTraces ? (data as readonly JsonMap[]).map(comparableTrace) : sorted(data);
+  return isTraces ? (data as readonly JsonMap[]).map(comparableTrace) : normalizeJson(data);
 }
 
 const idsIn = (body: JsonMap): string[] =>
   ((body['data'] ?? []) as readonly { readonly traceID: string }[]).map(({ traceID }) => traceID);
 
 /** Where Quorate answers otherwise, on purpose. */
-const ours: Readonly<Record<string, RecordedAnswer>> = {
+const ours: Readonly<Record<string, RecordedResponse>> = {
   'archive-unknown': { status: 501 },
   archive: { status: 501 },
   'transform-empty': { status: 501 },
@@ -82,11 +82,11 @@ const ours: Readonly<Record<string, RecordedAnswer>> = {
 const withOneName = (body: JsonMap): JsonMap =>
   JSON.parse(JSON.stringify(body).replaceAll(/,?"(empty-service-name|service-name-wrong-type)"/g, '')) as JsonMap;
 
-function matches(body: JsonMap, status: number, wanted: RecordedAnswer): void {
+function matches(body: JsonMap, status: number, wanted: RecordedResponse): void {
   expect(status, JSON.stringify(body)).toBe(wanted.status);
   if (wanted.status >= 400)
     expect(body).toMatchObject({ data: null, errors: [{ code: wanted.status, msg: expect.stringMatching(/\w/) }] });
-  else if (wanted.traces !== undefined) expect(ordered(idsIn(body))).toEqual(ordered(wanted.traces));
+  else if (wanted.traces !== undefined) expect(normalizeTies(idsIn(body))).toEqual(normalizeTies(wanted.traces));
   else
     expect(comparable(body)).toEqual(
       comparable(withOneName((wanted.body ?? JSON.parse(wanted.text ?? '')) as JsonMap)),
@@ -111,7 +111,7 @@ describe('answers like a Jaeger that has the same spans', () => {
     const body = (await got.json()) as JsonMap;
     const other = stores === 'either will do' ? (badger ?? memory) : undefined;
     if (other !== undefined && ours[name] === undefined)
-      expect([answer, other]).toSatisfy((all: readonly RecordedAnswer[]) =>
+      expect([answer, other]).toSatisfy((all: readonly RecordedResponse[]) =>
         all.some((one) => one.status === got.status && (one.traces ?? []).join() === idsIn(body).join()),
       );
     else matches(body, got.status, ours[name] ?? answer);
@@ -186,7 +186,7 @@ describe('calls of an hour long ago', () => {
   let old: OneNode;
   beforeAll(async () => {
     old = await OneNode.start();
-    await sendInput(old.url, movedBy - 3 * 86_400);
+    await sendRecordedSpans(old.url, movedBy - 3 * 86_400);
   });
   afterAll(async () => old.stop());
   const askedFor = async (path: string): Promise<readonly JsonMap[]> => {
@@ -196,7 +196,7 @@ describe('calls of an hour long ago', () => {
 
   test.each(['/jaeger/api/dependencies', '/zipkin/api/v2/dependencies'])('%s', async (path) => {
     const found = await askedFor(`${path}?endTs=${endMs}&lookback=3600000`);
-    const wanted = ((ours['dependencies-no-parameters'] as RecordedAnswer).body as JsonMap)[
+    const wanted = ((ours['dependencies-no-parameters'] as RecordedResponse).body as JsonMap)[
       'data'
     ] as readonly JsonMap[];
     expect(found.length).toBe(wanted.length);
@@ -208,8 +208,8 @@ describe('calls of an hour long ago', () => {
 
   test('of one service', async () => {
     const found = await askedFor(`/jaeger/api/dependencies?endTs=${endMs}&lookback=3600000&service=checkout`);
-    expect(sorted(found)).toEqual(
-      sorted([
+    expect(normalizeJson(found)).toEqual(
+      normalizeJson([
         { parent: 'frontend', child: 'checkout', callCount: 2 },
         { parent: 'checkout', child: 'payment', callCount: 2 },
       ]),

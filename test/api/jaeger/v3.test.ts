@@ -4,27 +4,27 @@ import {
   type Exchange,
   type Json,
   type JsonMap,
-  movedToNow,
-  ordered,
-  otlpSpans,
+  computeShiftSeconds,
+  normalizeTies,
+  flattenOtlpSpans,
   readCorpus,
-  type RecordedAnswer,
-  sendInput,
-  sorted,
+  type RecordedResponse,
+  sendRecordedSpans,
+  normalizeJson,
 } from '../../support/corpus.ts';
 import { OneNode } from '../one-node.ts';
 
-const movedBy = movedToNow();
+const movedBy = computeShiftSeconds();
 
 let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
-  await sendInput(node.url, movedBy);
+  await sendRecordedSpans(node.url, movedBy);
 });
 afterAll(async () => node.stop());
 
 /** Where Quorate answers otherwise, on purpose. */
-const ours: Readonly<Record<string, Pick<RecordedAnswer, 'status' | 'traces'>>> = {
+const ours: Readonly<Record<string, Pick<RecordedResponse, 'status' | 'traces'>>> = {
   'summaries-depth-0': { status: 400 },
   'summaries-depth-negative': { status: 400 },
   // The plus sign arrives as a space, and a time cannot have one there.
@@ -51,7 +51,7 @@ const idsIn = ({ summaries = [] }: JsonMap): string[] =>
 
 function comparable(body: JsonMap): Json {
   const { result } = body as { readonly result?: { readonly resourceSpans: readonly JsonMap[] } };
-  return result === undefined ? sorted(body) : otlpSpans(result.resourceSpans);
+  return result === undefined ? normalizeJson(body) : flattenOtlpSpans(result.resourceSpans);
 }
 
 const named = readCorpus<Exchange>('jaeger-v3', movedBy)
@@ -62,7 +62,7 @@ const named = readCorpus<Exchange>('jaeger-v3', movedBy)
 test.each(named)('%s', async (name, { request, answer, stores, badger, anyOrder }) => {
   const got = await fetch(`${node.url}/jaeger${request.path}`);
   const body = (await got.json()) as JsonMap;
-  const matches = (wanted: RecordedAnswer): void => {
+  const matches = (wanted: RecordedResponse): void => {
     expect(got.status, JSON.stringify(body)).toBe(wanted.status);
     if (wanted.status >= 400)
       expect(body).toMatchObject({ error: { httpCode: wanted.status, message: expect.stringMatching(/\w/) } });
@@ -75,9 +75,9 @@ test.each(named)('%s', async (name, { request, answer, stores, badger, anyOrder 
         .replaceAll(/"(?:empty-service-name|service-name-wrong-type)"/g, '"missing-service-name"');
       expect(comparable(body)).toEqual(comparable(JSON.parse(text) as JsonMap));
     } else if (anyOrder === true) expect(idsIn(body).toSorted()).toEqual(wanted.traces.toSorted());
-    else expect(ordered(idsIn(body))).toEqual(ordered(wanted.traces));
+    else expect(normalizeTies(idsIn(body))).toEqual(normalizeTies(wanted.traces));
   };
-  const hasFound = (wanted: RecordedAnswer | undefined): boolean => wanted?.traces?.join() === idsIn(body).join();
+  const hasFound = (wanted: RecordedResponse | undefined): boolean => wanted?.traces?.join() === idsIn(body).join();
   matches(ours[name] ?? (stores === 'either will do' && badger !== undefined && hasFound(badger) ? badger : answer));
 });
 

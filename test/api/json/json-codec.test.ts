@@ -18,12 +18,12 @@ import { realClock } from '../../../src/platform/real/clock.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { TraceService } from '../../../src/service/trace-store.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const random = new SeededRandom(3);
-const tracesOf = (spans: number): Uint8Array => new Uint8Array(smallExport(random, { spans }).body);
+const tracesOf = (spans: number): Uint8Array => new Uint8Array(createSmallExport(random, { spans }).body);
 const small = tracesOf(20);
 const large = tracesOf(10_000);
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';

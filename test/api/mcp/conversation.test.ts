@@ -4,20 +4,20 @@ import { formatAttributePage } from '../../../src/api/mcp/quotation.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
 import type { DecodedSpan } from '../../../src/otlp/read-trace.ts';
 import { runSync } from '../../../src/platform/executor.ts';
-import type { FormName } from '../../support/agents/forms.ts';
-import { spansOf } from '../../support/agents/read-spans.ts';
-import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
+import type { SdkFormatName } from '../../support/agents/sdk-formats.ts';
+import { decodeTurnSpans } from '../../support/agents/read-spans.ts';
+import { ConversationGenerator, type TurnTrace } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const startMs = 1_798_000_000_000;
-const talkOf = (form: FormName, document = ''): TurnTrace[] =>
-  new Talk(form, new SeededRandom(1), { startMs, document }).all();
+const talkOf = (form: SdkFormatName, document = ''): TurnTrace[] =>
+  new ConversationGenerator(form, new SeededRandom(1), { startMs, document }).all();
 
 function pageOf(traces: readonly Pick<TurnTrace, 'body'>[], from = 1): string {
   const page = new ConversationPage(from);
   const said = new Conversation();
   for (const trace of traces) {
-    const spans = spansOf(trace);
+    const spans = decodeTurnSpans(trace);
     page.add(spans, runSync(said.readSteps(spans)), null);
   }
   return page.render([]);
@@ -113,7 +113,9 @@ test('a step with a thousand calls at once fits on a page', () => {
 
 test('a long value comes in pieces that are the whole', () => {
   const document = '\nA line.'.repeat(3_000) + '\n'.repeat(20_000);
-  const span = spansOf(talkOf('openllmetry-old', document)[0] as TurnTrace).find(({ name }) => name === 'openai.chat');
+  const span = decodeTurnSpans(talkOf('openllmetry-old', document)[0] as TurnTrace).find(
+    ({ name }) => name === 'openai.chat',
+  );
   const key = 'gen_ai.prompt.1.content';
   const value = span?.attributes.find(([name]) => name === key)?.[1];
   let whole = '';

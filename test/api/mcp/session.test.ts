@@ -3,8 +3,8 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Shop } from '../../../demo/shop.ts';
-import { formNames } from '../../support/agents/forms.ts';
-import { Talk } from '../../support/agents/talk.ts';
+import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
+import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
@@ -65,8 +65,8 @@ test('a span shows all that it says', async () => {
 
 test('an agent finds out why a voucher was paid, whichever SDK sent the spans', async () => {
   const random = new SeededRandom(7);
-  for (const form of formNames) {
-    const talk = new Talk(form, random, { startMs: Date.now() - 600_000 });
+  for (const form of sdkFormatNames) {
+    const talk = new ConversationGenerator(form, random, { startMs: Date.now() - 600_000 });
     for (const { body } of talk.all()) {
       const headers = { 'content-type': 'application/json' };
       const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
@@ -79,14 +79,14 @@ test('an agent finds out why a voucher was paid, whichever SDK sent the spans', 
   }
   // Each form has another name for the tool.
   const { text: found } = await call('find_traces', { query: 'tool:pay_credit error', limit: 50 });
-  expect(found.split('\n')).toHaveLength(formNames.length);
+  expect(found.split('\n')).toHaveLength(sdkFormatNames.length);
   const told = found.match(
     /3 failed, conversation "conv-.*", asked "Fine, do that.", "pay_credit" failed: ".*", \d+ tokens/g,
   );
-  expect(told).toHaveLength(formNames.length);
+  expect(told).toHaveLength(sdkFormatNames.length);
 
   // The name of the agent, the id of the conversation and the failure are on different spans.
-  for (const form of formNames.slice(0, 3)) {
+  for (const form of sdkFormatNames.slice(0, 3)) {
     const conversation = new RegExp(`conversation "(conv-${form}-.*)", asked`).exec(found)?.[1] ?? '';
     const { text: same } = await call('find_traces', { query: `conversation:${conversation} tool:pay_credit error` });
     expect(same.split('\n'), form).toHaveLength(1);
@@ -119,7 +119,7 @@ test('an answer without results says what was searched, and what else to ask', a
 });
 
 test('a comparison names the first different step of two runs', async () => {
-  const talk = new Talk('semconv', new SeededRandom(8), { startMs: Date.now() - 600_000 });
+  const talk = new ConversationGenerator('semconv', new SeededRandom(8), { startMs: Date.now() - 600_000 });
   const traces = talk.all();
   for (const { body } of traces) {
     const headers = { 'content-type': 'application/json' };

@@ -5,7 +5,7 @@ import { LatencyHistogram } from '../../../src/platform/latency-histogram.ts';
 import type { StatusOptions } from '../../../src/api/api-options.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
@@ -43,7 +43,7 @@ test('the percentiles of log writes that 0.2.0 had are there, in seconds, and 0 
 });
 
 test('an export and lookups are counted by method, route and status, and so are the commit and the log writes', async () => {
-  const { body, traceId } = smallExport(new SeededRandom(5), { spans: 2 });
+  const { body, traceId } = createSmallExport(new SeededRandom(5), { spans: 2 });
   const headers = { 'content-type': 'application/x-protobuf' };
   const send = async (sent: Uint8Array): Promise<Response> =>
     fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(sent) });

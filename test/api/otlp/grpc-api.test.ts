@@ -8,7 +8,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { encodeReference, referenceObject } from '../../otlp/reference.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -34,7 +34,7 @@ afterAll(async () => {
 
 describe('Export', () => {
   test('OK, an empty message, and the trace is there', async () => {
-    const { body, traceId } = smallExport(random, { spans: 1 });
+    const { body, traceId } = createSmallExport(random, { spans: 1 });
     expect(await client.export(body)).toMatchObject({ code: 0, body: Buffer.alloc(0) });
     const stored = await fetch(`${node.url}/api/v1/traces/${traceId}`, {
       headers: { accept: 'application/x-protobuf' },
@@ -44,7 +44,7 @@ describe('Export', () => {
 
   test('gzip', async () => {
     const zipping = new GrpcClient(node.grpcAddress, { gzip: true });
-    const { body, traceId } = smallExport(random, { spans: 20 });
+    const { body, traceId } = createSmallExport(random, { spans: 20 });
     expect((await zipping.export(body)).code).toBe(0);
     zipping.close();
     expect((await fetch(`${node.url}/api/v1/traces/${traceId}`)).status).toBe(200);
@@ -93,7 +93,7 @@ describe('Export', () => {
   });
 
   test('twenty calls at once on one connection', async () => {
-    const exports = Array.from({ length: 20 }, () => smallExport(random, { spans: 100 }));
+    const exports = Array.from({ length: 20 }, () => createSmallExport(random, { spans: 100 }));
     const answers = await Promise.all(exports.map(async ({ body }) => client.export(body)));
     expect(answers.every(({ code }) => code === 0)).toBe(true);
   });
@@ -113,7 +113,7 @@ describe('Export', () => {
 
   test('is counted', async () => {
     const before = await node.metric('quorate_otlp_requests_total{protocol="grpc",encoding="protobuf",code="ok"}');
-    await client.export(smallExport(random, { spans: 1 }).body);
+    await client.export(createSmallExport(random, { spans: 1 }).body);
     expect(await node.metric('quorate_otlp_requests_total{protocol="grpc",encoding="protobuf",code="ok"}')).toBe(
       before + 1,
     );
@@ -134,7 +134,7 @@ test('a full admission budget is UNAVAILABLE, without a time that nobody knows',
   expect(await small.metric('quorate_limits_met_total{limit="admissionBytesMax"}')).toBe(1);
   half.close();
   await eventually('the room to be free', async () => (await small.metric('quorate_admitted_bytes')) === 0);
-  expect((await other.export(smallExport(random, { spans: 1 }).body)).code).toBe(0);
+  expect((await other.export(createSmallExport(random, { spans: 1 }).body)).code).toBe(0);
   blocking.close();
   other.close();
   await small.stop();
@@ -207,7 +207,7 @@ describe('calls that grpc-js would not make', () => {
   });
   afterAll(() => http2.close());
 
-  const { body } = smallExport(new SeededRandom(22), { spans: 1 });
+  const { body } = createSmallExport(new SeededRandom(22), { spans: 1 });
   const framed = Buffer.concat([prefix(0, body.length), body]);
   const grpc = { 'content-type': 'application/grpc' };
   const packed = (compressed: Uint8Array): Buffer => Buffer.concat([prefix(1, compressed.length), compressed]);
@@ -352,7 +352,7 @@ test('a message that does not come in time is given up', async () => {
 test('a stop lets a call in flight finish and ends idle connections', async () => {
   const stopping = await OneNode.start();
   const http2 = new Http2(stopping.grpcAddress);
-  const { body } = smallExport(random, { spans: 1 });
+  const { body } = createSmallExport(random, { spans: 1 });
   const stream = http2.begin({ 'content-type': 'application/grpc' });
   const trailers = once(stream, 'trailers');
   stream.write(prefix(0, body.length));

@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import { type FormName, formNames, model } from '../../support/agents/forms.ts';
-import { Talk, type Truth } from '../../support/agents/talk.ts';
-import { turns as told } from '../../support/agents/turns.ts';
+import { type SdkFormatName, sdkFormatNames, modelName } from '../../support/agents/sdk-formats.ts';
+import { ConversationGenerator, type ExpectedUsage } from '../../support/agents/conversation-generator.ts';
+import { scriptedTurns as told } from '../../support/agents/conversation-script.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
 let node: OneNode;
-const truths = new Map<FormName, Truth>();
-const sessions = new Map<FormName, string>();
+const truths = new Map<SdkFormatName, ExpectedUsage>();
+const sessions = new Map<SdkFormatName, string>();
 /** By form: the traces of its conversation, the first turn first. */
-const traceIds = new Map<FormName, readonly string[]>();
+const traceIds = new Map<SdkFormatName, readonly string[]>();
 /** Longer than what other stores keep of a value. */
 const document = `${'The grinder has a steel burr and a dial from 1 to 40. '.repeat(740)}NEEDLE-7`;
 
@@ -24,22 +24,22 @@ const folder = mkdtempSync(join(tmpdir(), 'quorate-prices-'));
 beforeAll(async () => {
   const prices = join(folder, 'prices.json');
   const price = { input_cost_per_token: 3e-6, cache_read_input_token_cost: 3e-7, output_cost_per_token: 15e-6 };
-  writeFileSync(prices, JSON.stringify({ [`somebody/${model}`]: price }));
+  writeFileSync(prices, JSON.stringify({ [`somebody/${modelName}`]: price }));
   node = await OneNode.start({ prices });
   const random = new SeededRandom(11);
-  for (const form of formNames) {
-    const talk = new Talk(form, random, { startMs: Date.now() - 600_000, document });
-    const sum: Truth = { input: 0, output: 0, cached: 0, calls: 0, tools: 0 };
+  for (const form of sdkFormatNames) {
+    const talk = new ConversationGenerator(form, random, { startMs: Date.now() - 600_000, document });
+    const sum: ExpectedUsage = { input: 0, output: 0, cached: 0, calls: 0, tools: 0 };
     const traces = talk.all();
     traceIds.set(
       form,
       traces.map(({ traceId }) => traceId),
     );
-    for (const { body, truth } of traces) {
+    for (const { body, expectedUsage } of traces) {
       const headers = { 'content-type': 'application/json' };
       const { status } = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
       expect(status).toBe(200);
-      for (const fact of Object.keys(sum) as (keyof Truth)[]) sum[fact] += truth[fact];
+      for (const fact of Object.keys(sum) as (keyof ExpectedUsage)[]) sum[fact] += expectedUsage[fact];
     }
     truths.set(form, sum);
     sessions.set(form, talk.session);
@@ -62,10 +62,10 @@ const usageOf = async (parameters: Readonly<Record<string, string>>): Promise<re
 
 test('sums by model are those of all calls, each once', async () => {
   const all = [...truths.values()];
-  const sum = (fact: keyof Truth): number => all.reduce((total, truth) => total + truth[fact], 0);
+  const sum = (fact: keyof ExpectedUsage): number => all.reduce((total, truth) => total + truth[fact], 0);
   const [only, ...others] = await usageOf({ q: 'last:1h' });
   expect(others).toEqual([]);
-  expect(only).toMatchObject({ value: model, calls: sum('calls'), read: sum('input'), written: sum('output') });
+  expect(only).toMatchObject({ value: modelName, calls: sum('calls'), read: sum('input'), written: sum('output') });
 });
 
 test('calls cost what --prices says, and what some spans say themselves', async () => {
@@ -99,7 +99,7 @@ test('steps of time add up to the sums, of each value and of all', async () => {
   expect(Math.abs(fromMs + first * stepMs - (Date.now() - 600_000))).toBeLessThan(6 * stepMs);
 });
 
-test.each(formNames)('%s: calls belong to their conversation, also if only the agent names it', async (form) => {
+test.each(sdkFormatNames)('%s: calls belong to their conversation, also if only the agent names it', async (form) => {
   const session = sessions.get(form) ?? '';
   const byConversation = await usageOf({ q: 'last:1h', by: 'conversation' });
   expect(byConversation.find(({ value }) => value === session)?.read).toBe(truths.get(form)?.input);
@@ -107,14 +107,14 @@ test.each(formNames)('%s: calls belong to their conversation, also if only the a
 });
 
 test('the prices of models', async () => {
-  const answer = await fetch(`${node.url}/api/v1/prices?model=${model}&model=ruby-1`);
-  expect(await answer.json()).toEqual({ prices: [{ model, read: 3e-6, cached: 3e-7, written: 15e-6 }] });
+  const answer = await fetch(`${node.url}/api/v1/prices?model=${modelName}&model=ruby-1`);
+  expect(await answer.json()).toEqual({ prices: [{ model: modelName, read: 3e-6, cached: 3e-7, written: 15e-6 }] });
 });
 
 test('tools are counted by their names', async () => {
   const tools = await usageOf({ q: 'last:1h', by: 'tool' });
   const pay = tools.find(({ value }) => value === 'pay_credit');
-  expect(pay).toMatchObject({ calls: 2 * formNames.length, errors: formNames.length });
+  expect(pay).toMatchObject({ calls: 2 * sdkFormatNames.length, errors: sdkFormatNames.length });
   expect(tools.reduce((total, { calls }) => total + calls, 0)).toBe(
     [...truths.values()].reduce((total, { tools: count }) => total + count, 0),
   );
@@ -125,7 +125,7 @@ test('a query counts some of them', async () => {
   expect(only).toMatchObject({ value: sessions.get('semconv'), read: truths.get('semconv')?.input });
 });
 
-async function turnsWith(condition: string, form: FormName): Promise<number[]> {
+async function turnsWith(condition: string, form: SdkFormatName): Promise<number[]> {
   const q = `{${condition}} {conversation:${sessions.get(form)}}`;
   const found: string[] = [];
   // A text is looked for in every span, so a busy machine needs several pages.
@@ -139,7 +139,7 @@ async function turnsWith(condition: string, form: FormName): Promise<number[]> {
   return found.map((traceId) => 1 + (traceIds.get(form) ?? []).indexOf(traceId)).sort((a, b) => a - b);
 }
 
-test.each(formNames)('%s: a text is found in every turn that has it', async (form) => {
+test.each(sdkFormatNames)('%s: a text is found in every turn that has it', async (form) => {
   // Claude Code does not repeat the history.
   const withHistory = form === 'claude-code' ? [1] : [1, 2, 3];
   expect(await turnsWith('text:NEEDLE-7', form)).toEqual(withHistory);
@@ -154,7 +154,7 @@ async function turnsOf(parameters: Readonly<Record<string, string>>): Promise<Tu
   return (await answer.json()) as TurnsResponse;
 }
 
-test.each(formNames)('%s: a conversation comes as its turns, the first one first', async (form) => {
+test.each(sdkFormatNames)('%s: a conversation comes as its turns, the first one first', async (form) => {
   const { turns, next, truncated } = await turnsOf({ q: `conversation:${sessions.get(form)}` });
   expect([turns.map(({ traceId }) => traceId), next, truncated]).toEqual([traceIds.get(form), null, false]);
   expect(turns.reduce((sum, { tokens }) => sum + tokens.read, 0)).toBe(truths.get(form)?.input);
@@ -169,20 +169,20 @@ test.each(formNames)('%s: a conversation comes as its turns, the first one first
 });
 
 test('turns come in pages', async () => {
-  const all = formNames.length * 4;
+  const all = sdkFormatNames.length * 4;
   expect(all).toBeLessThan(50);
   const first = await turnsOf({ q: 'last:1h' });
   const later = await turnsOf({ q: 'last:1h', after: '38' });
   expect(later.turns.map(({ traceId }) => traceId)).toEqual(first.turns.slice(38).map(({ traceId }) => traceId));
 });
 
-test.each(formNames)('%s: a list says what was asked, what failed, and what it cost', async (form) => {
+test.each(sdkFormatNames)('%s: a list says what was asked, what failed, and what it cost', async (form) => {
   const parameters = new URLSearchParams({ q: `conversation:${sessions.get(form)}`, order: 'oldest', turns: 'true' });
   const answer = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
   const { traces } = (await answer.json()) as { traces: { turn: TurnOverview }[] };
   const found = traces.map(({ turn }) => turn);
   expect(found.map(({ conversation }) => conversation)).toEqual(Array(4).fill(sessions.get(form)));
-  expect(found.map(({ asked }) => asked?.slice(0, 12))).toEqual(told.map(({ ask }) => ask.slice(0, 12)));
+  expect(found.map(({ asked }) => asked?.slice(0, 12))).toEqual(told.map(({ question }) => question.slice(0, 12)));
   // Claude Code does not repeat the history.
   if (form !== 'claude-code') expect(found[2]?.first).toBe(found[0]?.first);
   expect(found.map(({ failed }) => failed?.name ?? null)).toEqual([null, null, 'pay_credit', null]);

@@ -8,11 +8,11 @@ import { naiveMatches, type NaiveSpan } from '../../query/naive-search.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { generateSpanCondition } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
-import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
+import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { computeExportFingerprint } from '../export-fingerprint.ts';
 import { OneNode } from '../one-node.ts';
 
-const random = new SeededRandom(freshSeed);
+const random = new SeededRandom(testSeed);
 const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
 const spans = log.traces(0, log.entries.length).flat();
 const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
@@ -57,7 +57,7 @@ function readAgain(q: string): SpanCondition | null {
   }
 }
 
-test(`a chart has the spans of a full scan (SEED=${freshSeed})`, async () => {
+test(`a chart has the spans of a full scan (SEED=${testSeed})`, async () => {
   let found = 0;
   for (let left = isDeep ? 1_000 : 60; left > 0; left -= 1) {
     const { q, condition } = left === 1 ? { q: 'root', condition: { kind: 'root' } as const } : randomQuery();

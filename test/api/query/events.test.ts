@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
-import { type Heard, type HeardEvent, listen } from '../../support/event-listener.ts';
+import { type StreamMessage, type CommitEvent, streamEvents } from '../../support/event-stream-client.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { trimLog } from '../../support/trim-log.ts';
@@ -39,7 +39,7 @@ async function store(spansOf: Readonly<Record<string, readonly Made[]>>): Promis
 }
 
 interface Batch {
-  readonly events: readonly HeardEvent[];
+  readonly events: readonly CommitEvent[];
   readonly next: string;
 }
 
@@ -50,10 +50,13 @@ async function poll(path: string): Promise<Batch> {
     200,
     'application/cloudevents-batch+json; charset=utf-8',
   ]);
-  return { events: JSON.parse(text) as HeardEvent[], next: /<(.+)>/.exec(answer.headers.get('link') ?? '')?.[1] ?? '' };
+  return {
+    events: JSON.parse(text) as CommitEvent[],
+    next: /<(.+)>/.exec(answer.headers.get('link') ?? '')?.[1] ?? '',
+  };
 }
 
-const summaries = (events: readonly HeardEvent[]): object[] =>
+const summaries = (events: readonly CommitEvent[]): object[] =>
   events.map(({ data: { spans, errors, services, traceIds } }) => ({ spans, errors, services, traceIds }));
 
 async function refusal(path: string): Promise<{ status: number; error: { message: string; oldest?: string } }> {
@@ -110,14 +113,14 @@ test('a poller goes on where it was, and waits for the next event', async () => 
 });
 
 test('a stream goes on after the id that the client names, also if it had no event yet', async () => {
-  const quiet = listen(`${node.url}/api/v1/events`);
-  const { place } = (await quiet.next()).value as Heard;
+  const quiet = streamEvents(`${node.url}/api/v1/events`);
+  const { cursor } = (await quiet.next()).value as StreamMessage;
   await quiet.return();
   await store({ shop: [{ trace: 8 }] });
   await store({ shop: [{ trace: 9 }] });
-  const heard: Heard[] = [];
+  const heard: StreamMessage[] = [];
   // A browser that connects again still has the parameter.
-  for await (const one of listen(`${node.url}/api/v1/events?after=0`, { after: place })) {
+  for await (const one of streamEvents(`${node.url}/api/v1/events?after=0`, { after: cursor })) {
     heard.push(one);
     if (one.event?.data.traceIds[0] === traceId(9)) break;
   }
@@ -167,20 +170,20 @@ test.each([
 });
 
 test('a node that stops ends its streams, and does not break them', async () => {
-  const stream = listen(`${node.url}/api/v1/events`);
-  const { place } = (await stream.next()).value as Heard;
+  const stream = streamEvents(`${node.url}/api/v1/events`);
+  const { cursor } = (await stream.next()).value as StreamMessage;
   const ended = stream.next();
   await node.stopAndKeepData();
   expect(await ended).toEqual({ done: true, value: undefined });
 
   // It comes back without the events up to there but one.
-  const index = Number(place.split('-')[1]) - 1;
+  const index = Number(cursor.split('-')[1]) - 1;
   await trimLog(node.data, index);
   node = await OneNode.start({}, node.data);
-  const { status, error } = await refusal(`/api/v1/events?after=${place.replace(/\d+$/, String(index - 1))}`);
+  const { status, error } = await refusal(`/api/v1/events?after=${cursor.replace(/\d+$/, String(index - 1))}`);
   expect(status).toBe(410);
   expect(error.message).toContain('have expired');
   const left = await poll(`/api/v1/events?after=${error.oldest}`);
-  expect(left.events).toMatchObject([{ id: place }]);
+  expect(left.events).toMatchObject([{ id: cursor }]);
   expect(await poll('/api/v1/events?after=0')).toEqual(left);
 });

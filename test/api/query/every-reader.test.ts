@@ -9,10 +9,10 @@ import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.
 import type { CountAccuracy, GroupsResponse, MapEdge } from '../../../src/common/api-types.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { eventually } from '../../support/quorate-client.ts';
-import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
+import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
-const random = new SeededRandom(freshSeed);
+const random = new SeededRandom(testSeed);
 const minuteMs = 60_000;
 const toMs = Math.floor(Date.now() / minuteMs) * minuteMs;
 const fromMs = toMs - 120 * minuteMs;
@@ -131,7 +131,7 @@ const lineOf = (span: Span): string | null => {
   return `${span.service} > ${calledBy(span) === 'shop.svc' ? 'shop' : calledBy(span)}`;
 };
 
-describe.each(['a node', 'two cells'])('%s (SEED=' + freshSeed + ')', (site) => {
+describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (site) => {
   const url = (): string => (site === 'a node' ? one.url : cells.url);
   const json = async <Body>(path: string): Promise<Body> => {
     // On a busy machine, a node or a cell can take too long.

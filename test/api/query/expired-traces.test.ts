@@ -1,7 +1,7 @@
 /** A node whose log was trimmed, over HTTP: answers say what of a trace has expired (rule D3), and operators what was trimmed. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { trimLog } from '../../support/trim-log.ts';
 import { OneNode } from '../one-node.ts';
@@ -17,7 +17,7 @@ let whole: string;
 let trimmed: { index: number; timeMs: number };
 
 async function store(traceId?: string): Promise<string> {
-  const { traceId: id, body } = smallExport(random, { spans: 1, ...(traceId === undefined ? {} : { traceId }) });
+  const { traceId: id, body } = createSmallExport(random, { spans: 1, ...(traceId === undefined ? {} : { traceId }) });
   const answer = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': protobuf },

@@ -23,10 +23,10 @@ import { RandomLog } from '../../query/random-log.ts';
 import { generateSpanCondition } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { eventually } from '../../support/quorate-client.ts';
-import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
+import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
-const random = new SeededRandom(freshSeed);
+const random = new SeededRandom(testSeed);
 const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
 const spans = log.traces(0, log.entries.length).flat();
 const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
@@ -124,7 +124,7 @@ function conditionIn(q: string): SpanCondition | null {
   }
 }
 
-test(`groups have the spans of a full scan, and so have their queries (SEED=${freshSeed})`, async () => {
+test(`groups have the spans of a full scan, and so have their queries (SEED=${testSeed})`, async () => {
   let listed = 0;
   for (let left = isDeep ? 1_000 : 40; left > 0; left -= 1) {
     const { q, condition } = randomQuery();

@@ -1,7 +1,7 @@
 /** Lists, limits and timestamps at the sizes and in the forms that real deployments have. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
-import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf } from '../../support/json-spans.ts';
+import { getJson, type JsonSpan, sendSpans, toNs, deriveTraceId } from '../../support/json-spans.ts';
 
 let cells: FederatedCells;
 let url = '';
@@ -120,7 +120,7 @@ test.for([
 });
 
 test('a Zipkin timestamp in milliseconds is stored with a warning', async () => {
-  const body = JSON.stringify([{ traceId: traceIdOf('zipkin'), id: '1'.repeat(16), timestamp: nowMs }]);
+  const body = JSON.stringify([{ traceId: deriveTraceId('zipkin'), id: '1'.repeat(16), timestamp: nowMs }]);
   const response = await fetch(`${url}/zipkin/api/v2/spans`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
@@ -136,6 +136,6 @@ test('spans without a start time do not lengthen their trace', async () => {
     { trace, id: 'root', ...at(nowMs) },
     { trace, id: 'only an end', parent: 'root', startNs: 0n, endNs: toNs(nowMs + 3) },
   ]);
-  const found = await getJson(`${url}/api/v1/traces`, { q: `trace:${traceIdOf(trace)}` });
+  const found = await getJson(`${url}/api/v1/traces`, { q: `trace:${deriveTraceId(trace)}` });
   expect(found).toMatchObject({ traces: [{ startNs: String(toNs(nowMs)), durationNs: String(toNs(5)) }] });
 });

@@ -6,7 +6,7 @@ import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { TraceReads } from '../../../src/service/trace-store.ts';
-import { Talk } from '../../support/agents/talk.ts';
+import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
@@ -29,7 +29,7 @@ async function traceOf(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
 }
 
 const turnsOf = (document?: string): Uint8Array[] =>
-  new Talk('semconv', new SeededRandom(1), {
+  new ConversationGenerator('semconv', new SeededRandom(1), {
     startMs: 1_798_000_000_000,
     ...(document === undefined ? {} : { document }),
   })

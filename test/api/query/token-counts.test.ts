@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
-import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf, type Values } from '../../support/json-spans.ts';
+import { getJson, type JsonSpan, sendSpans, toNs, deriveTraceId, type Values } from '../../support/json-spans.ts';
 
 let cells: FederatedCells;
 let url = '';
@@ -209,7 +209,7 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
   ['a call without an operation name', [['c', { ...model, ...tokens(500) }]], 1, 500],
 ])('%s', async ([trace, rows, calls, read]) => {
   await sendSpans(url, build(trace, rows));
-  const q = `trace:${traceIdOf(trace)}`;
+  const q = `trace:${deriveTraceId(trace)}`;
   for (const from of [url, cells.url])
     for (const by of ['model', 'agent']) {
       const usage = await getUsage(from, q, by);
@@ -239,7 +239,7 @@ test.for<[Values, read: number, cached: number]>([
 ])('1,000 input tokens with %j are %i, of which %i are cached', async ([values, read, cached]) => {
   const trace = JSON.stringify(values);
   await sendSpans(url, build(trace, [['c', chat({ ...tokens(1_000), ...values })]]));
-  expect(await getUsage(url, `trace:${traceIdOf(trace)}`)).toMatchObject([{ read, cached }]);
+  expect(await getUsage(url, `trace:${deriveTraceId(trace)}`)).toMatchObject([{ read, cached }]);
 });
 
 test('a filter that matches only the agent does not count its total again', async () => {
@@ -270,7 +270,7 @@ test('an agent total in one cell does not repeat the calls in another', async ()
   ]);
   await sendSpans(url, spans.slice(0, 2));
   await sendSpans(cells.nodes[1]?.url ?? '', spans.slice(2));
-  expect(await getUsage(cells.url, `trace:${traceIdOf('cells')}`)).toMatchObject([{ calls: 2, read: 500 }]);
+  expect(await getUsage(cells.url, `trace:${deriveTraceId('cells')}`)).toMatchObject([{ calls: 2, read: 500 }]);
 });
 
 test('a call belongs to the nearest agent above it, or to the only one of its trace', async () => {
@@ -287,7 +287,7 @@ test('a call belongs to the nearest agent above it, or to the only one of its tr
       ['r/c3', chat(tokens(100))],
     ]),
   );
-  const q = `trace:${traceIdOf('owners')}`;
+  const q = `trace:${deriveTraceId('owners')}`;
   expect((await getUsage(url, q, 'agent')).map(({ value }) => value)).toEqual(['refunds', 'desk', null]);
   expect(await getUsage(url, q, 'user')).toMatchObject([{ value: 'ada', calls: 3 }]);
 });
@@ -301,7 +301,7 @@ test.for<[Values, number]>([
 ])('100 output tokens with %j are billed as %i', async ([values, written]) => {
   const trace = JSON.stringify(values);
   await sendSpans(url, build(trace, [['c', chat({ ...tokens(1_000, 100), ...values })]]));
-  expect(await getUsage(url, `trace:${traceIdOf(trace)}`)).toMatchObject([{ read: 1_000, written }]);
+  expect(await getUsage(url, `trace:${deriveTraceId(trace)}`)).toMatchObject([{ read: 1_000, written }]);
 });
 
 test('a streamed call without token counts is unpriced, not free', async () => {
@@ -313,7 +313,7 @@ test('a streamed call without token counts is unpriced, not free', async () => {
       ['r/c2', chat()],
     ]),
   );
-  expect(await getUsage(url, `trace:${traceIdOf('stream')}`)).toMatchObject([
+  expect(await getUsage(url, `trace:${deriveTraceId('stream')}`)).toMatchObject([
     { calls: 2, cost: 0.5, unpriced: { calls: 1 } },
   ]);
 });

@@ -9,7 +9,7 @@ import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { deepTest, sampleCases } from '../../support/depth.ts';
 import { HttpClient } from '../../support/http.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { OneNode, shopOrigin } from '../one-node.ts';
@@ -29,10 +29,10 @@ afterAll(async () => node.stop());
 
 /** Stores a trace in so many exports, each a block of its own: they are sent one after the other. */
 async function store(exports: number, spans: number): Promise<{ traceId: string; bodies: Uint8Array[] }> {
-  const { traceId } = smallExport(random, { spans: 1 });
+  const { traceId } = createSmallExport(random, { spans: 1 });
   const bodies: Uint8Array[] = [];
   for (let sent = 0; sent < exports; sent += 1) {
-    const { body } = smallExport(random, { spans, traceId });
+    const { body } = createSmallExport(random, { spans, traceId });
     bodies.push(body);
     const headers = { 'content-type': protobuf };
     const answer = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });

@@ -17,7 +17,7 @@ import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { asNodeId } from '../../../src/raft/types.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
@@ -149,7 +149,7 @@ test('spans go to another receiver, which makes no spans of that', async () => {
   onTestFinished(() => void receiver.close());
   await once(receiver.listen(0, '127.0.0.1'), 'listening');
   const { port } = receiver.address() as AddressInfo;
-  const { body } = smallExport(new SeededRandom(3), { spans: 1 });
+  const { body } = createSmallExport(new SeededRandom(3), { spans: 1 });
   await createSpanSender(`http://127.0.0.1:${port}`, silentLogger)(body);
   const [{ method, url, headers } = {}] = asked;
   expect([method, url, headers?.['content-length']]).toEqual(['POST', '/v1/traces', String(body.length)]);

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { randomFilter } from '../../support/random-filter.ts';
-import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
+import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
 const filters = isDeep ? 2_000 : 100;
@@ -42,8 +42,8 @@ async function found(path: string, query: string): Promise<string[]> {
   }
 }
 
-test(`the same traces are found (SEED=${freshSeed})`, async () => {
-  const random = new SeededRandom(freshSeed);
+test(`the same traces are found (SEED=${testSeed})`, async () => {
+  const random = new SeededRandom(testSeed);
   let withTraces = 0;
   for (let number = 0; number < filters; number += 1) {
     const { traceql, native } = randomFilter(random);

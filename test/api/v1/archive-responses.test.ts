@@ -2,13 +2,13 @@
 import { globSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { directoryForTest } from '../../support/for-test.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
-const directory = directoryForTest('archive-responses', afterAll);
+const directory = createTestDirectory('archive-responses', afterAll);
 const data = join(directory, 'data');
 let node: OneNode | undefined;
 afterAll(() => node?.stopAndKeepData());
@@ -36,7 +36,7 @@ function request(path: string, body?: object): Promise<Record<string, unknown>> 
 
 test('an archive is proven, inspected, taken over and stopped', async () => {
   const { url } = await restart('first');
-  const { traceId, body } = smallExport(new SeededRandom(1), { spans: 2 });
+  const { traceId, body } = createSmallExport(new SeededRandom(1), { spans: 2 });
   const headers = { 'content-type': 'application/x-protobuf' };
   await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(await request('/checkpoint')).toEqual({ checkpoint: expect.any(String) });

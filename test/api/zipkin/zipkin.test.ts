@@ -5,17 +5,17 @@ import {
   type Exchange,
   type Json,
   type JsonMap,
-  movedToNow,
-  ordered,
+  computeShiftSeconds,
+  normalizeTies,
   readCorpus,
-  type RecordedAnswer,
-  sendInput,
-  sorted,
+  type RecordedResponse,
+  sendRecordedSpans,
+  normalizeJson,
 } from '../../support/corpus.ts';
 import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import type { JsonObject } from '../../../src/otlp/read-object.ts';
-import { metric } from '../../support/metrics.ts';
+import { fetchMetric } from '../../support/metrics.ts';
 import { allocatePort } from '../../../cluster/local-ports.ts';
 import { OneGateway } from '../../gateway/one-gateway.ts';
 import { OneNode } from '../one-node.ts';
@@ -24,7 +24,7 @@ interface ZipkinExchange extends Exchange {
   readonly thenZipkin?: { readonly path: string; readonly status: number; readonly body: Json };
 }
 
-const movedBy = movedToNow();
+const movedBy = computeShiftSeconds();
 const exchanges = readCorpus<ZipkinExchange>('zipkin', movedBy).map(
   (exchange) => [exchange.name.replace('zipkin-', ''), exchange] as const,
 );
@@ -32,7 +32,7 @@ const exchanges = readCorpus<ZipkinExchange>('zipkin', movedBy).map(
 let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
-  await sendInput(node.url, movedBy);
+  await sendRecordedSpans(node.url, movedBy);
 });
 afterAll(async () => node.stop());
 
@@ -43,7 +43,7 @@ const calls = (parent: string, child: string, callCount: number, errorCount?: nu
   errorCount,
 });
 /** Where Quorate answers otherwise, on purpose. */
-const ours: Readonly<Record<string, RecordedAnswer>> = {
+const ours: Readonly<Record<string, RecordedResponse>> = {
   // Callers and callees are services that sent spans, and brokers. A service does not call itself.
   'dependencies-end-only': {
     status: 200,
@@ -88,11 +88,11 @@ function withoutCollector(value: Json): Json {
   return JSON.parse(text) as Json;
 }
 
-function matches(body: Json, status: number, wanted: RecordedAnswer): void {
+function matches(body: Json, status: number, wanted: RecordedResponse): void {
   expect(status, JSON.stringify(body)).toBe(wanted.status);
   if (wanted.status >= 400) expect(JSON.stringify(body)).toMatch(/\w/);
-  else if (wanted.traces !== undefined) expect(ordered(idsIn(body))).toEqual(ordered(wanted.traces));
-  else expect(sorted(body)).toEqual(sorted(withoutCollector(wanted.body as Json)));
+  else if (wanted.traces !== undefined) expect(normalizeTies(idsIn(body))).toEqual(normalizeTies(wanted.traces));
+  else expect(normalizeJson(body)).toEqual(normalizeJson(withoutCollector(wanted.body as Json)));
 }
 
 const jsonOf = async (answer: Response): Promise<Json> => {
@@ -164,8 +164,8 @@ describe('an odd span costs at most that span', () => {
     ['a list', [good]],
   ])('%s', async (_, odd) => {
     const counted = async (): Promise<number> =>
-      (await metric(node.url, 'quorate_otlp_spans_rejected_total{reason="trace-id"}')) +
-      (await metric(node.url, 'quorate_otlp_spans_rejected_total{reason="span-id"}'));
+      (await fetchMetric(node.url, 'quorate_otlp_spans_rejected_total{reason="trace-id"}')) +
+      (await fetchMetric(node.url, 'quorate_otlp_spans_rejected_total{reason="span-id"}'));
     const before = await counted();
     const [status, text] = await report(JSON.stringify([good, odd, { ...good, id: 'c' }]));
     expect([status, text]).toEqual([202, expect.stringMatching(/^1 of 3 spans were not stored: span 1: \w/)]);

@@ -16,10 +16,10 @@ import { FilterBuilder, FilterReader } from '../../../src/archive/filter-file.ts
 import { ArchiveTraceIndex } from '../../../src/archive/process/archive-trace-index.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 
-const root = directoryForTest('trace-filters', afterAll);
+const root = createTestDirectory('trace-filters', afterAll);
 const opened: ArchiveTraceIndex[] = [];
 let nowMs = 0;
 afterEach(async () => {

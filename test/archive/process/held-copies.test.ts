@@ -12,21 +12,21 @@ import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
-import { directoryForTest } from '../../support/for-test.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
-const directory = directoryForTest('held-copies', afterAll);
+const directory = createTestDirectory('held-copies', afterAll);
 const store = openObjectStore(directory);
 const verified = new VerifiedFiles(store);
 const random = new SeededRandom(3);
 
 test('copies each held trace into a separate file, with identical spans', async () => {
-  const first = smallExport(random, { spans: 3 });
-  const other = smallExport(random, { spans: 2 });
-  const continuation = smallExport(random, { spans: 40, traceId: first.traceId, noiseBytes: 50 });
-  const last = smallExport(random, { spans: 5 });
+  const first = createSmallExport(random, { spans: 3 });
+  const other = createSmallExport(random, { spans: 2 });
+  const continuation = createSmallExport(random, { spans: 40, traceId: first.traceId, noiseBytes: 50 });
+  const last = createSmallExport(random, { spans: 5 });
   const bodies = [first.body, other.body, continuation.body];
   const createEntry = (body: Uint8Array, n: number): BlockEntry => ({
     ...{ index: asIndex(n + 1), kind: 'block', timeMs: 1_797_516_000_000 + n, payload: buildBlock(body, n) },

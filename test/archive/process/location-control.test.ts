@@ -8,11 +8,11 @@ import { createWritingProcess } from '../../../src/archive/process/writing-proce
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { getClusterEpoch } from '../../../src/store/epoch.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
-import { directoryForTest } from '../../support/for-test.ts';
-import { exportWithWord } from '../../support/word-in-span.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { createKeywordExport } from '../../support/keyword-export.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
-const directory = directoryForTest('control-location', afterAll);
+const directory = createTestDirectory('control-location', afterAll);
 const location = join(directory, 'archive');
 const marker = join(location, 'quorate-archive.json');
 const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
@@ -25,7 +25,7 @@ const asOf = { epoch, term: 2, index: 17 };
 const traceIds = ['1'.repeat(32), '2'.repeat(32)] as const;
 const entry: Entry = {
   ...{ index: asIndex(5), term: asTerm(1), kind: 'block', timeMs: 1_797_516_000_000 },
-  payload: buildBlock(Buffer.concat(traceIds.map((traceId) => exportWithWord(traceId, 'word')))),
+  payload: buildBlock(Buffer.concat(traceIds.map((traceId) => createKeywordExport(traceId, 'word')))),
   ...{ previousHash: zeroHash, payloadHash: zeroHash, hash: zeroHash },
 };
 

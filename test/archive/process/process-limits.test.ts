@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
 import { ReadingProcess } from '../../../src/archive/process/reading-process.ts';
 import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 
-const directory = directoryForTest('archive-limits', afterAll);
+const directory = createTestDirectory('archive-limits', afterAll);
 const location = join(directory, 'archive');
 
 test('a process that cannot start fails its task, and the next task starts a new process', async () => {

@@ -6,10 +6,10 @@ import { createWritingProcess } from '../../../src/archive/process/writing-proce
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
-const directory = directoryForTest('cleaned-files', afterAll);
+const directory = createTestDirectory('cleaned-files', afterAll);
 const location = join(directory, 'archive');
 const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
 afterAll(async () => worker.close());

@@ -10,11 +10,11 @@ import { createWritingProcess } from '../../../src/archive/process/writing-proce
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { deepTest } from '../../support/depth.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
-const directory = directoryForTest('archive-process', afterAll);
+const directory = createTestDirectory('archive-process', afterAll);
 const startMs = 1_797_516_000_000;
 const workload = new OtlpWorkload({ seed: 9, batches: 3, spansPerBatch: 200, startMs });
 const createEntry = (body: Uint8Array, n: number): Entry => ({

@@ -23,12 +23,12 @@ import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex, zeroHash } from '../../../src/raft/types.ts';
 import { type ArchivedFile, type ArchiveRecord, encodeArchiveRecord } from '../../../src/store/log/archive-record.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { directoryForTest } from '../../support/for-test.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from '../process/block-fixtures.ts';
 
-const store = openObjectStore(directoryForTest('trace-proofs', afterAll));
+const store = openObjectStore(createTestDirectory('trace-proofs', afterAll));
 const files = new FileReader({ files: new VerifiedFiles(store), duckdb: null, scratchDirectory: '' });
 const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = {
   locateTrace: async (traceId, candidates) => {
@@ -46,8 +46,8 @@ const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = 
 
 const epoch = '687f40c2';
 const random = new SeededRandom(8);
-const sent = Array.from({ length: 7 }, (_, trace) => smallExport(random, { spans: 1 + trace }));
-const late = smallExport(random, { spans: 2, traceId: sent[3]?.traceId ?? '' });
+const sent = Array.from({ length: 7 }, (_, trace) => createSmallExport(random, { spans: 1 + trace }));
+const late = createSmallExport(random, { spans: 2, traceId: sent[3]?.traceId ?? '' });
 const getTraceId = (trace: number): Buffer => Buffer.from(sent[trace]?.traceId ?? '', 'hex');
 
 const common = {

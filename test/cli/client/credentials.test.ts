@@ -2,19 +2,19 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../../api/one-node.ts';
-import { TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
+import { TestAuthority, trustAuthorities, writeCertificates } from '../../support/certificates.ts';
 import { deepTest } from '../../support/depth.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { run } from '../run-quorate.ts';
 
-const directory = directoryForTest('access', afterAll);
+const directory = createTestDirectory('access', afterAll);
 const caFile = join(directory, 'admin', 'ca.crt');
 let secure: OneNode;
 let plain: OneNode;
 beforeAll(async () => {
   const authority = await TestAuthority.create();
-  trustForTests(authority);
-  writeCertificates(join(directory, 'n1'), await authority.node('n1'), authority.certificate);
+  trustAuthorities(authority);
+  writeCertificates(join(directory, 'n1'), await authority.issueNodeCertificate('n1'), authority.certificate);
   writeCertificates(join(directory, 'admin'), await authority.client('admin'), authority.certificate);
   const tls = { directory: join(directory, 'n1'), mode: 'require', clientCertificates: 'required' } as const;
   [secure, plain] = await Promise.all([OneNode.start({ tls }), OneNode.start()]);

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type * as NodeAccess from '../../../src/cli/client/credentials.ts';
 import { saveSession } from '../../../src/cli/client/sessions.ts';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { run } from '../run-quorate.ts';
 
 // The module remembers the first URL that it sees, so this file needs an instance that no other test has used.
@@ -16,7 +16,7 @@ const { getAuthHeaders: authorization, wasSessionWithheld: isWithheldFrom } = (a
 
 const session = { session: 'a.b.c.d.e', name: 'ada', until: '2999-01-01T00:00:00Z' };
 const sent = { authorization: 'Bearer a.b.c.d.e' };
-const state = directoryForTest('sessions', afterAll);
+const state = createTestDirectory('sessions', afterAll);
 beforeAll(() => void vi.stubEnv('XDG_STATE_HOME', state));
 afterAll(() => void vi.unstubAllEnvs());
 

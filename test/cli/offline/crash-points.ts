@@ -15,7 +15,7 @@ import { fromByteKey, toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
 import { SimNode } from '../../sim/sim-node.ts';
-import { smallExport } from '../../support/otlp-workload.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 /** Simulated time after which a condition is considered unreachable. */
@@ -70,7 +70,7 @@ export class CrashPointCluster {
 
   /** Sends one trace without waiting for the response. `stored` resolves with false if the write fails. */
   send(node: SimNode, noiseBytes = 0): { readonly traceId: string; readonly stored: Promise<boolean> } {
-    const { body, traceId } = smallExport(this.#random, { spans: 2, noiseBytes });
+    const { body, traceId } = createSmallExport(this.#random, { spans: 2, noiseBytes });
     const stored = storeOf(node).write(body);
     return { traceId, stored: stored.then(Boolean, () => false) };
   }

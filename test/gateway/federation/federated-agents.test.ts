@@ -5,13 +5,13 @@ import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/cli
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import { model } from '../../support/agents/forms.ts';
-import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
+import { modelName } from '../../support/agents/sdk-formats.ts';
+import { ConversationGenerator, type TurnTrace } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { FederatedCells } from './federated-cells.ts';
 
 let cells: FederatedCells;
-const talk = new Talk('semconv', new SeededRandom(5), { startMs: Date.now() - 600_000 });
+const talk = new ConversationGenerator('semconv', new SeededRandom(5), { startMs: Date.now() - 600_000 });
 let traces: readonly TurnTrace[];
 
 beforeAll(async () => {
@@ -29,11 +29,11 @@ test('usage is the sum of all cells', async () => {
   const response = await fetch(`${cells.url}/api/v1/usage?q=last:1h`);
   const { usage, overTime } = (await response.json()) as UsageResponse;
   const sum = (field: 'calls' | 'input' | 'output'): number =>
-    traces.reduce((total, { truth }) => total + truth[field], 0);
-  expect(usage).toMatchObject([{ value: model, calls: sum('calls'), read: sum('input'), written: sum('output') }]);
+    traces.reduce((total, { expectedUsage }) => total + expectedUsage[field], 0);
+  expect(usage).toMatchObject([{ value: modelName, calls: sum('calls'), read: sum('input'), written: sum('output') }]);
   expect(overTime.calls.reduce((total, calls) => total + calls, 0)).toBe(sum('calls'));
   expect(usage[0]?.overTime).toEqual(overTime);
-  expect(await (await fetch(`${cells.url}/api/v1/prices?model=${model}`)).json()).toEqual({ prices: [] });
+  expect(await (await fetch(`${cells.url}/api/v1/prices?model=${modelName}`)).json()).toEqual({ prices: [] });
 });
 
 test('the read_conversation tool returns the turns of all cells in order', async () => {

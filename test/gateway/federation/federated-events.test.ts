@@ -1,7 +1,7 @@
 /** Tests how a gateway merges the event streams of several cells. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type ServerSentEvent, readServerSentEvents } from '../../../src/common/server-sent-events.ts';
-import { type Heard, listen } from '../../support/event-listener.ts';
+import { type StreamMessage, streamEvents } from '../../support/event-stream-client.ts';
 import { FederatedCells } from './federated-cells.ts';
 
 let cells: FederatedCells;
@@ -65,19 +65,19 @@ test('a long poll returns the first matching event from any cell', async () => {
 test('a listener misses no events of a cell that is temporarily down', async () => {
   const url = `${cells.url}/api/v1/events`;
   const controller = new AbortController();
-  const before = listen(url, { signal: controller.signal });
-  const { place: start } = (await before.next()).value as Heard;
+  const before = streamEvents(url, { signal: controller.signal });
+  const { cursor: start } = (await before.next()).value as StreamMessage;
   const beforeOutage = await send(0);
   const received = await nextEvent(before);
   expect(received.traceIds).toEqual([beforeOutage]);
   cells.downCells.add(2);
   const missed = await send(2);
-  const after = listen(url, { after: received.place, signal: controller.signal });
+  const after = streamEvents(url, { after: received.place, signal: controller.signal });
   const duringOutage = await send(1);
   expect((await nextEvent(after)).traceIds).toEqual([duringOutage]);
   cells.downCells.clear();
   expect((await nextEvent(after)).traceIds).toEqual([missed]);
-  const fromStart = listen(url, { after: start, signal: controller.signal });
+  const fromStart = streamEvents(url, { after: start, signal: controller.signal });
   const replayed = [await nextEvent(fromStart), await nextEvent(fromStart), await nextEvent(fromStart)].flatMap(
     ({ traceIds }) => traceIds,
   );
@@ -86,11 +86,11 @@ test('a listener misses no events of a cell that is temporarily down', async () 
 });
 
 async function nextEvent(
-  messages: AsyncIterator<Heard, void>,
+  messages: AsyncIterator<StreamMessage, void>,
 ): Promise<{ readonly place: string; readonly traceIds: readonly string[] }> {
   for (;;) {
-    const { place, event } = (await messages.next()).value as Heard;
-    if (event !== null) return { place, traceIds: event.data.traceIds };
+    const { cursor, event } = (await messages.next()).value as StreamMessage;
+    if (event !== null) return { place: cursor, traceIds: event.data.traceIds };
   }
 }
 

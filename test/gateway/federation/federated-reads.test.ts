@@ -13,11 +13,11 @@ import { computeExportFingerprint } from '../../api/export-fingerprint.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { generateTraceCondition } from '../../query/random-query.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
-import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
+import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { FederatedCells } from './federated-cells.ts';
 
-const random = new SeededRandom(freshSeed);
+const random = new SeededRandom(testSeed);
 const log = createLog();
 const traces = log.traces(0, log.entries.length);
 

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { install, type Skip } from '../install.ts';
 
 const run = promisify(execFile);
@@ -41,7 +41,7 @@ export async function buildChecker(skip: Skip): Promise<Checker> {
     ['go.mod', 'go.sum'].map((file) => [file, readFileSync(join(sourceDirectory, file), 'utf8')]),
   );
   await install({ name: 'porcupine-1.3.1', command: 'go', args: ['mod', 'download'], files }, skip);
-  const directory = directoryForTest('porcupine');
+  const directory = createTestDirectory('porcupine');
   const program = join(directory, 'checker');
   await run('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: sourceDirectory });
   return async (history) => {

@@ -4,21 +4,21 @@ import { type ComparedSteps, compareSteps } from '../../../src/otlp/agents/compa
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
 import { toTurnSteps, type TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { runSync } from '../../../src/platform/executor.ts';
-import { type FormName, formNames } from '../../support/agents/forms.ts';
-import { spansOf } from '../../support/agents/read-spans.ts';
-import { Talk } from '../../support/agents/talk.ts';
+import { type SdkFormatName, sdkFormatNames } from '../../support/agents/sdk-formats.ts';
+import { decodeTurnSpans } from '../../support/agents/read-spans.ts';
+import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-const stepsOf = (form: FormName): TurnStep[][] =>
-  new Talk(form, new SeededRandom(1), { startMs: 1_798_000_000_000 }).all().map((trace) => {
-    const spans = spansOf(trace);
+const stepsOf = (form: SdkFormatName): TurnStep[][] =>
+  new ConversationGenerator(form, new SeededRandom(1), { startMs: 1_798_000_000_000 }).all().map((trace) => {
+    const spans = decodeTurnSpans(trace);
     return [...toTurnSteps(spans, runSync(new Conversation().readSteps(spans)).steps)];
   });
 
 const toolsIn = (compared: ComparedSteps | null): (string | undefined)[] =>
   (compared?.divergence ?? []).map((step) => step?.tool?.name);
 
-test.each(formNames)('%s: turns 1 and 3 differ from the first tool on', (form) => {
+test.each(sdkFormatNames)('%s: turns 1 and 3 differ from the first tool on', (form) => {
   const [first = [], , third = []] = stepsOf(form);
   const compared = compareSteps(first, third);
   expect([compared?.commonPrefix, toolsIn(compared)]).toEqual([[], ['find_order', 'pay_credit']]);

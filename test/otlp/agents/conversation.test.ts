@@ -2,28 +2,29 @@
 import { expect, test } from 'vitest';
 import { Conversation, type Step, type TracedSpan, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
 import { runSync } from '../../../src/platform/executor.ts';
-import { type FormName, formNames } from '../../support/agents/forms.ts';
-import { spansOf } from '../../support/agents/read-spans.ts';
-import { stepText } from '../../support/agents/step-text.ts';
-import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
+import { type SdkFormatName, sdkFormatNames } from '../../support/agents/sdk-formats.ts';
+import { decodeTurnSpans } from '../../support/agents/read-spans.ts';
+import { formatStep } from '../../support/agents/format-step.ts';
+import { ConversationGenerator, type TurnTrace } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const startMs = 1_798_000_000_000;
-const turnsOf = (form: FormName): TurnTrace[] => new Talk(form, new SeededRandom(1), { startMs }).all();
+const turnsOf = (form: SdkFormatName): TurnTrace[] =>
+  new ConversationGenerator(form, new SeededRandom(1), { startMs }).all();
 
 function stepsOf(traces: readonly TurnTrace[]): TraceSteps[] {
   const conversation = new Conversation();
-  return traces.map((trace) => runSync(conversation.readSteps(spansOf(trace))));
+  return traces.map((trace) => runSync(conversation.readSteps(decodeTurnSpans(trace))));
 }
 
-test.each(formNames)('%s: tokens count once', (form) => {
+test.each(sdkFormatNames)('%s: tokens count once', (form) => {
   const traces = turnsOf(form);
   const found = stepsOf(traces).map(({ tokens, steps }) => ({
     ...{ input: tokens.read, output: tokens.written, tools: steps.filter(({ tool }) => tool !== null).length },
     ...(form === 'langsmith' ? {} : { cached: tokens.cached }),
   }));
   expect(found).toEqual(
-    traces.map(({ truth: { input, output, cached, tools } }) => ({
+    traces.map(({ expectedUsage: { input, output, cached, tools } }) => ({
       ...{ input, output, tools },
       // It does not send them.
       ...(form === 'langsmith' ? {} : { cached }),
@@ -31,7 +32,7 @@ test.each(formNames)('%s: tokens count once', (form) => {
   );
 });
 
-const plain = stepsOf(turnsOf('semconv')).map(({ steps }) => steps.map(stepText));
+const plain = stepsOf(turnsOf('semconv')).map(({ steps }) => steps.map(formatStep));
 
 test('a conversation in plain words', () => {
   expect(plain).toMatchInlineSnapshot(`
@@ -76,11 +77,11 @@ test('a conversation in plain words', () => {
   `);
 });
 
-test.each(formNames.filter((form) => form !== 'claude-code'))('%s: the same conversation', (form) => {
-  expect(stepsOf(turnsOf(form)).map(({ steps }) => steps.map(stepText))).toEqual(plain);
+test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))('%s: the same conversation', (form) => {
+  expect(stepsOf(turnsOf(form)).map(({ steps }) => steps.map(formatStep))).toEqual(plain);
 });
 
-test.each(formNames.filter((form) => form !== 'claude-code'))(
+test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))(
   '%s: only the fourth turn rewrote the history',
   (form) => {
     const rewritten = stepsOf(turnsOf(form)).map(({ steps }) => steps.flatMap((step) => step.rewritten ?? []));

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { containsMessageText, type Speaker } from '../../../src/otlp/agents/message-search.ts';
-import { formNames } from '../../support/agents/forms.ts';
-import { spansOf } from '../../support/agents/read-spans.ts';
-import { Talk } from '../../support/agents/talk.ts';
+import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
+import { decodeTurnSpans } from '../../support/agents/read-spans.ts';
+import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-test.each(formNames)('%s: a text is found in the turn in which it was said, by those who said it', (form) => {
-  const talk = new Talk(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
-  const turns = talk.all().map(spansOf);
+test.each(sdkFormatNames)('%s: a text is found in the turn in which it was said, by those who said it', (form) => {
+  const talk = new ConversationGenerator(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
+  const turns = talk.all().map(decodeTurnSpans);
   const turnsWith = (text: string, by: Speaker | null): number[] =>
     turns.flatMap((spans, at) => (spans.some((span) => containsMessageText(span, text, by)) ? [at + 1] : []));
   // Claude Code sends no answers.

@@ -7,8 +7,8 @@ import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { runSync } from '../../../src/platform/executor.ts';
-import { formNames } from '../../support/agents/forms.ts';
-import { Talk } from '../../support/agents/talk.ts';
+import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
+import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { exportOf } from '../bytes.ts';
 
@@ -21,9 +21,9 @@ function redacted(request: Uint8Array): Uint8Array {
   return exportOf(...Array.from({ length: spanCount }, (_, row) => bytes.subarray(spans.start[row], spans.end[row])));
 }
 
-test.each(formNames)('%s', (form) => {
-  const talk = new Talk(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
-  for (const { body, truth } of talk.all()) {
+test.each(sdkFormatNames)('%s', (form) => {
+  const talk = new ConversationGenerator(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
+  for (const { body, expectedUsage } of talk.all()) {
     const { request } = decodeJsonExport(Buffer.from(JSON.stringify(body)));
     const bytes = Buffer.from(redacted(request));
     // From the instructions, the questions, the thoughts, the arguments, the results and the answers.
@@ -39,8 +39,8 @@ test.each(formNames)('%s', (form) => {
     ];
     expect(said.filter((text) => bytes.includes(text))).toEqual([]);
     const { tokens, steps } = runSync(new Conversation().readSteps(readTrace(bytes)));
-    expect([tokens.read, tokens.written]).toEqual([truth.input, truth.output]);
-    expect(steps.filter(({ tool }) => tool !== null)).toHaveLength(truth.tools);
+    expect([tokens.read, tokens.written]).toEqual([expectedUsage.input, expectedUsage.output]);
+    expect(steps.filter(({ tool }) => tool !== null)).toHaveLength(expectedUsage.tools);
   }
 });
 

@@ -4,9 +4,9 @@ import { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import { buildBlock } from '../../archive/process/block-fixtures.ts';
-import { directoryForTest } from '../../support/for-test.ts';
-import { wordsStored } from '../../support/stored-bytes.ts';
-import { exportWithWord } from '../../support/word-in-span.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { findStoredKeywords } from '../../support/stored-bytes.ts';
+import { createKeywordExport } from '../../support/keyword-export.ts';
 
 const word = 'Ada-Lovelace-4711';
 
@@ -24,9 +24,9 @@ async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }):
 }
 
 test('a block that was deleted but not compacted before a restart leaves the files', async () => {
-  const dataDir = directoryForTest('own-log-compaction');
+  const dataDir = createTestDirectory('own-log-compaction');
   const crashing = await openOwnLog(dataDir, { compacts: false });
-  const number = await crashing.append(buildBlock(exportWithWord('1'.repeat(32), word)));
+  const number = await crashing.append(buildBlock(createKeywordExport('1'.repeat(32), word)));
   await crashing.trimTo(number);
   const isDeleted = (log: LocalLog) => (): boolean => {
     log.poll();
@@ -37,8 +37,8 @@ test('a block that was deleted but not compacted before a restart leaves the fil
 
   const restarted = await openOwnLog(dataDir, { compacts: true });
   await expect.poll(isDeleted(restarted)).toBe(true);
-  expect(await wordsStored(dataDir, [word], { opens: false })).toEqual([word]);
+  expect(await findStoredKeywords(dataDir, [word], { openDatabases: false })).toEqual([word]);
   await expect.poll(() => restarted.compactTrimmed()).toBe(true);
   await restarted.close();
-  expect(await wordsStored(dataDir, [word])).toEqual([]);
+  expect(await findStoredKeywords(dataDir, [word])).toEqual([]);
 });

@@ -34,7 +34,7 @@ import { TracePurger } from '../../../src/replication/maintenance/trace-purger.t
 import { exportOf, type SpanText, traceIdOf } from '../../store/exports.ts';
 import { Machine } from '../../store/machine.ts';
 import { entryAfter } from '../../store/support.ts';
-import { wordsStored } from '../../support/stored-bytes.ts';
+import { findStoredKeywords } from '../../support/stored-bytes.ts';
 
 const secret = 'Ada-Lovelace-4711';
 const kept = 'Charles-Babbage-12';
@@ -115,7 +115,7 @@ test.each([
     if (startsAgain) {
       await node.index.close();
       await node.log.close();
-      expect(await wordsStored(dataDir, [secret, kept])).toEqual([secret, kept]);
+      expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([secret, kept]);
       expect(await verified(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 2 });
       node = await openNode(dataDir);
     }
@@ -145,7 +145,7 @@ test.each([
     expect(await node.log.compactor.readPurgeRecord()).toMatchObject({ cleanTo: 21, blocks: [] });
     await node.index.close();
     await node.log.close();
-    expect(await wordsStored(dataDir, [secret, kept])).toEqual([kept]);
+    expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([kept]);
 
     expect(await verified(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 0 });
   },

@@ -17,7 +17,7 @@ import { realRandom } from '../../../src/platform/real/random.ts';
 import { formatAddress } from '../../../src/platform/pipe.ts';
 import { asNodeId, type NodeId } from '../../../src/raft/types.ts';
 import { TcpTransport } from '../../../src/replication/transport/tcp.ts';
-import { expired, TestAuthority, writeCertificates } from '../../support/certificates.ts';
+import { expiredValidity, TestAuthority, writeCertificates } from '../../support/certificates.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { founded, Party, transportContract, until } from './contract.ts';
 import { helloOf, n1, n2, n3 } from './samples.ts';
@@ -96,7 +96,7 @@ const logged = (node: Node, text: string): Promise<unknown> =>
 
 const handshakeTimeoutTest = 'a connection that never finishes the TLS handshake is closed';
 const networks = new Map<NodeId, RealPipeNetwork>();
-for (const id of [n1, n2, n3]) networks.set(id, await networkOf(id, await authority.node(id)));
+for (const id of [n1, n2, n3]) networks.set(id, await networkOf(id, await authority.issueNodeCertificate(id)));
 beforeEach(({ task }) => {
   if (task.name !== handshakeTimeoutTest) extendTransportTimeouts();
 });
@@ -106,8 +106,8 @@ transportContract('TLS on the loopback', () => openReal(networks));
 test('nodes with certificates of their own speak to one another', async () => {
   // A host is not needed in a certificate: nodes move.
   const [left, right] = [
-    await start('n1', await authority.node('n1', { names: ['n1'] })),
-    await start('n2', await authority.node('n2', { names: ['n2'] })),
+    await start('n1', await authority.issueNodeCertificate('n1', { names: ['n1'] })),
+    await start('n2', await authority.issueNodeCertificate('n2', { names: ['n2'] })),
   ];
   lead(left, right);
   lead(right, left);
@@ -117,8 +117,8 @@ test('nodes with certificates of their own speak to one another', async () => {
 });
 
 test('a node with the valid certificate of another node is refused by name', async () => {
-  const honest = await start('n1', await authority.node('n1'));
-  const liar = await start('n3', await authority.node('n2', { names: ['n2'] }));
+  const honest = await start('n1', await authority.issueNodeCertificate('n1'));
+  const liar = await start('n3', await authority.issueNodeCertificate('n2', { names: ['n2'] }));
   lead(liar, honest);
   const why = 'it says that it is n3, but its certificate is for n2: give each node a certificate with its own id';
   await logged(honest, `this node refused n3: ${why}`);
@@ -128,8 +128,8 @@ test('a node with the valid certificate of another node is refused by name', asy
 });
 
 test('a node that answers in the name of another one is refused, too', async () => {
-  const honest = await start('n1', await authority.node('n1'));
-  const liar = await start('n2', await authority.node('n3'));
+  const honest = await start('n1', await authority.issueNodeCertificate('n1'));
+  const liar = await start('n2', await authority.issueNodeCertificate('n3'));
   lead(honest, liar);
   await logged(honest, 'this node refused n2: it says that it is n2, but its certificate is for n3');
   await logged(liar, 'n1 refused this node: it says that it is n2');
@@ -137,16 +137,20 @@ test('a node that answers in the name of another one is refused, too', async () 
 });
 
 const wrong: [string, () => Promise<KeyPair>, string][] = [
-  ['an expired', () => authority.node('n2', { names: ['n2'], validity: expired }), 'it has expired'],
+  [
+    'an expired',
+    () => authority.issueNodeCertificate('n2', { names: ['n2'], validity: expiredValidity }),
+    'it has expired',
+  ],
   [
     'a foreign',
-    () => foreign.node('n2', { names: ['n2'] }),
+    () => foreign.issueNodeCertificate('n2', { names: ['n2'] }),
     'it is not signed by an authority (CA) that this side trusts',
   ],
   ["a client's", () => authority.client('n2'), 'it is made for another purpose (its extended key usage)'],
 ];
 test.each(wrong)('%s certificate is refused, and both sides say why', async (_, make, fault) => {
-  const honest = await start('n1', await authority.node('n1'));
+  const honest = await start('n1', await authority.issueNodeCertificate('n1'));
   const trusted = `${foreign.certificate}${authority.certificate}`;
   const other = await start('n2', await make(), { trusted, trusts: 'clients' });
   const why = `the certificate for n2 is refused: ${fault}`;
@@ -160,7 +164,7 @@ test.each(wrong)('%s certificate is refused, and both sides say why', async (_, 
 });
 
 test('strangers at the port of a node are refused, and the log says why', async () => {
-  const node = await start('n1', await authority.node('n1'));
+  const node = await start('n1', await authority.issueNodeCertificate('n1'));
   const { port } = node.address;
   const without = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false }).on('error', () => undefined);
   await logged(node, 'this node refused a connection: the program at 127.0.0.1 showed no certificate');
@@ -177,14 +181,14 @@ test('strangers at the port of a node are refused, and the log says why', async 
 });
 
 test(handshakeTimeoutTest, async () => {
-  const node = await start('n1', await authority.node('n1'));
+  const node = await start('n1', await authority.issueNodeCertificate('n1'));
   const socket = connect(node.address.port, '127.0.0.1').resume();
   socket.write(Buffer.from([0x16, 3, 1, 2, 0, 1]));
   await once(socket, 'close');
 });
 
 test('a node without TLS and one that requires it: both say what to do', async () => {
-  const [secure, plain] = [await start('n1', await authority.node('n1')), await start('n2', null)];
+  const [secure, plain] = [await start('n1', await authority.issueNodeCertificate('n1')), await start('n2', null)];
   lead(secure, plain);
   await logged(secure, 'it does not take TLS: start that node with --peer-tls');
   lead(plain, secure);
@@ -193,29 +197,29 @@ test('a node without TLS and one that requires it: both say what to do', async (
 });
 
 test('with --peer-tls-mode prefer, nodes with and without TLS speak to one another', async () => {
-  const preferring = await start('n1', await authority.node('n1'), { mode: 'prefer' });
+  const preferring = await start('n1', await authority.issueNodeCertificate('n1'), { mode: 'prefer' });
   const plain = await start('n2', null);
   lead(preferring, plain);
   lead(plain, preferring);
   await until(realClock, () => preferring.up.has(n2) && plain.up.has(n1));
   await logged(preferring, 'connected to n2 without TLS');
-  const strict = await start('n3', await authority.node('n3'));
+  const strict = await start('n3', await authority.issueNodeCertificate('n3'));
   lead(preferring, strict);
   await until(realClock, () => preferring.up.has(asNodeId('n3')));
   expect(preferring.log.at(-1)).toBe('connected to n3');
 });
 
 test('names that all nodes have prove nothing', async () => {
-  const honest = await start('n1', await authority.node('n1'));
+  const honest = await start('n1', await authority.issueNodeCertificate('n1'));
   for (const id of ['localhost', '127.0.0.1']) {
-    const liar = await start(id, await authority.node('n2'));
+    const liar = await start(id, await authority.issueNodeCertificate('n2'));
     lead(liar, honest);
     await logged(honest, `this node refused ${id}: it says that it is ${id}, but its certificate is for n2`);
   }
 });
 
 test('with --peer-san, one certificate may serve all nodes', async () => {
-  const shared = await authority.node('quorate.mesh');
+  const shared = await authority.issueNodeCertificate('quorate.mesh');
   const san = /^quorate\.mesh$/;
   const [left, right] = [await start('n1', shared, { san }), await start('n2', shared, { san })];
   lead(left, right);
@@ -223,7 +227,7 @@ test('with --peer-san, one certificate may serve all nodes', async () => {
 });
 
 test('a crowd that says nothing keeps no node out: the oldest gives way', async () => {
-  const { address } = await start('n1', await authority.node('n1'));
+  const { address } = await start('n1', await authority.issueNodeCertificate('n1'));
   const crowd = Array.from({ length: limits.strangersMax + 1 }, () => connect(address.port, address.host));
   const [oldest, newest] = [crowd[0], crowd.at(-1)] as [Socket, Socket];
   await once(oldest, 'close');
@@ -233,7 +237,7 @@ test('a crowd that says nothing keeps no node out: the oldest gives way', async 
 
 test('what strangers cause in the log is told apart, because they can cause any number of lines', async () => {
   const strangers: string[] = [];
-  const node = await start('n1', await authority.node('n1'), {}, (line) => strangers.push(line));
+  const node = await start('n1', await authority.issueNodeCertificate('n1'), {}, (line) => strangers.push(line));
   connectTls({ ...node.address, rejectUnauthorized: false }).on('error', () => undefined);
   await expect.poll(() => strangers).toEqual([expect.stringContaining('showed no certificate')]);
   expect(node.log).toEqual([]);

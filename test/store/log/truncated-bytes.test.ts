@@ -8,14 +8,14 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { encodeEntry, getPosition, withPurgedPayload } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
-import { directoryForTest } from '../../support/for-test.ts';
-import { wordsStored } from '../../support/stored-bytes.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { findStoredKeywords } from '../../support/stored-bytes.ts';
 import { entriesAfter } from '../support.ts';
 
 const [secret, kept] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 
 test('truncated entries are gone from all files once the log has forgotten them', async () => {
-  const dataDir = directoryForTest('truncated');
+  const dataDir = createTestDirectory('truncated');
   const open = async (): Promise<BlockLog> => {
     const { disk } = await openRealPlatform({ dataDir });
     return BlockLog.open({ keyValue: await disk.openKeyValue('log') });
@@ -33,20 +33,20 @@ test('truncated entries are gone from all files once the log has forgotten them'
   log.stage({ sequence: 2, truncateFrom: asIndex(3), entries: entriesAfter(last, [2]) });
   await log.flush();
   await log.close();
-  expect(await wordsStored(dataDir, [secret, kept])).toEqual([secret, kept]);
+  expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([secret, kept]);
 
   log = await open();
   expect(log.compactor.hasReplaced).toBe(true);
   await log.compactor.compactReplaced();
   expect(log.compactor.hasReplaced).toBe(false);
-  expect(await wordsStored(dataDir, [secret, kept], { opens: false })).toEqual([kept]);
+  expect(await findStoredKeywords(dataDir, [secret, kept], { openDatabases: false })).toEqual([kept]);
   expect((await log.readRange(asIndex(1), asIndex(3), 1e6)).map(({ term }) => term)).toEqual([1, 1, 2]);
   await log.close();
 });
 
 // The index of this node may never have seen the trace in that block, so nothing else would look at it.
 test('so is a damaged entry, if the copy that repairs it has lost a deleted trace', async () => {
-  const dataDir = directoryForTest('repaired');
+  const dataDir = createTestDirectory('repaired');
   const { disk, clock } = await openRealPlatform({ dataDir });
   const keyValue = await disk.openKeyValue('log');
   const log = await BlockLog.open({ keyValue, maxCacheBytes: 0 });
@@ -75,5 +75,5 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   await log.compactor.compactReplaced();
   reader.close();
   await log.close();
-  expect(await wordsStored(dataDir, [secret, kept])).toEqual([kept]);
+  expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([kept]);
 });

@@ -1,7 +1,7 @@
-/** The spans of a turn, as a lookup reads them. */
+/** Decodes the spans of a turn the same way as a trace lookup. */
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { type DecodedSpan, readTrace } from '../../../src/otlp/read-trace.ts';
-import type { TurnTrace } from './talk.ts';
+import type { TurnTrace } from './conversation-generator.ts';
 
-export const spansOf = ({ body }: Pick<TurnTrace, 'body'>): DecodedSpan[] =>
+export const decodeTurnSpans = ({ body }: Pick<TurnTrace, 'body'>): DecodedSpan[] =>
   readTrace(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);

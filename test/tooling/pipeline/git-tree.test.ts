@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { findBaseCommit, hashWorkTree, listChangedFiles } from './git-tree.ts';
 
 let root = '';
@@ -20,7 +20,7 @@ function commitFile(name: string, date?: string): void {
 }
 
 beforeEach(() => {
-  root = directoryForTest('git-tree');
+  root = createTestDirectory('git-tree');
   runGit(['init']);
   commitFile('.gitignore');
 });

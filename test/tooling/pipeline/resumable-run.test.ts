@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, expect, it } from 'vitest';
-import { directoryForTest } from '../../support/for-test.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
 import { mergeDurations } from './durations.ts';
 import type { JobResult } from './job-runner.ts';
 import type { Job } from './jobs.ts';
@@ -18,7 +18,7 @@ let stateFile = '';
 let key = '';
 
 beforeEach(() => {
-  stateFile = join(directoryForTest('resume'), 'state.json');
+  stateFile = join(createTestDirectory('resume'), 'state.json');
   key = 'first';
 });
 

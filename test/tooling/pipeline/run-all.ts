@@ -8,7 +8,7 @@
  */
 import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { freshSeed } from '../../support/seeded-random.ts';
+import { testSeed } from '../../support/seeded-random.ts';
 import { countFailure, printSummary, sumCounts } from '../test-report.ts';
 import { durationsFile, mergeDurations, readDurations, writeDurations } from './durations.ts';
 import { hashWorkTree } from './git-tree.ts';
@@ -35,12 +35,12 @@ if (values.fresh === true) rmSync(stateFile, { force: true });
 
 const allJobs = listJobs();
 const jobs = allJobs.filter(({ id }) => id.includes(values.only));
-console.log(`SEED=${freshSeed}`);
+console.log(`SEED=${testSeed}`);
 const { results, isConsistent } = await runResumably(jobs, {
   stateFile,
   // No test reads the duration table, so refreshing it does not invalidate the results.
-  computeKey: () => `${hashWorkTree('.', [durationsFile])} ${freshSeed}`,
-  runJob: async (job) => runJob(job, { env: { SEED: String(freshSeed) }, bufferOutput: concurrency > 1 }),
+  computeKey: () => `${hashWorkTree('.', [durationsFile])} ${testSeed}`,
+  runJob: async (job) => runJob(job, { env: { SEED: String(testSeed) }, bufferOutput: concurrency > 1 }),
   concurrency,
   log: console.log,
 });

@@ -7,16 +7,16 @@ import { buildAgentRun } from '../../../ui/trace/agents/build-run.ts';
 import { summarizeRun } from '../../../ui/trace/agents/run-summary.ts';
 import { SpanColumns } from '../../../ui/trace/span-columns.ts';
 import { findSpanById, buildTrace } from '../../../ui/trace/trace.ts';
-import { type FormName, formNames } from '../../support/agents/forms.ts';
-import { Talk } from '../../support/agents/talk.ts';
+import { type SdkFormatName, sdkFormatNames } from '../../support/agents/sdk-formats.ts';
+import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { createColumns } from './fixtures.ts';
 
 const startMs = 1_798_000_000_000;
 
 /** Returns the span columns of each of the four sample turns. */
-const createTurns = (form: FormName): SpanColumns[] =>
-  new Talk(form, new SeededRandom(1), { startMs }).all().map(({ body }) => {
+const createTurns = (form: SdkFormatName): SpanColumns[] =>
+  new ConversationGenerator(form, new SeededRandom(1), { startMs }).all().map(({ body }) => {
     const columns = new SpanColumns();
     columns.add(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
     return columns;
@@ -83,7 +83,7 @@ test('nests a sub-agent under the tool call that invoked it', () => {
   `);
 });
 
-test.each(formNames.filter((form) => form !== 'claude-code'))('produces the same transcript for %s', (form) => {
+test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))('produces the same transcript for %s', (form) => {
   expect(createTurns(form).map((columns) => formatTranscript(requireRun(columns)))).toEqual(
     semconvRuns.map(formatTranscript),
   );

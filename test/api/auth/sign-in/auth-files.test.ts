@@ -9,15 +9,15 @@ import { Sealer } from '../../../../src/api/auth/sign-in/sealer.ts';
 import { silentLogger as logger } from '../../../../src/common/logger.ts';
 import { realClock as clock } from '../../../../src/platform/real/clock.ts';
 import { IdentityProvider } from '../../../support/identity-provider.ts';
-import { type Files, writeFiles } from '../../../support/signed-in.ts';
+import { type OidcFiles, writeOidcFiles } from '../../../support/oidc-files.ts';
 
 let provider: IdentityProvider;
-let files: Files;
+let files: OidcFiles;
 let auth: AuthSetup;
 
 beforeEach(async () => {
   provider = await IdentityProvider.start();
-  files = writeFiles(provider.url, provider.url);
+  files = writeOidcFiles(provider.url, provider.url);
   auth = await openAuth(files, { clock, logger, meters: new Meters(), warnings: { warn: () => undefined } });
   onTestFinished(async () => {
     await provider.stop();
@@ -61,12 +61,12 @@ test("an entry without roles revokes a user's access, regardless of other grants
 });
 
 test('a new session key invalidates all sessions, and cached issuer keys survive reloads while the provider is down', async () => {
-  const [session, accessToken] = [await createAdaSession(), await provider.programToken()];
+  const [session, accessToken] = [await createAdaSession(), await provider.fetchClientToken()];
   expect([await authorize(session, 'admin'), await authorize(accessToken, 'write')]).toEqual([
     'ada@example.com',
     'collector',
   ]);
-  provider.isAway = true;
+  provider.isDown = true;
   await writeAndReload(join(files.directory, 'session.key'), 'abcd'.repeat(16));
   expect([await authorize(session, 'admin'), await authorize(accessToken, 'write')]).toEqual([
     expect.stringContaining('the session has ended'),

@@ -6,7 +6,7 @@ import { Issuer } from '../../../../src/api/auth/sign-in/issuer.ts';
 import { QuorateError } from '../../../../src/common/errors.ts';
 import { silentLogger as logger } from '../../../../src/common/logger.ts';
 import { realClock } from '../../../../src/platform/real/clock.ts';
-import { audience, IdentityProvider, newKey } from '../../../support/identity-provider.ts';
+import { audience, IdentityProvider, generateSigningKey } from '../../../support/identity-provider.ts';
 
 /** Starts a provider and an `Issuer` with an adjustable clock. `verify` returns the user name or the error. */
 async function startIssuer(
@@ -44,16 +44,16 @@ async function startIssuer(
 }
 
 test('keeps accepting a cached key while the provider is down, and rejects it once the provider has withdrawn it', async () => {
-  const [old, next] = [newKey(), newKey()];
+  const [old, next] = [generateSigningKey(), generateSigningKey()];
   const { provider, advanceClock, verify, signToken } = await startIssuer(old);
   const token = await signToken(old);
   expect(await verify(token)).toBe('collector');
 
-  provider.isAway = true;
+  provider.isDown = true;
   advanceClock(3_600_000);
   expect([await verify(token), await verify(token)]).toEqual(['collector', 'collector']);
 
-  provider.isAway = false;
+  provider.isDown = false;
   provider.replaceKeys([next]);
   advanceClock(3_600_000);
   expect(await verify(token)).toContain('unauthenticated');
@@ -61,7 +61,7 @@ test('keeps accepting a cached key while the provider is down, and rejects it on
 });
 
 test('a token signed with a new key fails with a retryable error until the keys are refreshed', async () => {
-  const [old, next] = [newKey(), newKey()];
+  const [old, next] = [generateSigningKey(), generateSigningKey()];
   const { provider, advanceClock, verify, signToken } = await startIssuer(old);
   expect(await verify(await signToken(old))).toBe('collector');
   provider.replaceKeys([next]);
@@ -70,20 +70,20 @@ test('a token signed with a new key fails with a retryable error until the keys 
   advanceClock(10_000);
   expect(await verify(token)).toBe('collector');
   advanceClock(10_000);
-  expect(await verify(await signToken(newKey()))).toContain('unauthenticated');
+  expect(await verify(await signToken(generateSigningKey()))).toContain('unauthenticated');
 });
 
 test('reports an unreachable provider to all concurrent callers', async () => {
-  const key = newKey();
+  const key = generateSigningKey();
   const { provider, verify, signToken } = await startIssuer(key);
-  provider.isAway = true;
+  provider.isDown = true;
   const token = await signToken(key);
   const outcomes = await Promise.all([verify(token), verify(token), verify(token)]);
   expect(new Set(outcomes)).toEqual(new Set([expect.stringContaining('unavailable: the identity provider')]));
 });
 
 test('accepts only access tokens, unless idTokens is set for the issuer', async () => {
-  const key = newKey();
+  const key = generateSigningKey();
   const [strict, lenient] = [await startIssuer(key), await startIssuer(key, { idTokens: true })];
   const events = { 'http://schemas.openid.net/event/backchannel-logout': {} };
   const outcomes = async ({ verify, signToken }: typeof strict): Promise<string[]> => [

@@ -7,8 +7,8 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { newKey, Visitor } from '../../../support/identity-provider.ts';
-import { freePort, writeFiles } from '../../../support/signed-in.ts';
+import { generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';
+import { findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { OneNode } from '../../one-node.ts';
 
 interface Variant {
@@ -20,7 +20,7 @@ interface Variant {
 /** Starts a node and a provider whose token endpoint rejects everything. `requests` has the last request to each path. */
 async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
   const requests = new Map<string, { readonly authorization: string; readonly form: URLSearchParams }>();
-  const { d: _, ...publicKey } = newKey();
+  const { d: _, ...publicKey } = generateSigningKey();
   const server = createServer((request, response) => {
     void text(request).then((body) => {
       const { url: path = '', headers } = request;
@@ -45,12 +45,12 @@ async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
     '/keys': { keys: [publicKey] },
     '/device': { device_code: 'd', user_code: 'u', verification_uri: issuer, expires_in: 600, interval: 0.01 },
   };
-  const port = await freePort();
+  const port = await findFreePort();
   const url = `http://127.0.0.1:${port}`;
-  const secrets = writeFiles(url, issuer);
+  const secrets = writeOidcFiles(url, issuer);
   const clientSecretFile = join(secrets.directory, 'secret');
   writeFileSync(clientSecretFile, 'swordfish\n');
-  const { auth, oidc, directory } = writeFiles(url, issuer, { clientSecretFile, ...settings });
+  const { auth, oidc, directory } = writeOidcFiles(url, issuer, { clientSecretFile, ...settings });
   const node = await OneNode.start({ auth, oidc, http: { host: '127.0.0.1', port } });
   onTestFinished(async () => {
     await node.stop();
@@ -62,9 +62,11 @@ async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
 
 /** Returns the page that the callback shows. */
 async function signIn(url: string): Promise<string> {
-  const visitor = new Visitor('ada');
-  const state = new URL((await visitor.ask(`${url}/sign-in`)).headers.get('location') ?? '').searchParams.get('state');
-  return (await visitor.ask(`${url}/sign-in/callback?code=c&state=${state}`)).text();
+  const visitor = new UserAgent('ada');
+  const state = new URL((await visitor.request(`${url}/sign-in`)).headers.get('location') ?? '').searchParams.get(
+    'state',
+  );
+  return (await visitor.request(`${url}/sign-in/callback?code=c&state=${state}`)).text();
 }
 
 const post = async (url: string, body: object = {}): Promise<unknown> =>

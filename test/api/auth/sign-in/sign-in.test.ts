@@ -6,23 +6,23 @@ import type { JWK } from 'oidc-provider';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../../src/common/limits.ts';
 import { GrpcClient } from '../../../support/grpc-client.ts';
-import { audience, IdentityProvider, newKey, Visitor } from '../../../support/identity-provider.ts';
+import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';
 import { eventually } from '../../../support/quorate-client.ts';
-import { testToken } from '../../../support/secrets.ts';
-import { type Files, freePort, writeFiles } from '../../../support/signed-in.ts';
+import { deriveTestToken } from '../../../support/secrets.ts';
+import { type OidcFiles, findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { OneNode } from '../../one-node.ts';
 
-const issuerKey = newKey();
+const issuerKey = generateSigningKey();
 let provider: IdentityProvider;
 let node: OneNode;
-let files: Files;
+let files: OidcFiles;
 let audit: string;
 
 beforeAll(async () => {
-  const port = await freePort();
+  const port = await findFreePort();
   const url = `http://127.0.0.1:${port}`;
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`], keys: [issuerKey] });
-  files = writeFiles(url, provider.url);
+  files = writeOidcFiles(url, provider.url);
   audit = join(files.directory, 'audit.log');
   node = await OneNode.start({ auth: files.auth, oidc: files.oidc, audit, http: { host: '127.0.0.1', port } });
 });
@@ -51,17 +51,17 @@ async function findAuditLine(text: string): Promise<unknown> {
 async function signIn(
   user: string,
   query = '',
-): Promise<{ readonly visitor: Visitor; readonly url: string; readonly response: Response }> {
-  const visitor = new Visitor(user);
-  return { visitor, ...(await visitor.follow(`${node.url}/sign-in${query}`)) };
+): Promise<{ readonly visitor: UserAgent; readonly url: string; readonly response: Response }> {
+  const visitor = new UserAgent(user);
+  return { visitor, ...(await visitor.followRedirects(`${node.url}/sign-in${query}`)) };
 }
 
 describe('a user with a browser', () => {
   test('signs in, returns to the original view, and gets the roles of their group', async () => {
     const { visitor, url } = await signIn('ada', `?to=${encodeURIComponent('traces?q=error')}`);
     expect(url).toBe(`${node.url}/ui/traces?q=error`);
-    expect((await visitor.ask(`${node.url}/api/v1/cluster`)).status).toBe(200);
-    const session = await (await visitor.ask(`${node.url}/sign-in/session`)).json();
+    expect((await visitor.request(`${node.url}/api/v1/cluster`)).status).toBe(200);
+    const session = await (await visitor.request(`${node.url}/sign-in/session`)).json();
     expect(session).toMatchObject({ person: { name: 'ada@example.com', roles: ['read', 'admin'] } });
   });
 
@@ -70,7 +70,7 @@ describe('a user with a browser', () => {
     const html = await response.text();
     expect([response.status, html]).toEqual([403, expect.stringContaining('has no claim &#34;groups&#34;')]);
     const [, link = ''] = /href="([^"]+)"/.exec(html) ?? [];
-    const { url } = await visitor.follow(link.replaceAll('&#38;', '&'), (location) =>
+    const { url } = await visitor.followRedirects(link.replaceAll('&#38;', '&'), (location) =>
       location.startsWith(provider.url),
     );
     expect(new URL(url).searchParams.get('prompt')).toBe('login');
@@ -83,10 +83,12 @@ describe('a user with a browser', () => {
 
   test('signs out', async () => {
     const { visitor } = await signIn('ada');
-    const { signOutAt } = (await (await visitor.ask(`${node.url}/sign-in/session`)).json()) as { signOutAt: string };
+    const { signOutAt } = (await (await visitor.request(`${node.url}/sign-in/session`)).json()) as {
+      signOutAt: string;
+    };
     expect(signOutAt).toBe(`${provider.url}/session/end?client_id=quorate`);
-    expect((await visitor.ask(`${node.url}/sign-out`, { method: 'POST' })).status).toBe(204);
-    expect((await visitor.ask(`${node.url}/api/v1/cluster`)).status).toBe(401);
+    expect((await visitor.request(`${node.url}/sign-out`, { method: 'POST' })).status).toBe(204);
+    expect((await visitor.request(`${node.url}/api/v1/cluster`)).status).toBe(401);
     for (const kind of ['sign-in', 'sign-out'])
       expect(await findAuditLine(`"${kind}"`)).toMatchObject({
         audit: kind,
@@ -97,19 +99,19 @@ describe('a user with a browser', () => {
     // The user stays signed in at the provider until they sign out there too.
     const followSignIn = async (): Promise<string> =>
       (
-        await visitor.follow(
+        await visitor.followRedirects(
           `${node.url}/sign-in`,
           (location) => location.includes('/login/') || location.includes('/ui/'),
         )
       ).url;
     expect(await followSignIn()).toBe(`${node.url}/ui/`);
-    await visitor.confirm(signOutAt);
+    await visitor.submitForms(signOutAt);
     expect(await followSignIn()).toContain(`${provider.url}/login/`);
   });
 });
 
 test('a program exports spans with an access token, over HTTP and gRPC', async () => {
-  const headers = bearer(await provider.programToken());
+  const headers = bearer(await provider.fetchClientToken());
   const exportResponse = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { ...headers, 'content-type': 'application/x-protobuf' },
@@ -142,9 +144,9 @@ describe('an invalid token', () => {
     onTestFinished(() => unknownProvider.stop());
     const claims = { iss: provider.url, aud: audience, sub: 'collector', exp: nowS() + hourS };
     const invalidTokens: readonly (readonly [why: string, token: string])[] = [
-      ['is for another audience', await provider.programToken('collector', 'https://other.example')],
-      [`unknown issuer "${unknownProvider.url}"`, await unknownProvider.programToken()],
-      ['is refused (signature verification failed)', await signToken({}, newKey())],
+      ['is for another audience', await provider.fetchClientToken('collector', 'https://other.example')],
+      [`unknown issuer "${unknownProvider.url}"`, await unknownProvider.fetchClientToken()],
+      ['is refused (signature verification failed)', await signToken({}, generateSigningKey())],
       ['has expired', await signToken({ exp: nowS() - hourS })],
       ['missing required "exp" claim', await signToken({ exp: undefined } as never)],
       ['is refused', new UnsecuredJWT(claims).encode()],
@@ -167,8 +169,10 @@ describe('an invalid token', () => {
 });
 
 test('an authorization code works only once, and only in the browser that requested it', async () => {
-  const visitor = new Visitor('ada');
-  const { url } = await visitor.follow(`${node.url}/sign-in`, (location) => location.includes('/sign-in/callback'));
+  const visitor = new UserAgent('ada');
+  const { url } = await visitor.followRedirects(`${node.url}/sign-in`, (location) =>
+    location.includes('/sign-in/callback'),
+  );
   const originalHeaders = { cookie: visitor.cookie };
   const otherBrowser = await fetch(url, { redirect: 'manual' });
   expect([otherBrowser.status, await otherBrowser.text()]).toEqual([
@@ -187,16 +191,16 @@ test('an authorization code works only once, and only in the browser that reques
 });
 
 test('abandoned sign-ins do not accumulate cookies, and parallel ones all succeed', async () => {
-  const visitor = new Visitor('ada');
+  const visitor = new UserAgent('ada');
   const startSignIn = async (): Promise<string> =>
-    (await visitor.follow(`${node.url}/sign-in`, (location) => location.startsWith(provider.url))).url;
+    (await visitor.followRedirects(`${node.url}/sign-in`, (location) => location.startsWith(provider.url))).url;
   for (const providerUrl of [await startSignIn(), await startSignIn(), await startSignIn()])
-    expect((await visitor.follow(providerUrl)).url).toBe(`${node.url}/ui/`);
+    expect((await visitor.followRedirects(providerUrl)).url).toBe(`${node.url}/ui/`);
   for (const length of [1_400, 9_000])
-    for (let n = 0; n < 40; n += 1) await visitor.ask(`${node.url}/sign-in?to=traces?q=${'x'.repeat(length)}`);
+    for (let n = 0; n < 40; n += 1) await visitor.request(`${node.url}/sign-in?to=traces?q=${'x'.repeat(length)}`);
   expect([...visitor.cookies.keys()].filter((name) => name.includes('sign-in')).length).toBeLessThanOrEqual(6);
   expect(Math.max(...[...visitor.cookies.values()].map(({ length }) => length))).toBeLessThan(4_000);
-  expect((await visitor.follow(`${node.url}/sign-in`)).url).toBe(`${node.url}/ui/`);
+  expect((await visitor.followRedirects(`${node.url}/sign-in`)).url).toBe(`${node.url}/ui/`);
 });
 
 test.each(['/mcp', '/tempo/api/mcp'])('a client of %s discovers the provider from the 401 response', async (path) => {
@@ -232,7 +236,10 @@ test('never redirects outside the web UI after sign-in', async () => {
     'javascript:alert(1)',
     '\t//evil.example',
   ]) {
-    const { url } = await new Visitor('ada').follow(`${node.url}/sign-in?to=${encodeURIComponent(query)}`, isFinalUrl);
+    const { url } = await new UserAgent('ada').followRedirects(
+      `${node.url}/sign-in?to=${encodeURIComponent(query)}`,
+      isFinalUrl,
+    );
     expect([query, url.startsWith(`${node.url}/ui/`)]).toEqual([query, true]);
   }
 });
@@ -256,8 +263,8 @@ test('a page from another origin cannot use the session cookie or sign the user 
 });
 
 test('the session cookie is HttpOnly, and stays small for a user in many groups', async () => {
-  const visitor = new Visitor('max');
-  const { answer: response } = await visitor.follow(`${node.url}/sign-in`, (location) => location.includes('/ui/'));
+  const visitor = new UserAgent('max');
+  const { response } = await visitor.followRedirects(`${node.url}/sign-in`, (location) => location.includes('/ui/'));
   const [cookie = ''] = response.headers.getSetCookie().filter((line) => line.startsWith('quorate-session='));
   expect(cookie).toContain('; HttpOnly; SameSite=Strict');
   expect(cookie.length).toBeLessThan(1_000);
@@ -266,7 +273,7 @@ test('the session cookie is HttpOnly, and stays small for a user in many groups'
 
 test('the audit log records the user and the issuer', async () => {
   const { visitor } = await signIn('ben');
-  expect((await visitor.ask(`${node.url}/api/v1/services`)).status).toBe(200);
+  expect((await visitor.request(`${node.url}/api/v1/services`)).status).toBe(200);
   const ben = { client: 'ben@example.com', issuer: provider.url };
   expect(await findAuditLine('/api/v1/services')).toMatchObject({ ...ben, audit: 'read', status: 200 });
 });
@@ -280,7 +287,7 @@ test('a command-line client signs in through the device flow', async () => {
     });
   const authorization = (await (await post('/sign-in/device')).json()) as { device: string; addressWithCode: string };
   const pendingSession = post('/sign-in/device/session', { device: authorization.device });
-  await new Visitor('ada').confirm(authorization.addressWithCode);
+  await new UserAgent('ada').submitForms(authorization.addressWithCode);
   const { session, name } = (await (await pendingSession).json()) as { session: string; name: string };
   expect(name).toBe('ada@example.com');
   expect((await getCluster(bearer(session))).status).toBe(200);
@@ -292,21 +299,21 @@ test('a command-line client signs in through the device flow', async () => {
 
 test('while the provider is down, sessions and static tokens keep working, but new sign-ins fail', async () => {
   const { visitor } = await signIn('ada');
-  const programHeaders = bearer(await provider.programToken());
-  provider.isAway = true;
+  const programHeaders = bearer(await provider.fetchClientToken());
+  provider.isDown = true;
   onTestFinished(() => {
-    provider.isAway = false;
+    provider.isDown = false;
   });
-  expect((await visitor.ask(`${node.url}/api/v1/cluster`)).status).toBe(200);
+  expect((await visitor.request(`${node.url}/api/v1/cluster`)).status).toBe(200);
   expect((await getCluster(programHeaders)).status).toBe(403);
-  expect((await getCluster(bearer(testToken('ops')))).status).toBe(200);
-  const { answer: response } = await visitor.follow(`${node.url}/sign-in`, (location) =>
+  expect((await getCluster(bearer(deriveTestToken('ops')))).status).toBe(200);
+  const { response } = await visitor.followRedirects(`${node.url}/sign-in`, (location) =>
     location.startsWith(provider.url),
   );
   expect(response.status).toBe(302);
   // A node that starts now has never fetched the issuer's metadata.
-  const port = await freePort();
-  const lateFiles = writeFiles(`http://127.0.0.1:${port}`, provider.url);
+  const port = await findFreePort();
+  const lateFiles = writeOidcFiles(`http://127.0.0.1:${port}`, provider.url);
   const lateNode = await OneNode.start({
     auth: lateFiles.auth,
     oidc: lateFiles.oidc,
@@ -320,7 +327,7 @@ test('while the provider is down, sessions and static tokens keep working, but n
   const rejected = await fetch(`${lateNode.url}/api/v1/cluster`, { headers: programHeaders });
   expect(rejected.status).toBe(503);
   // All nodes share the session key, so this node accepts a session that the other one created.
-  expect((await visitor.ask(`${lateNode.url}/api/v1/cluster`)).status).toBe(200);
+  expect((await visitor.request(`${lateNode.url}/api/v1/cluster`)).status).toBe(200);
   await lateNode.stop();
   rmSync(lateFiles.directory, { recursive: true });
 });

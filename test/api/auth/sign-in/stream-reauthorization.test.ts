@@ -2,22 +2,22 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../../../cluster/sample/sample-traces.ts';
-import { IdentityProvider, Visitor } from '../../../support/identity-provider.ts';
+import { IdentityProvider, UserAgent } from '../../../support/identity-provider.ts';
 import { eventually } from '../../../support/quorate-client.ts';
-import { testToken, writeAuthFile } from '../../../support/secrets.ts';
+import { deriveTestToken, writeAuthFile } from '../../../support/secrets.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { type Files, freePort, writeFiles } from '../../../support/signed-in.ts';
+import { type OidcFiles, findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { OneNode } from '../../one-node.ts';
 
 let provider: IdentityProvider;
 let node: OneNode;
-let files: Files;
+let files: OidcFiles;
 
 beforeAll(async () => {
-  const port = await freePort();
+  const port = await findFreePort();
   const url = `http://127.0.0.1:${port}`;
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
-  files = writeFiles(url, provider.url, { session: '6s' });
+  files = writeOidcFiles(url, provider.url, { session: '6s' });
   node = await OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
 });
 afterAll(async () => {
@@ -32,7 +32,7 @@ const shop = createSampleShop(new SeededRandom(3));
 async function storeTrace(): Promise<string> {
   const spansByService: SampleSpans = new Map();
   const id = shop.encode(shop.checkout(), Date.now(), spansByService);
-  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
+  const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   const response = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers,
@@ -62,9 +62,9 @@ async function expectStreamToEnd(
 }
 
 test('closes the tail and event streams when the session expires', async () => {
-  const visitor = new Visitor('ada');
-  await visitor.follow(`${node.url}/sign-in`);
-  const send = visitor.ask.bind(visitor);
+  const visitor = new UserAgent('ada');
+  await visitor.followRedirects(`${node.url}/sign-in`);
+  const send = visitor.request.bind(visitor);
   await Promise.all([expectStreamToEnd('/api/v1/tail', send), expectStreamToEnd('/api/v1/events', send)]);
 });
 
@@ -75,6 +75,6 @@ test('closes a stream when its token is removed from the --auth file', async () 
   await expectStreamToEnd('/api/v1/events', async (url, { headers } = {}) => {
     const isStreamOpen = headers === undefined;
     if (isStreamOpen) writeAuthFile(files.auth, { ...file, tokens: file.tokens.filter(({ name }) => name !== 'ops') });
-    return fetch(url, { headers: { ...(headers as object), authorization: `Bearer ${testToken('ops')}` } });
+    return fetch(url, { headers: { ...(headers as object), authorization: `Bearer ${deriveTestToken('ops')}` } });
   });
 });

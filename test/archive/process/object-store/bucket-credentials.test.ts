@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 import { errorResponse, MockBucket } from './mock-bucket.ts';
 import { MockIdentity } from './mock-identity.ts';
 
@@ -14,7 +14,7 @@ let signers: string[] = [];
 
 beforeEach(async () => {
   [bucket, identity, signers] = [new MockBucket(), new MockIdentity(), []];
-  [directory, identityUrl] = [directoryForTest('credentials'), await identity.listen()];
+  [directory, identityUrl] = [createTestDirectory('credentials'), await identity.listen()];
   // The SDK reads these variables from `process.env`.
   vi.stubEnv('AWS_EC2_METADATA_SERVICE_ENDPOINT', identityUrl);
   vi.stubEnv('AWS_ENDPOINT_URL_STS', identityUrl);

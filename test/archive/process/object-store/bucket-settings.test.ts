@@ -13,11 +13,11 @@ import {
 } from '../../../../src/archive/process/object-store/bucket-settings.ts';
 import { parseArchiveLocation } from '../../../../src/config/archive-flags.ts';
 import { assertParsed } from '../../../../src/config/settings.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 import { errorResponse, MockBucket, type MockRequest } from './mock-bucket.ts';
 
 async function resolve(variables: NodeJS.ProcessEnv, config = '', bucket = 'traces'): Promise<BucketSettings> {
-  const path = join(directoryForTest('aws'), 'config');
+  const path = join(createTestDirectory('aws'), 'config');
   writeFileSync(path, config);
   return resolveBucketSettings(
     bucket,
@@ -76,7 +76,7 @@ async function upload(
 ): Promise<MockBucket> {
   onTestFinished(() => bucket.close());
   bucket.override = override;
-  await (await bucket.listen(directoryForTest('upload'), variables)).putBytes('key', content);
+  await (await bucket.listen(createTestDirectory('upload'), variables)).putBytes('key', content);
   expect(bucket.get('key')).toEqual(content);
   return bucket;
 }
@@ -158,7 +158,7 @@ test.for(['s3://traces/quorate/', 's3://traces//quorate', 's3://traces/quorate//
   async (location) => {
     const bucket = new MockBucket();
     onTestFinished(() => bucket.close());
-    await (await bucket.listen(directoryForTest('prefix'), {}, location)).putBytes('key', content);
+    await (await bucket.listen(createTestDirectory('prefix'), {}, location)).putBytes('key', content);
     expect(bucket.versions.map(({ key }) => key)).toEqual(['quorate/key']);
   },
 );

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 
 interface ScriptedResponse {
   readonly status: number;
@@ -45,7 +45,7 @@ async function readBody(request: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-const scratch = directoryForTest('bucket', afterAll);
+const scratch = createTestDirectory('bucket', afterAll);
 let store: BucketStore;
 beforeAll(async () => {
   await new Promise<void>((resolve) => {

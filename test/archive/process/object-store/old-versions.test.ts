@@ -5,10 +5,10 @@ import type { BucketStore } from '../../../../src/archive/process/object-store/b
 import { removeFiles } from '../../../../src/archive/process/remove-files.ts';
 import { VerifiedFiles } from '../../../../src/archive/process/object-store/verified-files.ts';
 import type { ArchivedFile } from '../../../../src/store/log/archive-record.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 import { errorResponse, MockBucket, type MockRequest, type MockResponse } from './mock-bucket.ts';
 
-const scratch = directoryForTest('old-versions', afterAll);
+const scratch = createTestDirectory('old-versions', afterAll);
 
 /** Creates a bucket with the files `a`, `a-c1` and `b`, and two versions of each object. */
 async function createFilledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket: MockBucket; store: BucketStore }> {

@@ -7,9 +7,9 @@ import {
   readMarker,
   openObjectStore,
 } from '../../../../src/archive/process/object-store/store-ownership.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 
-const directory = directoryForTest('archive-places', afterAll);
+const directory = createTestDirectory('archive-places', afterAll);
 const claim = (name: string): Promise<void> =>
   claimStore(openObjectStore(join(directory, name)), { cluster: 'c1', writer: 'nodes', isNew: true });
 

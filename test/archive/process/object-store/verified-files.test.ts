@@ -22,17 +22,17 @@ import { realCodec } from '../../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../../src/raft/types.ts';
 import { computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../../../src/store/log/archive-record.ts';
-import { fakeDuckDb } from '../../../support/archived-node.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
-import { type SmallExport, smallExport } from '../../../support/otlp-workload.ts';
+import { writeFakeDuckDb } from '../../../support/archived-node.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
+import { type SmallExport, createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { buildBlock, toSpanBatches, toAsyncIterable } from '../block-fixtures.ts';
 import { errorResponse, MockBucket } from './mock-bucket.ts';
 
-const scratch = directoryForTest('verified-files', afterAll);
+const scratch = createTestDirectory('verified-files', afterAll);
 const duckdb = join(scratch, 'duckdb');
 const random = new SeededRandom(47);
-const [first, second, third] = [2, 3, 4].map((spans) => smallExport(random, { spans })) as [
+const [first, second, third] = [2, 3, 4].map((spans) => createSmallExport(random, { spans })) as [
   SmallExport,
   SmallExport,
   SmallExport,
@@ -60,7 +60,7 @@ async function write(index: number, traces: readonly SmallExport[]): Promise<Arc
 
 beforeAll(async () => {
   store = await bucket.listen(scratch);
-  fakeDuckDb(duckdb, [third.traceId]);
+  writeFakeDuckDb(duckdb, [third.traceId]);
   [file, otherFile] = [await write(1, [first, second]), await write(2, [third])];
   intact = bucket.versions;
 });
@@ -208,7 +208,7 @@ describe('a file of many blocks', () => {
   });
 
   test('is downloaded in full only once, even across concurrent reads and processes', async () => {
-    const digests = directoryForTest('block-digests');
+    const digests = createTestDirectory('block-digests');
     const files = open(digests);
     const ranges = [
       [0, 1],
@@ -236,7 +236,7 @@ describe('a file of many blocks', () => {
   });
 
   test("is not reported as faulty if the node's cached digests are corrupt", async () => {
-    const digests = directoryForTest('block-digests');
+    const digests = createTestDirectory('block-digests');
     await open(digests).prepare(object);
     for (const corruptDigests of [Buffer.alloc(41 * 32), Buffer.alloc(7)]) {
       writeFileSync(join(digests, object.sha256), corruptDigests);

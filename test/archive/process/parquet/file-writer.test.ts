@@ -11,11 +11,11 @@ import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../../../src/otlp/walk.ts';
 import { computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
 import { toTraceSet } from '../../../../src/store/tombstone-set.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 import { OtlpWorkload } from '../../../support/otlp-workload.ts';
 import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
 
-const directory = directoryForTest('archive-files', afterAll);
+const directory = createTestDirectory('archive-files', afterAll);
 
 function listTraceIds(body: Buffer): Buffer[] {
   const { spanCount, spans } = walkExportSync(body, limits);

@@ -8,7 +8,7 @@ import { readTraceFromFile } from '../../../../src/archive/process/parquet/read-
 import { buildSpanSql } from '../../../../src/archive/span-sql.ts';
 import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { exportOf, spanFields, traceIdA } from '../../../otlp/bytes.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
 import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
 
@@ -16,7 +16,7 @@ const attribute = (field: number, key: string, value: string): Buffer =>
   messageField(field, [bytesField(1, key), messageField(2, [bytesField(1, value)])]);
 
 test('the maps of a file have unique keys, and lose no value', async () => {
-  const directory = directoryForTest('repeated-keys');
+  const directory = createTestDirectory('repeated-keys');
   const path = join(directory, 'file.parquet');
   const event = messageField(11, [attribute(3, 'user', 'eve'), attribute(3, 'user', 'fay')]);
   const request = exportOf(
@@ -47,7 +47,7 @@ test('an error of the bundled DuckDB is reported with its reason', async () => {
   const query = {
     program: null,
     sql: 'SELECT no_such_column',
-    directory: directoryForTest('duckdb'),
+    directory: createTestDirectory('duckdb'),
     signal: new AbortController().signal,
   };
   await expect(runDuckDbQuery(query)).rejects.toThrow(/DuckDB could not search the archive.*no_such_column/);

@@ -10,7 +10,7 @@ import {
 } from '../../../../src/archive/process/parquet/row-groups.ts';
 import { realCodec as codec } from '../../../../src/platform/real/codec.ts';
 import { type Fingerprint, computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
-import { smallExport } from '../../../support/otlp-workload.ts';
+import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from '../block-fixtures.ts';
 
@@ -58,7 +58,7 @@ test.each([
 ])('row groups of %s', async (_, noiseBytes, expected) => {
   const random = new SeededRandom(1);
   const blocks = Array.from({ length: 12 }, (__, n) =>
-    buildBlock(smallExport(random, { spans: 2, noiseBytes }).body, n),
+    buildBlock(createSmallExport(random, { spans: 2, noiseBytes }).body, n),
   );
   const groups = await collectRowGroups(blocks, null);
   expect(groups.map(({ rows }) => rows.length)).toEqual(expected);
@@ -66,7 +66,7 @@ test.each([
 
 test('row groups of selected traces do not retain the memory of other traces', async () => {
   const random = new SeededRandom(2);
-  const [large, small] = [mib, 0].map((noiseBytes) => smallExport(random, { spans: 1, noiseBytes }));
+  const [large, small] = [mib, 0].map((noiseBytes) => createSmallExport(random, { spans: 1, noiseBytes }));
   const block = buildBlock(Buffer.concat([large?.body ?? raw, small?.body ?? raw]));
   const selected = computeFingerprint(Buffer.from(small?.traceId ?? '', 'hex'));
   const isSelected = (trace: Fingerprint): boolean => trace === selected;

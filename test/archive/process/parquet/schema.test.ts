@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { parquetMetadata, type SchemaElement } from 'hyparquet';
 import { afterAll, expect, test } from 'vitest';
 import { writeParquetFile } from '../../../../src/archive/process/parquet/file-writer.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
-import { smallExport } from '../../../support/otlp-workload.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
+import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
 
-const directory = directoryForTest('archive-schema', afterAll);
+const directory = createTestDirectory('archive-schema', afterAll);
 
 function formatType({ type, logical_type: logical, converted_type: converted }: SchemaElement): string {
   const unit = logical !== undefined && 'unit' in logical ? ` ${logical.unit}` : '';
@@ -18,7 +18,7 @@ function formatType({ type, logical_type: logical, converted_type: converted }: 
 
 test('column names and types match those of all earlier files', async () => {
   const path = join(directory, 'one.parquet');
-  await writeParquetFile(path, toSpanBatches([buildBlock(smallExport(new SeededRandom(1), { spans: 1 }).body)]));
+  await writeParquetFile(path, toSpanBatches([buildBlock(createSmallExport(new SeededRandom(1), { spans: 1 }).body)]));
   const { schema } = parquetMetadata(new Uint8Array(readFileSync(path)).buffer);
   const isColumn = ({ name }: SchemaElement): boolean => /^[A-Z]/.test(name);
   expect(schema.filter(isColumn).map((element) => `${element.name} ${formatType(element)}`)).toEqual([

@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../../../api/one-node.ts';
 import { deepTest } from '../../../support/depth.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
-import { smallExport } from '../../../support/otlp-workload.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
+import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type Outcome, run } from '../../run-quorate.ts';
 
-const directory = directoryForTest('archive-write', afterAll);
+const directory = createTestDirectory('archive-write', afterAll);
 const archive = join(directory, 'archive');
 const random = new SeededRandom(23);
 let node: OneNode;
@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(async () => node.stop());
 
 async function store(spans: number, { url } = node): Promise<void> {
-  const { body } = smallExport(random, { spans });
+  const { body } = createSmallExport(random, { spans });
   const headers = { 'content-type': 'application/x-protobuf' };
   const { status } = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(status).toBe(200);

@@ -8,9 +8,9 @@ import { listSubjectAltNames } from '../../../../src/platform/certificates.ts';
 import { CertificateFiles } from '../../../../src/platform/real/certificate-files.ts';
 import { realClock } from '../../../../src/platform/real/clock.ts';
 import { run } from '../../run-quorate.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 
-const directory = directoryForTest('certificates', afterAll);
+const directory = createTestDirectory('certificates', afterAll);
 
 const create = (...args: string[]) => run(['certificates', 'create', ...args]);
 const inFile = (...path: string[]): X509Certificate => new X509Certificate(readFileSync(join(directory, ...path)));

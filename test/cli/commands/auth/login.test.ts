@@ -5,20 +5,20 @@ import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../../../api/one-node.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
-import { IdentityProvider, Visitor } from '../../../support/identity-provider.ts';
-import { type Files, writeFiles } from '../../../support/signed-in.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
+import { IdentityProvider, UserAgent } from '../../../support/identity-provider.ts';
+import { type OidcFiles, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { cleanEnvironment, quorate, run } from '../../run-quorate.ts';
 
-const state = { XDG_STATE_HOME: directoryForTest('login', afterAll) };
+const state = { XDG_STATE_HOME: createTestDirectory('login', afterAll) };
 let provider: IdentityProvider;
-let files: Files;
+let files: OidcFiles;
 let node: OneNode;
 let other: OneNode;
 
 beforeAll(async () => {
   provider = await IdentityProvider.start();
-  files = writeFiles(provider.url, provider.url);
+  files = writeOidcFiles(provider.url, provider.url);
   node = await OneNode.start({ auth: files.auth, oidc: files.oidc });
   other = await OneNode.start({ auth: files.auth });
 });
@@ -39,7 +39,7 @@ test('somebody signs in, asks the cluster, and signs out', async () => {
     const isFirst = shown === '';
     shown += String(piece);
     const [address] = /http\S+/.exec(shown) ?? [];
-    if (isFirst && address !== undefined) await new Visitor('ada').confirm(address);
+    if (isFirst && address !== undefined) await new UserAgent('ada').submitForms(address);
   }
   expect([shown, await said]).toEqual([expect.stringContaining('You are signed in as ada@example.com until'), '']);
   expect(statSync(join(state.XDG_STATE_HOME, 'quorate/sessions.json')).mode & 0o777).toBe(0o600);

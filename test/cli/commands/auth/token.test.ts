@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../../../api/one-node.ts';
 import { sampleCases } from '../../../support/depth.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../../../support/secrets.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
+import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../../support/secrets.ts';
 import { run } from '../../run-quorate.ts';
 
-const directory = directoryForTest('token', afterAll);
+const directory = createTestDirectory('token', afterAll);
 const file = join(directory, 'ops.token');
 let node: OneNode;
 let token: string;
@@ -19,7 +19,7 @@ beforeAll(async () => {
   writeFileSync(file, stdout);
   const entry = JSON.parse(/^\{.*\}$/m.exec(stderr)?.[0] ?? '') as object;
   node = await OneNode.start({
-    auth: writeAuthFile(join(directory, 'auth.json'), { tokens: [entry, tokenEntry('switch', ['admin'])] }),
+    auth: writeAuthFile(join(directory, 'auth.json'), { tokens: [entry, createTokenEntry('switch', ['admin'])] }),
   });
 });
 afterAll(async () => node.stop());
@@ -35,7 +35,7 @@ test('the line for --auth has the hash and not the token', async () => {
 
 test('a switch of the mode says which roles it needs', async () => {
   const admin = join(directory, 'switch.token');
-  writeFileSync(admin, testToken('switch'));
+  writeFileSync(admin, deriveTestToken('switch'));
   const { code, stderr } = await run(['cluster', 'mode', 'ap', '--url', node.url, '--token-file', admin]);
   expect([code, stderr]).toEqual([1, expect.stringContaining('(403): ')]);
   expect(stderr).toContain('A switch of the mode needs the roles read and admin.');

@@ -8,13 +8,13 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { listBackupFiles } from '../../../../src/cli/commands/data/backup-directory.ts';
 import { OneNode } from '../../../api/one-node.ts';
 import { deepTest } from '../../../support/depth.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
-import { wordsStored } from '../../../support/stored-bytes.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
+import { findStoredKeywords } from '../../../support/stored-bytes.ts';
 import { trimLog } from '../../../support/trim-log.ts';
-import { exportWithWord } from '../../../support/word-in-span.ts';
+import { createKeywordExport } from '../../../support/keyword-export.ts';
 import { type Outcome, run } from '../../run-quorate.ts';
 
-const directory = directoryForTest('backup-deletions', afterAll);
+const directory = createTestDirectory('backup-deletions', afterAll);
 const data = join(directory, 'n1');
 const [secret, other] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 const [deleted, kept] = ['1'.repeat(32), '2'.repeat(32)];
@@ -22,7 +22,7 @@ let node: OneNode;
 
 async function store({ url }: OneNode, traceId: string, word: string): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
-  const body = new Uint8Array(exportWithWord(traceId, word));
+  const body = new Uint8Array(createKeywordExport(traceId, word));
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
@@ -64,7 +64,7 @@ test('a damaged file does not keep the others from being cleaned', async () => {
   const [first = ''] = readdirSync(backup).toSorted();
   damage(join(backup, first));
   const { code, stderr } = await backUp(backup);
-  expect(await wordsStored(backup, [secret])).toEqual([]);
+  expect(await findStoredKeywords(backup, [secret])).toEqual([]);
   expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is damaged`)]);
   expect(stderr).toContain('may still have deleted traces');
 });
@@ -92,7 +92,7 @@ test('a backup that cannot go on, because the deletion has expired, loses the tr
   const backup = oldBackup('behind');
   const { code, stderr } = await backUp(backup);
   expect([code, stderr]).toEqual([1, expect.stringContaining('they have expired')]);
-  expect(await wordsStored(backup, [secret, other])).toEqual([other]);
+  expect(await findStoredKeywords(backup, [secret, other])).toEqual([other]);
 
   const restored = join(directory, 'restored');
   expect((await run(['restore', '--from', backup, '--data', restored])).code).toBe(0);
@@ -113,7 +113,7 @@ test('a cluster that was restored to an earlier entry still removes its deleted 
   await store(again, '4'.repeat(32), 'later');
   await erase(again, kept);
   expect(await backUp(backup, again)).toMatchObject({ code: 1, stderr: expect.stringContaining('another entry') });
-  expect(await wordsStored(backup, [secret, other])).toEqual([secret]);
+  expect(await findStoredKeywords(backup, [secret, other])).toEqual([secret]);
   expect((await run(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
 });
 
@@ -139,5 +139,5 @@ test('the backup of another cluster loses nothing', async () => {
   expect((await backUp(backup, stranger)).code).toBe(0);
   const before = readdirSync(backup);
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: expect.stringContaining('they have expired') });
-  expect([readdirSync(backup), await wordsStored(backup, [secret])]).toEqual([before, [secret]]);
+  expect([readdirSync(backup), await findStoredKeywords(backup, [secret])]).toEqual([before, [secret]]);
 });

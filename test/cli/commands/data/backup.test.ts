@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../../../api/one-node.ts';
 import { sampleCases } from '../../../support/depth.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
-import { smallExport } from '../../../support/otlp-workload.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
+import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type Outcome, run } from '../../run-quorate.ts';
 
-const directory = directoryForTest('backup', afterAll);
+const directory = createTestDirectory('backup', afterAll);
 const backup = join(directory, 'backup');
 const random = new SeededRandom(19);
 let node: OneNode;
@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(async () => node.stop());
 
 async function store({ url }: OneNode): Promise<string> {
-  const { traceId, body } = smallExport(random, { spans: 1 });
+  const { traceId, body } = createSmallExport(random, { spans: 1 });
   const headers = { 'content-type': 'application/x-protobuf' };
   const { status } = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(status).toBe(200);

@@ -11,9 +11,9 @@ import { readTrace } from '../../../../src/otlp/read-trace.ts';
 import { encodeExportResponse } from '../../../../src/otlp/responses.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { cleanEnvironment, quorate, run } from '../../run-quorate.ts';
-import { directoryForTest } from '../../../support/for-test.ts';
+import { createTestDirectory } from '../../../support/fixtures.ts';
 
-const directory = directoryForTest('import', afterAll);
+const directory = createTestDirectory('import', afterAll);
 let state: string;
 beforeEach(() => {
   state = mkdtempSync(join(directory, 'state-'));

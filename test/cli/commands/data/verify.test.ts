@@ -19,7 +19,7 @@ import { reindexDirectory } from '../../../../src/cli/offline/reindex-directory.
 import { verifyDirectory } from '../../../../src/cli/offline/verify-directory.ts';
 import { OneNode } from '../../../api/one-node.ts';
 import { inflict, type FileDamage } from '../../../platform/damage/files.ts';
-import { smallExport } from '../../../support/otlp-workload.ts';
+import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { QuorateClient } from '../../../support/quorate-client.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { run } from '../../run-quorate.ts';
@@ -32,7 +32,7 @@ const traces: { readonly traceId: string; readonly spanIds: readonly string[] }[
 async function fill(node: OneNode, count: number, random: SeededRandom): Promise<void> {
   const client = new QuorateClient({ id: 'n1', url: node.url });
   for (let written = 0; written < count; written += 1) {
-    const { body, ...sent } = smallExport(random, { spans: 2 });
+    const { body, ...sent } = createSmallExport(random, { spans: 2 });
     expect((await client.export(body)).outcome).toBe('ok');
     traces.push(sent);
   }

@@ -1,4 +1,4 @@
-/** The files of `--auth` and `--oidc` for tests with an identity provider on this machine. */
+/** Writes the `--auth` and `--oidc` files for tests that use a local identity provider. */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -6,36 +6,36 @@ import { join } from 'node:path';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { audience } from './identity-provider.ts';
-import { tokenEntry, writeAuthFile } from './secrets.ts';
+import { createTokenEntry, writeAuthFile } from './secrets.ts';
 
-/** What the people of test/support/identity-provider.ts may do. */
-const allowed = [
+/** The permissions of the users in test/support/identity-provider.ts. */
+const userRules = [
   { group: 'sre', roles: ['read', 'admin'] },
   { group: 'shop', roles: ['read'], services: ['cart'] },
   { person: 'collector', roles: ['write'] },
 ];
 
-export interface Files {
+export interface OidcFiles {
   readonly directory: string;
   readonly auth: string;
   readonly oidc: string;
 }
 
-/** `url`: where people reach Quorate. */
-export function writeFiles(url: string, issuer: string, more: object = {}): Files {
+/** `url` is the public URL of Quorate. */
+export function writeOidcFiles(url: string, issuer: string, overrides: object = {}): OidcFiles {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-sign-in-'));
   const keyFile = join(directory, 'session.key');
   writeFileSync(keyFile, '5e55'.repeat(16));
   const oidc = join(directory, 'oidc.json');
   const signIn = { url, clientId: 'quorate', scopes: 'openid email groups', keyFile };
-  writeFileSync(oidc, JSON.stringify({ ...signIn, issuers: [{ issuer, audience }], ...more }));
-  const tokens = [tokenEntry('shop', ['write']), tokenEntry('ops', ['read'])];
-  const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, people: allowed });
+  writeFileSync(oidc, JSON.stringify({ ...signIn, issuers: [{ issuer, audience }], ...overrides }));
+  const tokens = [createTokenEntry('shop', ['write']), createTokenEntry('ops', ['read'])];
+  const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, people: userRules });
   return { directory, auth, oidc };
 }
 
-/** A port of this machine that nothing uses: people return to an address that the provider knows before the node listens. */
-export async function freePort(): Promise<number> {
+/** Returns an unused local port. The provider needs the redirect URI before the node starts listening. */
+export async function findFreePort(): Promise<number> {
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;

@@ -1,9 +1,9 @@
-/** The step of an agent in plain words: what is new to the model and its answer, or a tool with its result. */
+/** Formats an agent step as plain text: the model's new input and its response, or a tool call and its result. */
 import type { Step } from '../../../src/otlp/agents/conversation.ts';
 import type { Message, MessagePart } from '../../../src/otlp/agents/messages.ts';
 import { formatValueAsJson } from '../../../src/otlp/format-value.ts';
 
-function partText(part: MessagePart): string {
+function formatPart(part: MessagePart): string {
   switch (part.kind) {
     case 'text':
       return part.text;
@@ -20,13 +20,13 @@ function partText(part: MessagePart): string {
   }
 }
 
-const messageText = ({ role, parts }: Message): string =>
+const formatMessage = ({ role, parts }: Message): string =>
   `${role}: ${parts
-    .map(partText)
+    .map(formatPart)
     .filter((text) => text !== '')
     .join(' ')}`;
 
-export const stepText = ({ tool, said }: Step): string =>
+export const formatStep = ({ tool, said }: Step): string =>
   tool === null
-    ? said.map(messageText).join('\n')
+    ? said.map(formatMessage).join('\n')
     : `${tool.name}(${formatValueAsJson(tool.args)}) = ${formatValueAsJson(tool.result)}`;

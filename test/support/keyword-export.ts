@@ -1,12 +1,15 @@
-/** An export whose only span has a word in an attribute, to look for it afterwards. */
+/**
+ * Creates an export with one span that contains `keyword` in its name and in an attribute, so that a test can search
+ * for it.
+ */
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 
-export function exportWithWord(traceId: string, word: string): Buffer {
-  const attributes = [{ key: 'user.name', value: { stringValue: word } }];
+export function createKeywordExport(traceId: string, keyword: string): Buffer {
+  const attributes = [{ key: 'user.name', value: { stringValue: keyword } }];
   const span = {
     traceId,
     spanId: traceId.slice(16),
-    name: word,
+    name: keyword,
     startTimeUnixNano: String(BigInt(Date.now()) * 1_000_000n),
   };
   const body = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...span, attributes }] }] }] };

@@ -1,8 +1,8 @@
 import type { LogConsumer } from '../../src/replication/replica/log-consumer.ts';
 import type { Entry } from '../../src/raft/types.ts';
 
-/** Shows a test every committed entry, in log order, once a run. */
-export const logFollower = (apply: (entry: Entry) => void): LogConsumer => ({
+/** Creates a log consumer that passes every committed entry to `apply`, in log order and once per node start. */
+export const createTestConsumer = (apply: (entry: Entry) => void): LogConsumer => ({
   name: 'test',
   applied: null,
   apply,
