@@ -8,7 +8,7 @@ const MB = 1e6;
 function createBucket(): {
   quota: TokenBucket;
   send: (bytes: number) => number | 'accepted';
-  pass: (ms: number) => void;
+  advanceClock: (ms: number) => void;
 } {
   let nowMs = 0;
   const quota = new TokenBucket('shop', { ...realClock, monotonicMs: () => nowMs });
@@ -24,11 +24,11 @@ function createBucket(): {
     quota.reconcile({ declaredBytes: bytes, inflatedBytes: bytes });
     return 'accepted';
   };
-  return { quota, send, pass: (ms) => (nowMs += ms) };
+  return { quota, send, advanceClock: (ms) => (nowMs += ms) };
 }
 
 test('allows a burst and then limits to the rate, however often the client retries', () => {
-  const { quota, send, pass: advanceClock } = createBucket();
+  const { quota, send, advanceClock } = createBucket();
   expect([send(MB), send(MB), send(MB), send(MB / 2)]).toEqual(['accepted', 'accepted', 1, 1]);
   let acceptedBytes = 0;
   for (let ms = 0; ms < 60_000; ms += 10) {
@@ -42,7 +42,7 @@ test('allows a burst and then limits to the rate, however often the client retri
 });
 
 test('accepts a request that is retried after the reported delay', () => {
-  const { send, pass: advanceClock } = createBucket();
+  const { send, advanceClock } = createBucket();
   send(2 * MB);
   const seconds = send(1.5 * MB);
   expect(seconds).toBe(2);
@@ -51,7 +51,7 @@ test('accepts a request that is retried after the reported delay', () => {
 });
 
 test('charges the decompressed size of a request afterward', () => {
-  const { quota, send, pass: advanceClock } = createBucket();
+  const { quota, send, advanceClock } = createBucket();
   quota.consume(1_000);
   quota.reconcile({ declaredBytes: 1_000, inflatedBytes: 10 * MB });
   expect(send(1)).toBe(9);
@@ -62,7 +62,7 @@ test('charges the decompressed size of a request afterward', () => {
 });
 
 test('accepts a request larger than the burst if the bucket is full, and charges it in full', () => {
-  const { send, pass: advanceClock } = createBucket();
+  const { send, advanceClock } = createBucket();
   expect([send(5 * MB), send(1)]).toEqual(['accepted', 4]);
   advanceClock(3_000);
   expect(send(1)).toBe(1);

@@ -1,4 +1,4 @@
-/** Answers to the requests of real Jaeger clients, compared with those of a real Jaeger that held the same spans. */
+/** Compares the responses of the Jaeger v1 HTTP API with those recorded from a real Jaeger that held the same spans. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import {
   type Exchange,
@@ -13,42 +13,45 @@ import {
 } from '../../support/corpus.ts';
 import { OneNode } from '../one-node.ts';
 
-const movedBy = computeShiftSeconds();
-const exchanges = readCorpus<Exchange>('jaeger-v1', movedBy);
+const timeShift = computeShiftSeconds();
+const exchanges = readCorpus<Exchange>('jaeger-v1', timeShift);
 
 let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
-  await sendRecordedSpans(node.url, movedBy);
+  await sendRecordedSpans(node.url, timeShift);
 });
 afterAll(async () => node.stop());
 
-/** Jaeger numbers processes by chance, and its warnings are its own. */
-function comparableTrace({ traceID, spans, processes }: JsonMap): Json {
-  const spansOf = (spans as readonly JsonMap[]).map(({ processID, ...span }) => ({
+/**
+ * Inlines the processes and drops the warnings: Jaeger's process IDs are arbitrary, and its warnings differ from
+ * Quorate's.
+ */
+function normalizeTrace({ traceID, spans, processes }: JsonMap): Json {
+  const normalizedSpans = (spans as readonly JsonMap[]).map(({ processID, ...span }) => ({
     ...span,
     warnings: null,
     process: (processes as JsonMap)[processID as string],
   }));
-  return normalizeJson({ traceID, spans: spansOf });
+  return normalizeJson({ traceID, spans: normalizedSpans });
 }
 
-function comparable(body: JsonMap): Json {
+function normalize(body: JsonMap): Json {
   const data = (body['data'] ?? []) as readonly Json[];
-  const isTraces = data.some((one) => (one as JsonMap | null)?.['spans'] !== undefined);
-  return isTraces ? (data as readonly JsonMap[]).map(comparableTrace) : normalizeJson(data);
+  const isTraces = data.some((item) => (item as JsonMap | null)?.['spans'] !== undefined);
+  return isTraces ? (data as readonly JsonMap[]).map(normalizeTrace) : normalizeJson(data);
 }
 
-const idsIn = (body: JsonMap): string[] =>
+const listTraceIds = (body: JsonMap): string[] =>
   ((body['data'] ?? []) as readonly { readonly traceID: string }[]).map(({ traceID }) => traceID);
 
-/** Where Quorate answers otherwise, on purpose. */
-const ours: Readonly<Record<string, RecordedResponse>> = {
+/** The expected responses where Quorate deliberately differs from Jaeger. */
+const deliberateDifferences: Readonly<Record<string, RecordedResponse>> = {
   'archive-unknown': { status: 501 },
   archive: { status: 501 },
   'transform-empty': { status: 501 },
   'transform-not-otlp': { status: 501 },
-  // Brokers are shown, a service does not call itself, and a call with a shared id is one call.
+  // Quorate includes message brokers, omits self-calls, and counts a call with a shared span ID once.
   'dependencies-no-parameters': {
     status: 200,
     body: {
@@ -65,56 +68,60 @@ const ours: Readonly<Record<string, RecordedResponse>> = {
       ].map(([parent, child, callCount]) => ({ parent, child, callCount })),
     },
   },
-  // Jaeger answers with its UI page.
+  // Jaeger responds with its UI page.
   'operations-of-service-with-bare-slash': {
     status: 200,
     body: { data: ['GET /a b?c=d&e=%2F+\u00fc', '\u652f\u4ed8'] },
   },
   'search-limit-0': { status: 400 },
   'search-limit-negative': { status: 400 },
-  // As the newer Jaeger.
+  // These match the behavior of newer Jaeger versions.
   'search-tag-at-link': { status: 200, traces: ['03a0000000000000000000000000003a'] },
   'search-tag-span-status': { status: 200, traces: ['02a0000000000000000000000000002a'] },
   'trace-id-zero': { status: 400 },
 };
 
-/** Quorate has one name for services without one, where Jaeger has three. */
-const withOneName = (body: JsonMap): JsonMap =>
+/** Quorate uses one placeholder for a missing service name, whereas Jaeger uses three. Removes the other two. */
+const removePlaceholderNames = (body: JsonMap): JsonMap =>
   JSON.parse(JSON.stringify(body).replaceAll(/,?"(empty-service-name|service-name-wrong-type)"/g, '')) as JsonMap;
 
-function matches(body: JsonMap, status: number, wanted: RecordedResponse): void {
-  expect(status, JSON.stringify(body)).toBe(wanted.status);
-  if (wanted.status >= 400)
-    expect(body).toMatchObject({ data: null, errors: [{ code: wanted.status, msg: expect.stringMatching(/\w/) }] });
-  else if (wanted.traces !== undefined) expect(normalizeTies(idsIn(body))).toEqual(normalizeTies(wanted.traces));
+function expectResponse(body: JsonMap, status: number, expected: RecordedResponse): void {
+  expect(status, JSON.stringify(body)).toBe(expected.status);
+  if (expected.status >= 400)
+    expect(body).toMatchObject({ data: null, errors: [{ code: expected.status, msg: expect.stringMatching(/\w/) }] });
+  else if (expected.traces !== undefined)
+    expect(normalizeTies(listTraceIds(body))).toEqual(normalizeTies(expected.traces));
   else
-    expect(comparable(body)).toEqual(
-      comparable(withOneName((wanted.body ?? JSON.parse(wanted.text ?? '')) as JsonMap)),
+    expect(normalize(body)).toEqual(
+      normalize(removePlaceholderNames((expected.body ?? JSON.parse(expected.text ?? '')) as JsonMap)),
     );
 }
 
-/** Jaeger sends its UI page for these, which breaks clients that expect JSON. */
-const notThere = ['trailing-slash', 'unknown-path', 'wrong-method'];
-/** A Jaeger with another setting: Quorate shows times as they came. */
-const otherSetting = 'trace-clock-skew-adjusted';
-/** A Jaeger without metrics: see monitor.test.ts. */
+/** Jaeger responds to these requests with its UI page, which breaks clients that expect JSON. */
+const unknownRoutes = ['trailing-slash', 'unknown-path', 'wrong-method'];
+/** Recorded with clock skew adjustment enabled. Quorate never adjusts timestamps. */
+const clockSkewExchange = 'trace-clock-skew-adjusted';
+/** Recorded from a Jaeger without a metrics store. monitor.test.ts covers these routes. */
 const withoutMetrics = ['metrics-latencies', 'metrics-minstep'];
-/** Quorate reads a trace whole, whatever time is given. */
-const ignoredTime = 'trace-start-text';
+/** Quorate always reads the whole trace, and ignores the time parameters. */
+const ignoredTimeExchange = 'trace-start-text';
 
-describe('answers like a Jaeger that has the same spans', () => {
-  const named = exchanges
+describe('matches the responses recorded from Jaeger', () => {
+  const cases = exchanges
     .map((exchange) => [exchange.name.replace('jaeger-v1-', ''), exchange] as const)
-    .filter(([name]) => ![...notThere, ...withoutMetrics, otherSetting, ignoredTime].includes(name));
-  test.each(named)('%s', async (name, { request, answer, stores, badger, memory }) => {
-    const got = await fetch(`${node.url}/jaeger${request.path}`, { method: request.method });
-    const body = (await got.json()) as JsonMap;
-    const other = stores === 'either will do' ? (badger ?? memory) : undefined;
-    if (other !== undefined && ours[name] === undefined)
-      expect([answer, other]).toSatisfy((all: readonly RecordedResponse[]) =>
-        all.some((one) => one.status === got.status && (one.traces ?? []).join() === idsIn(body).join()),
+    .filter(([name]) => ![...unknownRoutes, ...withoutMetrics, clockSkewExchange, ignoredTimeExchange].includes(name));
+  test.each(cases)('%s', async (name, { request, answer: recorded, stores, badger, memory }) => {
+    const response = await fetch(`${node.url}/jaeger${request.path}`, { method: request.method });
+    const body = (await response.json()) as JsonMap;
+    const alternative = stores === 'either will do' ? (badger ?? memory) : undefined;
+    if (alternative !== undefined && deliberateDifferences[name] === undefined)
+      expect([recorded, alternative]).toSatisfy((candidates: readonly RecordedResponse[]) =>
+        candidates.some(
+          (candidate) =>
+            candidate.status === response.status && (candidate.traces ?? []).join() === listTraceIds(body).join(),
+        ),
       );
-    else matches(body, got.status, ours[name] ?? answer);
+    else expectResponse(body, response.status, deliberateDifferences[name] ?? recorded);
   });
 });
 
@@ -122,43 +129,59 @@ test.each([
   ['GET', '/api/nothing'],
   ['GET', '/api/services/shop'],
   ['POST', '/api/traces'],
-])('%s %s is not there, and the answer is JSON', async (method, path) => {
-  const got = await fetch(`${node.url}/jaeger${path}`, { method });
-  expect([got.status, got.headers.get('content-type')]).toEqual([404, expect.stringContaining('application/json')]);
+])('returns a JSON 404 for %s %s', async (method, path) => {
+  const response = await fetch(`${node.url}/jaeger${path}`, { method });
+  expect([response.status, response.headers.get('content-type')]).toEqual([
+    404,
+    expect.stringContaining('application/json'),
+  ]);
 });
 
-test('a trace of several pages comes whole', async () => {
-  const small = await OneNode.start({ lookupBlocksMax: 2 });
+test('returns a trace in full even if it spans several lookup pages', async () => {
+  const pagedNode = await OneNode.start({ lookupBlocksMax: 2 });
   const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
-  for (let at = 1; at <= 5; at += 1) {
-    const span = { traceId, spanId: `000000000000000${at}`, name: `step ${at}`, startTimeUnixNano: `${at}000` };
-    const resource = { attributes: [{ key: 'service.name', value: { stringValue: `s${at % 2}` } }] };
+  for (let n = 1; n <= 5; n += 1) {
+    const span = { traceId, spanId: `000000000000000${n}`, name: `step ${n}`, startTimeUnixNano: `${n}000` };
+    const resource = { attributes: [{ key: 'service.name', value: { stringValue: `s${n % 2}` } }] };
     const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans: [span] }] }] });
-    await fetch(`${small.url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+    await fetch(`${pagedNode.url}/v1/traces`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body,
+    });
   }
-  const { data } = (await (await fetch(`${small.url}/jaeger/api/traces/${traceId}`)).json()) as {
+  const { data } = (await (await fetch(`${pagedNode.url}/jaeger/api/traces/${traceId}`)).json()) as {
     readonly data: readonly [{ readonly spans: readonly JsonMap[]; readonly processes: JsonMap }];
   };
   expect(data[0].spans.map(({ operationName, processID }) => [operationName, processID])).toEqual(
-    [1, 2, 3, 4, 5].map((at) => [`step ${at}`, at % 2 === 1 ? 'p1' : 'p2']),
+    [1, 2, 3, 4, 5].map((n) => [`step ${n}`, n % 2 === 1 ? 'p1' : 'p2']),
   );
-  await small.stop();
+  await pagedNode.stop();
 });
 
-/** A newer Jaeger still answers these for its UI. Of two attributes with one key, it keeps the last. */
-const oldTraces = readCorpus<Exchange>('jaeger-v3', movedBy).filter(({ name }) =>
+/**
+ * Newer Jaeger versions still serve these v1 requests for their UI. The attributes case is excluded, because they keep
+ * only the last of two attributes with the same key.
+ */
+const legacyTraceExchanges = readCorpus<Exchange>('jaeger-v3', timeShift).filter(({ name }) =>
   /old-trace(?!-attributes)/.test(name),
 );
-test.each(oldTraces.map((one) => [one.name, one] as const))('%s', async (_, { request, answer }) => {
-  const got = await fetch(`${node.url}/jaeger${request.path}`);
-  const text = JSON.stringify(answer.body).replaceAll(
-    /"(?:empty-service-name|service-name-wrong-type)"/g,
-    '"missing-service-name"',
-  );
-  matches((await got.json()) as JsonMap, got.status, { ...answer, body: JSON.parse(text) as Json });
-});
+test.each(legacyTraceExchanges.map((exchange) => [exchange.name, exchange] as const))(
+  'matches a newer Jaeger: %s',
+  async (_, { request, answer: recorded }) => {
+    const response = await fetch(`${node.url}/jaeger${request.path}`);
+    const text = JSON.stringify(recorded.body).replaceAll(
+      /"(?:empty-service-name|service-name-wrong-type)"/g,
+      '"missing-service-name"',
+    );
+    expectResponse((await response.json()) as JsonMap, response.status, {
+      ...recorded,
+      body: JSON.parse(text) as Json,
+    });
+  },
+);
 
-test.each<readonly [traceId: string, doubtful: object]>([
+test.each<readonly [traceId: string, expectedWarnings: object]>([
   ['09a0000000000000000000000000009a', { serve: [expect.stringMatching(/ 500 ms before its parent: the clocks/)] }],
   [
     '06a0000000000000000000000000006a',
@@ -168,47 +191,57 @@ test.each<readonly [traceId: string, doubtful: object]>([
     },
   ],
   ['08a0000000000000000000000000008a', {}],
-])('trace %s says which spans are in doubt', async (traceId, doubtful) => {
-  const warningsIn = async (form: string): Promise<object> => {
-    const { data } = (await (await fetch(`${node.url}/jaeger/api/traces/${traceId}${form}`)).json()) as JsonMap;
-    const [{ spans }] = data as readonly [{ readonly spans: readonly JsonMap[] }];
-    return Object.fromEntries(
-      spans.flatMap(({ operationName, warnings }) => (warnings === null ? [] : [[operationName, warnings]])),
-    ) as object;
-  };
-  expect(await warningsIn('')).toEqual(doubtful);
-  expect(await warningsIn('?raw=true')).toEqual({});
-});
+])(
+  'trace %s has warnings for clock skew and missing parents, except in raw form',
+  async (traceId, expectedWarnings) => {
+    const fetchWarnings = async (query: string): Promise<object> => {
+      const { data } = (await (await fetch(`${node.url}/jaeger/api/traces/${traceId}${query}`)).json()) as JsonMap;
+      const [{ spans }] = data as readonly [{ readonly spans: readonly JsonMap[] }];
+      return Object.fromEntries(
+        spans.flatMap(({ operationName, warnings }) => (warnings === null ? [] : [[operationName, warnings]])),
+      ) as object;
+    };
+    expect(await fetchWarnings('')).toEqual(expectedWarnings);
+    expect(await fetchWarnings('?raw=true')).toEqual({});
+  },
+);
 
-describe('calls of an hour long ago', () => {
-  const startMs = 1_797_523_200_000 + (movedBy - 3 * 86_400) * 1_000;
+describe('dependencies of spans that arrive three days late', () => {
+  const startMs = 1_797_523_200_000 + (timeShift - 3 * 86_400) * 1_000;
   const endMs = startMs + 3_600_000;
-  let old: OneNode;
+  let oldDataNode: OneNode;
   beforeAll(async () => {
-    old = await OneNode.start();
-    await sendRecordedSpans(old.url, movedBy - 3 * 86_400);
+    oldDataNode = await OneNode.start();
+    await sendRecordedSpans(oldDataNode.url, timeShift - 3 * 86_400);
   });
-  afterAll(async () => old.stop());
-  const askedFor = async (path: string): Promise<readonly JsonMap[]> => {
-    const body = (await (await fetch(`${old.url}${path}`)).json()) as JsonMap | readonly JsonMap[];
+  afterAll(async () => oldDataNode.stop());
+  const fetchDependencies = async (path: string): Promise<readonly JsonMap[]> => {
+    const body = (await (await fetch(`${oldDataNode.url}${path}`)).json()) as JsonMap | readonly JsonMap[];
     return 'data' in body ? (body['data'] as readonly JsonMap[]) : (body as readonly JsonMap[]);
   };
 
-  test.each(['/jaeger/api/dependencies', '/zipkin/api/v2/dependencies'])('%s', async (path) => {
-    const found = await askedFor(`${path}?endTs=${endMs}&lookback=3600000`);
-    const wanted = ((ours['dependencies-no-parameters'] as RecordedResponse).body as JsonMap)[
-      'data'
-    ] as readonly JsonMap[];
-    expect(found.length).toBe(wanted.length);
-    expect(found).toEqual(expect.arrayContaining(wanted.map((one) => expect.objectContaining(one) as unknown)));
-    // The spans came in the last hour, but none of them started in it.
-    expect(await askedFor(`${path}?endTs=${endMs + 3 * 86_400_000}&lookback=3600000`)).toEqual([]);
-    expect(await askedFor(`${path}?endTs=${startMs - 1}&lookback=3600000`)).toEqual([]);
-  });
+  test.each(['/jaeger/api/dependencies', '/zipkin/api/v2/dependencies'])(
+    '%s selects calls by their start time',
+    async (path) => {
+      const dependencies = await fetchDependencies(`${path}?endTs=${endMs}&lookback=3600000`);
+      const expected = ((deliberateDifferences['dependencies-no-parameters'] as RecordedResponse).body as JsonMap)[
+        'data'
+      ] as readonly JsonMap[];
+      expect(dependencies.length).toBe(expected.length);
+      expect(dependencies).toEqual(
+        expect.arrayContaining(expected.map((edge) => expect.objectContaining(edge) as unknown)),
+      );
+      // The spans arrived in the last hour, but none of them started in it.
+      expect(await fetchDependencies(`${path}?endTs=${endMs + 3 * 86_400_000}&lookback=3600000`)).toEqual([]);
+      expect(await fetchDependencies(`${path}?endTs=${startMs - 1}&lookback=3600000`)).toEqual([]);
+    },
+  );
 
-  test('of one service', async () => {
-    const found = await askedFor(`/jaeger/api/dependencies?endTs=${endMs}&lookback=3600000&service=checkout`);
-    expect(normalizeJson(found)).toEqual(
+  test('can be filtered by service', async () => {
+    const dependencies = await fetchDependencies(
+      `/jaeger/api/dependencies?endTs=${endMs}&lookback=3600000&service=checkout`,
+    );
+    expect(normalizeJson(dependencies)).toEqual(
       normalizeJson([
         { parent: 'frontend', child: 'checkout', callCount: 2 },
         { parent: 'checkout', child: 'payment', callCount: 2 },
@@ -217,23 +250,23 @@ describe('calls of an hour long ago', () => {
   });
 });
 
-test('a client and its server that share a span id get two, in all forms', async () => {
+test('assigns distinct IDs to a client and a server span that share one, in both v1 and v3', async () => {
   const traceId = '08a0000000000000000000000000008a';
-  const shared = '08a0000000000002';
+  const sharedSpanId = '08a0000000000002';
   const tree = [
     ['start', '08a0000000000001', undefined],
-    ['get /item', shared, '08a0000000000001'],
-    ['get /item', '0000000000000001', shared],
+    ['get /item', sharedSpanId, '08a0000000000001'],
+    ['get /item', '0000000000000001', sharedSpanId],
     ['read', '08a0000000000003', '0000000000000001'],
   ];
-  const ask = async (path: string): Promise<unknown> => (await fetch(`${node.url}/jaeger/api/${path}`)).json();
-  const { data } = (await ask(`traces/${traceId}`)) as {
+  const getJson = async (path: string): Promise<unknown> => (await fetch(`${node.url}/jaeger/api/${path}`)).json();
+  const { data } = (await getJson(`traces/${traceId}`)) as {
     readonly data: readonly [{ readonly spans: readonly V1Span[] }];
   };
   expect(
     data[0].spans.map(({ operationName, spanID, references }) => [operationName, spanID, references[0]?.spanID]),
   ).toEqual(tree);
-  const { result } = (await ask(`v3/traces/${traceId}`)) as { readonly result: TracesJson };
+  const { result } = (await getJson(`v3/traces/${traceId}`)) as { readonly result: TracesJson };
   const spans = result.resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap((scope) => scope.spans));
   expect(spans.map(({ name, spanId, parentSpanId }) => [name, spanId, parentSpanId])).toEqual(tree);
 });

@@ -1,4 +1,4 @@
-/** Answers to the requests of newer Jaeger UIs, compared with those of a real Jaeger that held the same spans. */
+/** Compares the responses of the Jaeger v3 HTTP API with those recorded from a real Jaeger that held the same spans. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
   type Exchange,
@@ -14,118 +14,127 @@ import {
 } from '../../support/corpus.ts';
 import { OneNode } from '../one-node.ts';
 
-const movedBy = computeShiftSeconds();
+const timeShift = computeShiftSeconds();
 
 let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
-  await sendRecordedSpans(node.url, movedBy);
+  await sendRecordedSpans(node.url, timeShift);
 });
 afterAll(async () => node.stop());
 
-/** Where Quorate answers otherwise, on purpose. */
-const ours: Readonly<Record<string, Pick<RecordedResponse, 'status' | 'traces'>>> = {
+/** The expected responses where Quorate deliberately differs from Jaeger. */
+const deliberateDifferences: Readonly<Record<string, Pick<RecordedResponse, 'status' | 'traces'>>> = {
   'summaries-depth-0': { status: 400 },
   'summaries-depth-negative': { status: 400 },
-  // The plus sign arrives as a space, and a time cannot have one there.
+  // An unescaped plus sign arrives as a space, which has no other meaning at that position in a timestamp.
   'summaries-time-offset-plus-unescaped': { status: 200, traces: ['000000000000000005a0000000000001'] },
   'tag-array-element': { status: 200, traces: ['03a0000000000000000000000000003a'] },
 };
 
-/** Where an answer of Jaeger has more than the spans say, or less. */
-const corrected: Readonly<Record<string, readonly [wrong: string, right: string]>> = {
+/** Replacements for recorded responses in which Jaeger adds or loses data. */
+const corrections: Readonly<Record<string, readonly [wrong: string, right: string]>> = {
   services: ['"empty-service-name",', ''],
-  // A span that lasts 0 ns gets 1 ns in Jaeger.
+  // Jaeger extends a span of 0 ns to 1 ns.
   'summaries-durations': ['10000001"', '10000000"'],
-  // Jaeger keeps the last of two attributes with one key.
+  // Jaeger keeps only the last of two attributes with the same key.
   'trace-attributes': ['{"key":"twice"', '{"key":"twice","value":{"stringValue":"first"}},{"key":"twice"'],
 };
 
-/** Not served by Jaeger either. */
-const notThere = 'dependencies-v3';
-/** Quorate reads a trace whole, whatever time is given. */
-const ignoredTime = 'trace-start-text';
+/** Jaeger does not serve this route either. */
+const unsupportedExchange = 'dependencies-v3';
+/** Quorate always reads the whole trace, and ignores the time parameters. */
+const ignoredTimeExchange = 'trace-start-text';
 
-const idsIn = ({ summaries = [] }: JsonMap): string[] =>
+const listTraceIds = ({ summaries = [] }: JsonMap): string[] =>
   (summaries as readonly { readonly traceId: string }[]).map(({ traceId }) => traceId);
 
-function comparable(body: JsonMap): Json {
+function normalize(body: JsonMap): Json {
   const { result } = body as { readonly result?: { readonly resourceSpans: readonly JsonMap[] } };
   return result === undefined ? normalizeJson(body) : flattenOtlpSpans(result.resourceSpans);
 }
 
-const named = readCorpus<Exchange>('jaeger-v3', movedBy)
+const cases = readCorpus<Exchange>('jaeger-v3', timeShift)
   .filter(({ request }) => request.path.startsWith('/api/v3/') && request.method === 'GET')
   .map((exchange) => [exchange.name.replace('jaeger-v3-', ''), exchange] as const)
-  .filter(([name]) => ![notThere, ignoredTime].includes(name));
+  .filter(([name]) => ![unsupportedExchange, ignoredTimeExchange].includes(name));
 
-test.each(named)('%s', async (name, { request, answer, stores, badger, anyOrder }) => {
-  const got = await fetch(`${node.url}/jaeger${request.path}`);
-  const body = (await got.json()) as JsonMap;
-  const matches = (wanted: RecordedResponse): void => {
-    expect(got.status, JSON.stringify(body)).toBe(wanted.status);
-    if (wanted.status >= 400)
-      expect(body).toMatchObject({ error: { httpCode: wanted.status, message: expect.stringMatching(/\w/) } });
-    else if (wanted.traces === undefined) {
-      const [wrong, right] = corrected[name] ?? ['', ''];
-      const text = JSON.stringify(wanted.body)
+test.each(cases)('matches Jaeger: %s', async (name, { request, answer: recorded, stores, badger, anyOrder }) => {
+  const response = await fetch(`${node.url}/jaeger${request.path}`);
+  const body = (await response.json()) as JsonMap;
+  const expectResponse = (expected: RecordedResponse): void => {
+    expect(response.status, JSON.stringify(body)).toBe(expected.status);
+    if (expected.status >= 400)
+      expect(body).toMatchObject({ error: { httpCode: expected.status, message: expect.stringMatching(/\w/) } });
+    else if (expected.traces === undefined) {
+      const [wrong, right] = corrections[name] ?? ['', ''];
+      const text = JSON.stringify(expected.body)
         .replace('"service-name-wrong-type",', '')
         .replace(wrong, right)
-        // Quorate has one name for services without one, where Jaeger has three.
+        // Quorate uses one placeholder for a missing service name, whereas Jaeger uses three.
         .replaceAll(/"(?:empty-service-name|service-name-wrong-type)"/g, '"missing-service-name"');
-      expect(comparable(body)).toEqual(comparable(JSON.parse(text) as JsonMap));
-    } else if (anyOrder === true) expect(idsIn(body).toSorted()).toEqual(wanted.traces.toSorted());
-    else expect(normalizeTies(idsIn(body))).toEqual(normalizeTies(wanted.traces));
+      expect(normalize(body)).toEqual(normalize(JSON.parse(text) as JsonMap));
+    } else if (anyOrder === true) expect(listTraceIds(body).toSorted()).toEqual(expected.traces.toSorted());
+    else expect(normalizeTies(listTraceIds(body))).toEqual(normalizeTies(expected.traces));
   };
-  const hasFound = (wanted: RecordedResponse | undefined): boolean => wanted?.traces?.join() === idsIn(body).join();
-  matches(ours[name] ?? (stores === 'either will do' && badger !== undefined && hasFound(badger) ? badger : answer));
+  const hasSameTraces = (expected: RecordedResponse | undefined): boolean =>
+    expected?.traces?.join() === listTraceIds(body).join();
+  expectResponse(
+    deliberateDifferences[name] ??
+      (stores === 'either will do' && badger !== undefined && hasSameTraces(badger) ? badger : recorded),
+  );
 });
 
-const startSeconds = 1_797_523_200 + movedBy;
-const at = (seconds: number): string => new Date((startSeconds + seconds) * 1_000).toISOString();
+const startSeconds = 1_797_523_200 + timeShift;
+const formatTime = (seconds: number): string => new Date((startSeconds + seconds) * 1_000).toISOString();
 
-/** The ids of the traces in which a span of the service meets the tags. */
-async function find(service: string, tags: object, from = at(0), to = at(3_600)): Promise<readonly string[]> {
+/** Returns the IDs of the traces in which a span of `service` matches the tags. */
+async function findTraceIds(
+  service: string,
+  tags: object,
+  from = formatTime(0),
+  to = formatTime(3_600),
+): Promise<readonly string[]> {
   const query = new URLSearchParams({
     'query.serviceName': service,
     'query.startTimeMin': from,
     'query.startTimeMax': to,
     'query.attributes': JSON.stringify(tags),
   });
-  const got = await fetch(`${node.url}/jaeger/api/v3/trace-summaries?${query.toString()}`);
-  return idsIn((await got.json()) as JsonMap);
+  const response = await fetch(`${node.url}/jaeger/api/v3/trace-summaries?${query.toString()}`);
+  return listTraceIds((await response.json()) as JsonMap);
 }
 
-const kinds = ['03a0000000000000000000000000003a'];
-test.each<readonly [name: string, value: string, found: readonly string[]]>([
-  ['resource.where', 'resource', kinds],
+const kindsTraceIds = ['03a0000000000000000000000000003a'];
+test.each<readonly [name: string, value: string, expectedIds: readonly string[]]>([
+  ['resource.where', 'resource', kindsTraceIds],
   ['resource.where', 'span', []],
-  ['resource.service.name', 'kinds', kinds],
-  ['resource.r.int', '5', kinds],
-  ['resource.r.array', '["1","2"]', kinds],
-  ['scope.name', 'kinds.scope', kinds],
-  ['scope.version', '0.9', kinds],
+  ['resource.service.name', 'kinds', kindsTraceIds],
+  ['resource.r.int', '5', kindsTraceIds],
+  ['resource.r.array', '["1","2"]', kindsTraceIds],
+  ['scope.name', 'kinds.scope', kindsTraceIds],
+  ['scope.version', '0.9', kindsTraceIds],
   ['scope.version', '1.0', []],
-  ['where', 'scope', kinds],
-  ['where', 'event', kinds],
-  ['a.array', '["x",1,true,2.5]', kinds],
-  ['a.array', '["x", 1, true, 2.5]', kinds],
+  ['where', 'scope', kindsTraceIds],
+  ['where', 'event', kindsTraceIds],
+  ['a.array', '["x",1,true,2.5]', kindsTraceIds],
+  ['a.array', '["x", 1, true, 2.5]', kindsTraceIds],
   ['a.array', '["x"]', []],
-  ['a.array.empty', '[]', kinds],
-  ['a.map', '{"b":1,"deep":{"x":false},"z":"last"}', kinds],
+  ['a.array.empty', '[]', kindsTraceIds],
+  ['a.map', '{"b":1,"deep":{"x":false},"z":"last"}', kindsTraceIds],
   ['a.map', '{"b":2}', []],
-  ['span.kind', 'INTERNAL', kinds],
-  ['span.status', 'unset', kinds],
-  ['error', 'False', kinds],
+  ['span.kind', 'INTERNAL', kindsTraceIds],
+  ['span.status', 'unset', kindsTraceIds],
+  ['error', 'False', kindsTraceIds],
   ['error', '1', []],
-])('the tag %s=%s', async (name, value, found) => {
-  expect(await find('kinds', { [name]: value })).toEqual(found);
+])('searches by the tag %s=%s', async (name, value, expectedIds) => {
+  expect(await findTraceIds('kinds', { [name]: value })).toEqual(expectedIds);
 });
 
-test('a trace without a root says how many spans miss their parent', async () => {
-  const query = `query.serviceName=orphans&query.startTimeMin=${at(0)}&query.startTimeMax=${at(3_600)}`;
-  const got = await fetch(`${node.url}/jaeger/api/v3/trace-summaries?${query}`);
-  expect(await got.json()).toEqual({
+test('the summary of a trace without a root counts its orphan spans', async () => {
+  const query = `query.serviceName=orphans&query.startTimeMin=${formatTime(0)}&query.startTimeMax=${formatTime(3_600)}`;
+  const response = await fetch(`${node.url}/jaeger/api/v3/trace-summaries?${query}`);
+  expect(await response.json()).toEqual({
     summaries: [
       {
         traceId: '06a0000000000000000000000000006a',
@@ -139,20 +148,20 @@ test('a trace without a root says how many spans miss their parent', async () =>
   });
 });
 
-test.each(['', '?rawTraces=true'])('all services of a trace have a name: %s', async (form) => {
-  const got = await fetch(`${node.url}/jaeger/api/v3/traces/11a0000000000000000000000000011a${form}`);
-  const names = [...(await got.text()).matchAll(/"service.name","value":(\{.*?\})/g)].map(([, value]) => value);
+test.each(['', '?rawTraces=true'])('substitutes a placeholder for missing service names: %s', async (query) => {
+  const response = await fetch(`${node.url}/jaeger/api/v3/traces/11a0000000000000000000000000011a${query}`);
+  const names = [...(await response.text()).matchAll(/"service.name","value":(\{.*?\})/g)].map(([, value]) => value);
   expect(names).toEqual(Array.from({ length: 4 }, () => '{"stringValue":"missing-service-name"}'));
 });
 
-test('a search has the spans that start at its end', async () => {
-  const first = '17000000000000000000000000000170';
-  expect(await find('ticker', {}, at(-60), at(0))).toEqual([first]);
-  expect(await find('ticker', {}, at(0), at(0.001))).toEqual([first]);
-  expect(await find('ticker', {}, at(-60), at(-0.001))).toEqual([]);
+test('the time range of a search includes both bounds', async () => {
+  const firstTraceId = '17000000000000000000000000000170';
+  expect(await findTraceIds('ticker', {}, formatTime(-60), formatTime(0))).toEqual([firstTraceId]);
+  expect(await findTraceIds('ticker', {}, formatTime(0), formatTime(0.001))).toEqual([firstTraceId]);
+  expect(await findTraceIds('ticker', {}, formatTime(-60), formatTime(-0.001))).toEqual([]);
 });
 
-test('an operation whose spans have no kind is internal: the UI demands a kind', async () => {
+test('reports an operation without a span kind as internal, because the UI requires a kind', async () => {
   const span = {
     traceId: 'ab'.repeat(16),
     spanId: '01'.repeat(8),
@@ -162,24 +171,24 @@ test('an operation whose spans have no kind is internal: the UI demands a kind',
   const resource = { attributes: [{ key: 'service.name', value: { stringValue: 'kindless' } }] };
   const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans: [span] }] }] });
   await fetch(`${node.url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
-  const got = await fetch(`${node.url}/jaeger/api/v3/operations?service=kindless`);
-  expect(await got.json()).toEqual({ operations: [{ name: 'plain', spanKind: 'internal' }] });
+  const response = await fetch(`${node.url}/jaeger/api/v3/operations?service=kindless`);
+  expect(await response.json()).toEqual({ operations: [{ name: 'plain', spanKind: 'internal' }] });
 });
 
-test('a filter is refused, because the answer would have other traces', async () => {
-  const got = await fetch(
-    `${node.url}/jaeger/api/v3/traces?query.startTimeMin=${at(0)}&query.startTimeMax=${at(9)}&query.filter={}`,
+test('rejects query.filter, because ignoring it would return the wrong traces', async () => {
+  const response = await fetch(
+    `${node.url}/jaeger/api/v3/traces?query.startTimeMin=${formatTime(0)}&query.startTimeMax=${formatTime(9)}&query.filter={}`,
   );
-  expect([got.status, await got.text()]).toEqual([400, expect.stringContaining('query.filter')]);
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('query.filter')]);
 });
 
-test.each(['traces/', 'v3/traces/'])('/api/%s takes ids in base64', async (path) => {
-  for (const [hex, code] of [
+test.each(['traces/', 'v3/traces/'])('/api/%s accepts base64 trace IDs', async (path) => {
+  for (const [hex, encoding] of [
     ['01a0000000000000000000000000001a', 'base64'],
     ['01a0000000000000000000000000001a', 'base64url'],
     ['05a0000000000001', 'base64'],
   ] as const) {
-    const id = encodeURIComponent(Buffer.from(hex, 'hex').toString(code));
+    const id = encodeURIComponent(Buffer.from(hex, 'hex').toString(encoding));
     expect((await fetch(`${node.url}/jaeger/api/${path}${id}`)).status).toBe(200);
   }
 });

@@ -1,4 +1,4 @@
-/** A JSON thread that gives the first chunk of a text, and fails at whatever it is asked next. */
+/** A fake JSON worker that returns the first chunk of a document, and throws on any other request. */
 import { parentPort } from 'node:worker_threads';
 import type { FromWorker, ToWorker } from '../../../src/api/json/json-messages.ts';
 

@@ -3,10 +3,10 @@ import { formatTraceDiff } from '../../../src/api/mcp/compare-traces.ts';
 import { formatOutline, computeSelfTimes } from '../../../src/api/mcp/outline.ts';
 import type { DecodedSpan } from '../../../src/otlp/read-trace.ts';
 
-const beginNs = 1_798_000_000_000_000_000n;
+const baseNs = 1_798_000_000_000_000_000n;
 
-/** `from` and `to`: ms after the beginning. */
-function span(
+/** `from` and `to` are in milliseconds after `baseNs`. */
+function createSpan(
   spanId: string,
   parentSpanId: string,
   name: string,
@@ -24,8 +24,8 @@ function span(
     flags: 0,
     name,
     kind: 2,
-    startTimeUnixNano: beginNs + BigInt(Math.round(from * 1_000_000)),
-    endTimeUnixNano: beginNs + BigInt(Math.round(to * 1_000_000)),
+    startTimeUnixNano: baseNs + BigInt(Math.round(from * 1_000_000)),
+    endTimeUnixNano: baseNs + BigInt(Math.round(to * 1_000_000)),
     attributes,
     droppedAttributesCount: 0,
     events: [],
@@ -36,12 +36,14 @@ function span(
   };
 }
 
-const order = span('a', '', 'POST /orders', [0, 100]);
-const queries = Array.from({ length: 40 }, (_, at) => span(`q${at}`, 'a', 'SELECT', [2 * at, 2 * at + 1]));
+const order = createSpan('a', '', 'POST /orders', [0, 100]);
+const queries = Array.from({ length: 40 }, (_, index) =>
+  createSpan(`q${index}`, 'a', 'SELECT', [2 * index, 2 * index + 1]),
+);
 
-test('repeated calls are summed up in their place, but one that failed is shown', () => {
-  const failed = span('f', 'a', 'SELECT', [81, 82], 'no connection');
-  expect(formatOutline([order, ...queries, failed, span('p', 'a', 'Pay', [83, 99])]).split('\n')).toEqual([
+test('collapses repeated calls into a summary line, but shows a failed one', () => {
+  const failed = createSpan('f', 'a', 'SELECT', [81, 82], 'no connection');
+  expect(formatOutline([order, ...queries, failed, createSpan('p', 'a', 'Pay', [83, 99])]).split('\n')).toEqual([
     '- shop "POST /orders" 100 ms (43.0 ms itself) at +0 ns [a]',
     '  - shop "SELECT" 1.00 ms at +0 ns [q0]',
     '  - shop "SELECT" 1.00 ms at +2.00 ms [q1]',
@@ -52,46 +54,50 @@ test('repeated calls are summed up in their place, but one that failed is shown'
   ]);
 });
 
-test('a very large trace becomes a short text that counts every span', () => {
-  const spans = Array.from({ length: 20_000 }, (_, at) =>
-    span(
-      `s${at}`,
-      at === 0 ? '' : `s${Math.floor((at - 1) / 5)}`,
-      `step ${at % 70}`,
-      [at / 1_000, 100],
-      at % 90 === 1 ? 'no' : '',
+test('condenses a very large trace into a short outline that accounts for every span', () => {
+  const spans = Array.from({ length: 20_000 }, (_, index) =>
+    createSpan(
+      `s${index}`,
+      index === 0 ? '' : `s${Math.floor((index - 1) / 5)}`,
+      `step ${index % 70}`,
+      [index / 1_000, 100],
+      index % 90 === 1 ? 'no' : '',
     ),
   );
   const text = formatOutline(spans);
   expect(text.length).toBeLessThan(20_000);
   const lines = text.split('\n');
-  const leftOut = lines
+  const omitted = lines
     .map((line) => Number(/… (\d+) more/.exec(line)?.[1] ?? 0))
     .reduce((sum, count) => sum + count, 0);
-  expect(lines.filter((line) => line.trim().startsWith('- ')).length + leftOut).toBe(spans.length);
+  expect(lines.filter((line) => line.trim().startsWith('- ')).length + omitted).toBe(spans.length);
 });
 
-test('a missing parent is named, unless the caller asked for what is below it', () => {
-  const spans = [span('b', 'a', 'Pay', [10, 20])];
+test('flags a missing parent, unless the caller requested the subtree below it', () => {
+  const spans = [createSpan('b', 'a', 'Pay', [10, 20])];
   expect(formatOutline(spans)).toContain('(its parent is missing)');
   expect(formatOutline(spans, 'a')).not.toContain('missing');
 });
 
-test('a name from outside stays on its line', () => {
-  expect(formatOutline([span('a', '', 'GET\n- shop "fake"', [0, 1])])).toBe(
+test('keeps an untrusted span name on one line', () => {
+  expect(formatOutline([createSpan('a', '', 'GET\n- shop "fake"', [0, 1])])).toBe(
     '- shop "GET - shop \\"fake\\"" 1.00 ms at +0 ns [a]',
   );
 });
 
-test('the own time of a span is the time when none of its children ran', () => {
-  const children = [span('b', 'a', 'x', [10, 30]), span('c', 'a', 'x', [20, 50]), span('d', 'a', 'x', [90, 130])];
+test('the self time of a span excludes the time in which any child was running', () => {
+  const children = [
+    createSpan('b', 'a', 'x', [10, 30]),
+    createSpan('c', 'a', 'x', [20, 50]),
+    createSpan('d', 'a', 'x', [90, 130]),
+  ];
   expect(computeSelfTimes([order, ...children]).get(order)).toBe(50_000_000n);
 });
 
-test('a comparison begins with what failed in one trace only', () => {
+test('a diff starts with the operations that failed in only one trace', () => {
   const text = formatTraceDiff(
-    [order, ...queries, span('p', 'a', 'Pay', [81, 82], 'card declined')],
-    [order, ...queries.slice(0, 2), span('p', 'a', 'Pay', [81, 82])],
+    [order, ...queries, createSpan('p', 'a', 'Pay', [81, 82], 'card declined')],
+    [order, ...queries.slice(0, 2), createSpan('p', 'a', 'Pay', [81, 82])],
   );
   expect(text.split('\n').slice(2)).toEqual([
     '- shop "Pay": +0 ns (1.00 ms / 1.00 ms), calls 1 / 1, failed 1 / 0',
@@ -100,14 +106,14 @@ test('a comparison begins with what failed in one trace only', () => {
   ]);
 });
 
-test('requests to different servers are compared apart, although all are called GET', () => {
-  const get = (id: string, server: string, took: number): DecodedSpan => ({
-    ...span(id, 'a', 'GET', [10, 10 + took]),
+test('a diff separates requests by server, even if they have the same span name', () => {
+  const createGetSpan = (id: string, server: string, durationMs: number): DecodedSpan => ({
+    ...createSpan(id, 'a', 'GET', [10, 10 + durationMs]),
     ...{ kind: 3, attributes: [['server.address', server]] },
   });
   const text = formatTraceDiff(
-    [order, get('b', 'bank', 50), get('c', 'cart', 10)],
-    [order, get('b', 'bank', 5), get('c', 'cart', 10)],
+    [order, createGetSpan('b', 'bank', 50), createGetSpan('c', 'cart', 10)],
+    [order, createGetSpan('b', 'bank', 5), createGetSpan('c', 'cart', 10)],
   );
   expect(text).toContain('- shop "GET" to bank: +45.0 ms (50.0 ms / 5.00 ms), calls 1 / 1, failed 0 / 0');
   expect(text).not.toContain('to cart');

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { coalescePerTick } from '../../../src/api/metrics/coalesce.ts';
 
-test('a thousand who ask at once cost one, and who asks later gets what is new', async () => {
-  let made = 0;
-  const ask = coalescePerTick(async () => (made += 1));
-  expect(new Set(await Promise.all(Array.from({ length: 1_000 }, ask)))).toEqual(new Set([1]));
-  expect(await ask()).toBe(2);
+test('concurrent callers share one computation, and a later caller gets a fresh result', async () => {
+  let computations = 0;
+  const get = coalescePerTick(async () => (computations += 1));
+  expect(new Set(await Promise.all(Array.from({ length: 1_000 }, get)))).toEqual(new Set([1]));
+  expect(await get()).toBe(2);
 });

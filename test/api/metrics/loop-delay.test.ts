@@ -1,4 +1,4 @@
-/** One sampler, two readers that do not take each other's samples away. */
+/** One event loop sampler serves both the status and the metrics, and neither consumes the other's samples. */
 import { beforeEach, expect, test } from 'vitest';
 import { LoopDelay } from '../../../src/api/metrics/loop-delay.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
@@ -20,7 +20,7 @@ beforeEach(() => {
   delay = new LoopDelay(clock);
 });
 
-/** The sampler comes so often, and so late each time. */
+/** Fires the sampler `samples` times, each `lateMs` late. */
 function run(samples: number, lateMs: number): void {
   for (let sample = 0; sample < samples; sample += 1) {
     nowMs += 50 + lateMs;
@@ -28,20 +28,20 @@ function run(samples: number, lateMs: number): void {
   }
 }
 
-test('without delay there is none', () => {
+test('reports zero if the sampler is never late', () => {
   run(100, 0);
   expect(delay.recentP99Ms).toBe(0);
   expect(delay.takeP99Ms()).toBe(0);
 });
 
-test('a scrape tells of the time since the one before, and takes nothing from the status', () => {
+test('a scrape covers the time since the previous scrape, and does not reset the status', () => {
   run(80, 20);
   expect(delay.takeP99Ms()).toBeCloseTo(20, 1);
   expect(delay.takeP99Ms()).toBe(0);
   expect(delay.recentP99Ms).toBeCloseTo(20, 1);
 });
 
-test('the status forgets what is more than twenty seconds ago; a scrape that never came does not', () => {
+test('the status drops samples older than twenty seconds, but the next scrape still includes them', () => {
   run(80, 20);
   run(200, 0);
   expect(delay.recentP99Ms).toBeCloseTo(20, 1);
@@ -50,7 +50,7 @@ test('the status forgets what is more than twenty seconds ago; a scrape that nev
   expect(delay.takeP99Ms()).toBeCloseTo(20, 1);
 });
 
-test('closed it takes no more samples', () => {
+test('takes no samples after it is closed', () => {
   delay.close();
   run(80, 20);
   expect(delay.takeP99Ms()).toBe(0);

@@ -1,4 +1,4 @@
-/** `--service-graph`: the metrics that Grafana draws its service graph from. */
+/** `--service-graph`: the metrics from which Grafana draws its service graph. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { Meters } from '../../../src/api/metrics/meters.ts';
@@ -19,25 +19,28 @@ const inputs = readFileSync(new URL('../tempo/inputs.jsonl', import.meta.url), '
   .trim()
   .split('\n');
 
-test('a node counts who calls whom, and how operations went', async () => {
+test('counts calls between services, and spans by operation and status', async () => {
   const node = await OneNode.start({ serviceGraph: true });
-  // The callers come after those that they called.
+  // Callers' spans arrive after those of their callees.
   for (const body of inputs.toReversed())
     await fetch(`${node.url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
   const edge = (client: string, server: string): string => `{client="${client}",server="${server}",connection_type=""}`;
-  const calls = async (name: string, of: string): Promise<number> => node.metric(`traces_${name}${of}`);
-  await eventually('the calls', async () => (await calls('service_graph_request_total', edge('gate', 'berth'))) === 2);
-  expect(await calls('service_graph_request_total', edge('berth', 'ledger'))).toBeGreaterThan(0);
-  expect(await calls('service_graph_request_failed_total', edge('gate', 'cashier'))).toBe(1);
-  expect(await calls('service_graph_request_server_seconds_count', edge('gate', 'berth'))).toBe(2);
+  const readMetric = async (name: string, labels: string): Promise<number> => node.metric(`traces_${name}${labels}`);
+  await eventually(
+    'the calls',
+    async () => (await readMetric('service_graph_request_total', edge('gate', 'berth'))) === 2,
+  );
+  expect(await readMetric('service_graph_request_total', edge('berth', 'ledger'))).toBeGreaterThan(0);
+  expect(await readMetric('service_graph_request_failed_total', edge('gate', 'cashier'))).toBe(1);
+  expect(await readMetric('service_graph_request_server_seconds_count', edge('gate', 'berth'))).toBe(2);
   const operation = (name: string, kind: string, status: string): string =>
     `{service="gate",span_name="${name}",span_kind="SPAN_KIND_${kind}",status_code="STATUS_CODE_${status}"}`;
-  expect(await calls('spanmetrics_calls_total', operation('POST /bookings', 'SERVER', 'OK'))).toBe(1);
-  expect(await calls('spanmetrics_latency_count', operation('POST /payments', 'SERVER', 'ERROR'))).toBe(1);
+  expect(await readMetric('spanmetrics_calls_total', operation('POST /bookings', 'SERVER', 'OK'))).toBe(1);
+  expect(await readMetric('spanmetrics_latency_count', operation('POST /payments', 'SERVER', 'ERROR'))).toBe(1);
   await node.stop();
 });
 
-test('each span counts on one node, also when the leader changes', async () => {
+test('counts each span on exactly one node, across a leader change', async () => {
   const executor = openRealExecutor();
   let leader = 0;
   const nodes = [1, 2].map((node) => {
@@ -47,18 +50,18 @@ test('each span counts on one node, also when the leader changes', async () => {
   });
   let last: LogPosition = emptyLog;
   let spans = 0;
-  for (const [at, input] of inputs.entries()) {
+  for (const [index, input] of inputs.entries()) {
     const { request } = decodeJsonExport(Buffer.from(input), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
     const walked = walkExportSync(request, limits);
     spans += walked.spanCount;
     builder.add(request, walked);
-    leader = at < 8 ? 1 : 2;
-    const entry = entryAfter(last, { term: leader, payload: builder.seal(at, 0).payload });
+    leader = index < 8 ? 1 : 2;
+    const entry = entryAfter(last, { term: leader, payload: builder.seal(index, 0).payload });
     last = entry;
     for (const { graph } of nodes) graph.apply(entry);
   }
-  const counts = async (): Promise<number[]> =>
+  const readCounts = async (): Promise<number[]> =>
     Promise.all(
       nodes.map(async ({ meters }) => {
         const lines = (await meters.registry.metrics()).split('\n');
@@ -66,12 +69,12 @@ test('each span counts on one node, also when the leader changes', async () => {
         return calls.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
       }),
     );
-  await eventually('all spans', async () => (await counts()).reduce((sum, count) => sum + count, 0) >= spans);
-  const [one = 0, other = 0] = await counts();
-  expect([one + other, one > 0, other > 0]).toEqual([spans, true, true]);
+  await eventually('all spans', async () => (await readCounts()).reduce((sum, count) => sum + count, 0) >= spans);
+  const [first = 0, second = 0] = await readCounts();
+  expect([first + second, first > 0, second > 0]).toEqual([spans, true, true]);
 });
 
-test('calls to an address count without a span of the other side, as on the service map', async () => {
+test('counts calls without a server span by their address, like the service map', async () => {
   const meters = new Meters();
   let nowMs = 1_000_000;
   const graph = new ServiceGraph({
@@ -88,44 +91,44 @@ test('calls to an address count without a span of the other side, as on the serv
     last = entryAfter(last, { term: 1, payload: builder.seal(0, 0).payload });
     graph.apply(last as Parameters<ServiceGraph['apply']>[0]);
   };
-  const [caller, served] = ['a', 'b'].map((one) => one.repeat(16)) as [string, string];
-  const callFrom = (service: string, trace: number, address: string, status = {}): void =>
+  const [clientSpanId, serverSpanId] = ['a', 'b'].map((digit) => digit.repeat(16)) as [string, string];
+  const storeClientSpan = (service: string, trace: number, address: string, status = {}): void =>
     store(service, {
-      ...{ traceId: `${trace}`.repeat(32), spanId: caller, kind: 3, status },
+      ...{ traceId: `${trace}`.repeat(32), spanId: clientSpanId, kind: 3, status },
       attributes: [{ key: 'server.address', value: { stringValue: address } }],
     });
-  const serve = (trace: number): void =>
-    store('shop', { traceId: `${trace}`.repeat(32), spanId: served, parentSpanId: caller, kind: 2 });
-  const counts = async (): Promise<string[]> =>
+  const storeServerSpan = (trace: number): void =>
+    store('shop', { traceId: `${trace}`.repeat(32), spanId: serverSpanId, parentSpanId: clientSpanId, kind: 2 });
+  const readCounts = async (): Promise<string[]> =>
     (await meters.registry.metrics())
       .split('\n')
       .filter((line) => /^traces_service_graph_request_(failed_)?total.* [1-9]/.test(line))
       .map((line) => line.replace(/^traces_service_graph_request_/, '').replaceAll('"', "'"));
 
-  callFrom('gate', 1, 'shop.svc');
-  serve(1);
-  // The other side of this call is in another cell, and nobody knows that of the next one.
-  callFrom('gate', 2, 'shop.svc');
-  callFrom('shop', 3, 'push.example', { code: 2 });
-  const answered = "{client='gate',server='shop',connection_type=''}";
-  await eventually('the call that was answered', async () => (await counts()).includes(`total${answered} 1`));
+  storeClientSpan('gate', 1, 'shop.svc');
+  storeServerSpan(1);
+  // The server span of this call is in another cell. The server of the next call is not instrumented.
+  storeClientSpan('gate', 2, 'shop.svc');
+  storeClientSpan('shop', 3, 'push.example', { code: 2 });
+  const internalEdge = "{client='gate',server='shop',connection_type=''}";
+  await eventually('the call with a server span', async () => (await readCounts()).includes(`total${internalEdge} 1`));
   nowMs += 60_000;
-  const outside = "{client='shop',server='push.example',connection_type='virtual_node'}";
-  const all = [`total${answered} 2`, `total${outside} 1`, `failed_total${outside} 1`];
-  await eventually('the other calls', async () => (await counts()).length === all.length);
-  expect(await counts()).toEqual(all);
-  serve(2);
+  const externalEdge = "{client='shop',server='push.example',connection_type='virtual_node'}";
+  const expected = [`total${internalEdge} 2`, `total${externalEdge} 1`, `failed_total${externalEdge} 1`];
+  await eventually('the other calls', async () => (await readCounts()).length === expected.length);
+  expect(await readCounts()).toEqual(expected);
+  storeServerSpan(2);
   await graph.close();
-  expect(await counts()).toEqual(all);
+  expect(await readCounts()).toEqual(expected);
 });
 
-test('once traces are deleted, no metric has a name that only they had', async () => {
+test('a deletion removes the series whose labels came only from deleted traces', async () => {
   const meters = new Meters();
   const graph = new ServiceGraph({
     ...{ codec, meters, clock: { nowMs: () => 1_000_000 }, executor: openRealExecutor() },
     ledTerm: () => asTerm(1),
   });
-  const names = async (): Promise<string[]> =>
+  const listSpanNames = async (): Promise<string[]> =>
     (await meters.registry.metrics()).match(/(?<=calls_total\{.*span_name=")[^"]+/g) ?? [];
   let last: LogPosition = emptyLog;
   const apply = (payload: Uint8Array, kind: EntryKind = 'block'): void => {
@@ -133,7 +136,7 @@ test('once traces are deleted, no metric has a name that only they had', async (
     graph.apply(entry);
     last = entry;
   };
-  const blockWith = (name: string): Uint8Array => {
+  const buildBlock = (name: string): Uint8Array => {
     const span = { name, traceId: 'ab'.repeat(16), spanId: 'ab'.repeat(8) };
     const input = { resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] };
     const { request } = decodeJsonExport(Buffer.from(JSON.stringify(input)), limits);
@@ -141,11 +144,11 @@ test('once traces are deleted, no metric has a name that only they had', async (
     builder.add(request, walkExportSync(request, limits));
     return builder.seal(0, 0).payload;
   };
-  apply(blockWith('GET /users/ada'));
-  await eventually('the first span', async () => (await names()).length === 1);
+  apply(buildBlock('GET /users/ada'));
+  await eventually('the first span', async () => (await listSpanNames()).length === 1);
   apply(new Uint8Array(0), 'erase');
-  apply(blockWith('GET /cart'));
-  await eventually('the next span', async () => (await names()).includes('GET /cart'));
-  expect(await names()).toEqual(['GET /cart']);
+  apply(buildBlock('GET /cart'));
+  await eventually('the next span', async () => (await listSpanNames()).includes('GET /cart'));
+  expect(await listSpanNames()).toEqual(['GET /cart']);
   await graph.close();
 });

@@ -1,4 +1,6 @@
-/** Which consumers of a stream a cluster replaces. `test/system/nats.test.ts` does the same with a real broker. */
+/**
+ * Which existing consumers of a stream a cluster replaces. `test/system/nats.test.ts` covers this with a real broker.
+ */
 import { JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import { expect, test } from 'vitest';
 import { ensureConsumer } from '../../../src/api/nats/cluster-consumer.ts';
@@ -7,18 +9,23 @@ import { ManualClock } from '../../support/manual-clock.ts';
 
 interface Consumer {
   readonly name: string;
-  /** Requests of nodes that wait for messages. */
+  /** The number of pull requests that are waiting for messages. */
   readonly waiting?: number;
-  /** Its nodes are given a message between two looks. */
+  /** Whether a message is delivered between any two polls. */
   readonly isBusy?: boolean;
 }
 
-/** This cluster was restored from `quorate-before`. Resolves with the consumers that the stream then has. */
-async function join(retention: 'workqueue' | 'interest' | 'limits', others: readonly Consumer[]): Promise<string[]> {
+/**
+ * Joins as a cluster that was restored from the owner of `quorate-before`. Returns the stream's consumers afterward.
+ */
+async function joinStream(
+  retention: 'workqueue' | 'interest' | 'limits',
+  existing: readonly Consumer[],
+): Promise<string[]> {
   const clock = new ManualClock();
-  const consumers = new Map(others.map((one) => [one.name, one]));
+  const consumers = new Map(existing.map((consumer) => [consumer.name, consumer]));
   let delivered = 0;
-  const infoOf = ({ name, waiting = 0, isBusy = false }: Consumer) => {
+  const toConsumerInfo = ({ name, waiting = 0, isBusy = false }: Consumer) => {
     delivered += isBusy ? 1 : 0;
     return { name, config: {}, num_waiting: waiting, delivered: { consumer_seq: delivered } };
   };
@@ -26,28 +33,29 @@ async function join(retention: 'workqueue' | 'interest' | 'limits', others: read
     streams: { info: async () => ({ config: { retention } }) },
     consumers: {
       add: async (_: string, { durable_name: name }: { readonly durable_name: string }) => {
-        const isTaken = retention === 'workqueue' && [...consumers.keys()].some((one) => one !== name);
-        if (isTaken)
+        const hasConflict =
+          retention === 'workqueue' && [...consumers.keys()].some((existingName) => existingName !== name);
+        if (hasConflict)
           throw new JetStreamApiError({ code: 400, err_code: 10_100, description: 'filtered consumer not unique' });
         consumers.set(name, { name });
       },
       list: async function* () {
-        yield* [...consumers.values()].map(infoOf);
+        yield* [...consumers.values()].map(toConsumerInfo);
       },
-      info: async (_: string, name: string) => infoOf(consumers.get(name) as Consumer),
+      info: async (_: string, name: string) => toConsumerInfo(consumers.get(name) as Consumer),
       delete: async (_: string, name: string) => consumers.delete(name),
     },
   } as unknown as JetStreamManager;
   const events = { listAncestors: async () => new Map([['before', asIndex(5)]]) };
-  let isOver = false;
+  let isSettled = false;
   const joining = ensureConsumer(
     manager,
     'SPANS',
     { events, clock, activeConsumers: new Set() },
     { durable_name: 'quorate-own' },
-  ).finally(() => (isOver = true));
+  ).finally(() => (isSettled = true));
   joining.catch(() => undefined);
-  while (!isOver) {
+  while (!isSettled) {
     await new Promise(setImmediate);
     clock.pass(250);
   }
@@ -55,24 +63,29 @@ async function join(retention: 'workqueue' | 'interest' | 'limits', others: read
   return [...consumers.keys()];
 }
 
-test.each(['workqueue', 'interest'] as const)('%s: the consumer from before the restore goes', async (retention) => {
-  expect(await join(retention, [{ name: 'quorate-before' }])).toEqual(['quorate-own']);
-});
-
-test.each([{ waiting: 1 }, { isBusy: true }])(
-  'the cluster from before the restore is alive (%j), and keeps its consumer',
-  async (signs) => {
-    const before = { name: 'quorate-before', ...signs };
-    await expect(join('workqueue', [before])).rejects.toThrow(
-      /takes exports from the stream SPANS, too: .*--nats-ingest/,
-    );
-    expect(await join('interest', [before])).toEqual(['quorate-before', 'quorate-own']);
+test.each(['workqueue', 'interest'] as const)(
+  '%s: deletes the idle consumer of the cluster that this one was restored from',
+  async (retention) => {
+    expect(await joinStream(retention, [{ name: 'quorate-before' }])).toEqual(['quorate-own']);
   },
 );
 
-test('the consumers of others stay', async () => {
-  const other = { name: 'quorate-other' };
-  await expect(join('workqueue', [other])).rejects.toThrow(/\(quorate-other\).*nats consumer rm SPANS quorate-other$/);
-  expect(await join('interest', [other])).toEqual(['quorate-other', 'quorate-own']);
-  expect(await join('limits', [other, { name: 'quorate-before' }])).toHaveLength(3);
+test.each([{ waiting: 1 }, { isBusy: true }])(
+  'keeps the consumer of the original cluster if it is still active (%j)',
+  async (activity) => {
+    const ancestor = { name: 'quorate-before', ...activity };
+    await expect(joinStream('workqueue', [ancestor])).rejects.toThrow(
+      /takes exports from the stream SPANS, too: .*--nats-ingest/,
+    );
+    expect(await joinStream('interest', [ancestor])).toEqual(['quorate-before', 'quorate-own']);
+  },
+);
+
+test('never deletes the consumers of unrelated clusters', async () => {
+  const unrelated = { name: 'quorate-other' };
+  await expect(joinStream('workqueue', [unrelated])).rejects.toThrow(
+    /\(quorate-other\).*nats consumer rm SPANS quorate-other$/,
+  );
+  expect(await joinStream('interest', [unrelated])).toEqual(['quorate-other', 'quorate-own']);
+  expect(await joinStream('limits', [unrelated, { name: 'quorate-before' }])).toHaveLength(3);
 });

@@ -22,11 +22,11 @@ test.each([
   ['user:secret', { user: 'user', pass: 'secret' }],
   ['s3cr3t-t0k3n\n', { auth_token: 's3cr3t-t0k3n' }],
   ['{"token":"s3cr3t-t0k3n"}', { auth_token: 's3cr3t-t0k3n' }],
-])('%j', (text, expected) => {
+])('parses %j', (text, expected) => {
   expect(parseNatsCredentials(text)('')).toEqual(expected);
 });
 
-test('keys: a seed alone, and a .creds file with any line ends', () => {
+test('parses a bare NKey seed, and a .creds file with either line ending', () => {
   const seed = 'SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY';
   const nkey = 'UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4';
   expect(parseNatsCredentials(`${seed}\n`)('nonce')).toMatchObject({ nkey });
@@ -35,7 +35,7 @@ test('keys: a seed alone, and a .creds file with any line ends', () => {
   expect(parseNatsCredentials(creds.replaceAll('\n', '\r\n'))('nonce')).toMatchObject({ nkey, jwt: 'a.b.c' });
 });
 
-test.each(['', '\n', 'a\nb\nc\n', '{"user":"shipper"}', '{"user'])('%j is refused without a word of it', (text) => {
+test.each(['', '\n', 'a\nb\nc\n', '{"user":"shipper"}', '{"user'])('rejects %j without quoting its content', (text) => {
   expect(() => parseNatsCredentials(text)).toThrow(
     /^it must have one line with USER:PASSWORD or a token, or be a \.creds file/,
   );

@@ -1,10 +1,10 @@
-/** A client over gRPC names its deadline: it hears why there is no answer before it gives up. */
+/** The server responds before a gRPC client's deadline, so that the client receives the reason for the delay. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Audit } from '../../../src/api/auth/audit.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
-import { allowAllAuthorizer as door } from '../../../src/api/auth/authorizer.ts';
+import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
 import { createGrpcServer, type GrpcServer } from '../../../src/api/otlp/grpc-server.ts';
 import { Intake } from '../../../src/api/otlp/intake.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
@@ -21,13 +21,13 @@ const unused = (): never => undefined as never;
 
 beforeAll(async () => {
   const meters = new Meters();
-  // A store that never comes to an end with what it has taken.
+  // A store whose writes never complete.
   const store = { admissionError: null, write: () => new Promise<never>(() => undefined) };
   const json = { decode: () => Promise.reject(new Error('no JSON here')) };
   const warnings = new ClientWarnings({ clock, logger });
   intake = new Intake({ store, json, limits, meters, warnings });
   grpc = createGrpcServer({
-    authorizer: door,
+    authorizer: allowAllAuthorizer,
     audit: new Audit({ clock, logger }),
     tls: null,
     store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReads: unused },
@@ -51,8 +51,8 @@ afterAll(async () => {
   await grpc.close();
 });
 
-/** Sends `length` zeros as a message of `announced`, and resolves with the headers of the answer. */
-async function answerTo(timeout: string, length: number, announced = length): Promise<IncomingHttpHeaders> {
+/** Sends `length` zero bytes as a message that declares `declaredLength`, and resolves with the response headers. */
+async function sendExport(timeout: string, length: number, declaredLength = length): Promise<IncomingHttpHeaders> {
   const stream = session.request({
     ':method': 'POST',
     ':path': '/opentelemetry.proto.collector.trace.v1.TraceService/Export',
@@ -60,32 +60,35 @@ async function answerTo(timeout: string, length: number, announced = length): Pr
     'grpc-timeout': timeout,
   });
   const message = Buffer.alloc(5 + length);
-  message.writeUInt32BE(announced, 1);
+  message.writeUInt32BE(declaredLength, 1);
   stream.write(message);
-  if (length === announced) stream.end();
+  if (length === declaredLength) stream.end();
   const [headers] = (await once(stream, 'response')) as [IncomingHttpHeaders];
   stream.resume();
   await once(stream, 'close');
   return headers;
 }
 
-test('a write that is not committed in time: UNAVAILABLE and the reason', async () => {
-  const headers = await answerTo('100m', 10);
+test('returns UNAVAILABLE with the reason if the write is not committed before the deadline', async () => {
+  const headers = await sendExport('100m', 10);
   expect(headers).toMatchObject({ 'grpc-status': '14', 'grpc-message': unconfirmed.message });
   const details = Buffer.from(String(headers['grpc-status-details-bin']), 'base64');
-  // Nobody knows when a retry can succeed.
+  // There is no way to predict when a retry could succeed.
   expect(details.includes('google.rpc.RetryInfo')).toBe(false);
 });
 
-test('a message that is not whole in time: DEADLINE_EXCEEDED, and its room is free', async () => {
+test('returns DEADLINE_EXCEEDED and releases the memory if the message is incomplete at the deadline', async () => {
   const before = intake.admittedBytes;
-  expect(await answerTo('100m', 10, 1_000)).toMatchObject({
+  expect(await sendExport('100m', 10, 1_000)).toMatchObject({
     'grpc-status': '4',
     'grpc-message': expect.stringContaining('deadline'),
   });
   expect(intake.admittedBytes).toBe(before);
 });
 
-test.each(['0n', '1n', '1m'])('a deadline of %s is answered, one way or the other', async (timeout) => {
-  expect(['4', '14']).toContain((await answerTo(timeout, 10))['grpc-status']);
-});
+test.each(['0n', '1n', '1m'])(
+  'responds to a deadline of %s with either DEADLINE_EXCEEDED or UNAVAILABLE',
+  async (timeout) => {
+    expect(['4', '14']).toContain((await sendExport(timeout, 10))['grpc-status']);
+  },
+);

@@ -1,4 +1,7 @@
-/** The one door for exports: what is refused there before a byte of it is read, and that room is given back. */
+/**
+ * `Intake` is the entry point for all exports. It rejects what it can before reading the body, and always releases the
+ * reserved memory.
+ */
 import { describe, expect, test } from 'vitest';
 import { type Acknowledgement, Intake } from '../../../src/api/otlp/intake.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
@@ -10,7 +13,7 @@ import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 
 const overloaded = new QuorateError('overloaded', 'behind', { limit: 'queueWaitMsMax' });
 
-function setUp({ refusal: admissionError = null }: { refusal?: QuorateError | null } = {}) {
+function setUp({ admissionError = null }: { admissionError?: QuorateError | null } = {}) {
   const written: Uint8Array[] = [];
   const warnings: unknown[][] = [];
   const meters = new Meters();
@@ -38,36 +41,36 @@ function setUp({ refusal: admissionError = null }: { refusal?: QuorateError | nu
     })(),
   });
   const client = { address: '10.0.0.7', userAgent: 'OTel-Test/1' };
-  const take = (encoding: 'protobuf' | 'json', of: ReturnType<typeof body>): Promise<Acknowledgement> =>
-    intake.ingest({ protocol: 'http', encoding, body: of, client, principal: { quota: null } });
-  return { intake, take, written, warnings, meters, body, reads: () => reads };
+  const ingest = (encoding: 'protobuf' | 'json', requestBody: ReturnType<typeof body>): Promise<Acknowledgement> =>
+    intake.ingest({ protocol: 'http', encoding, body: requestBody, client, principal: { quota: null } });
+  return { intake, ingest, written, warnings, meters, body, reads: () => reads };
 }
 
 const request = exportOf(spanFields());
 
-test('a store that is behind refuses before the body is read', async () => {
-  const { intake, take, body, reads } = setUp({ refusal: overloaded });
-  await expect(take('protobuf', body(request))).rejects.toBe(overloaded);
+test('rejects an export before reading its body if the store is overloaded', async () => {
+  const { intake, ingest, body, reads } = setUp({ admissionError: overloaded });
+  await expect(ingest('protobuf', body(request))).rejects.toBe(overloaded);
   expect([reads(), intake.admittedBytes]).toEqual([0, 0]);
 });
 
-test('what can never be taken is told so, also by a store that is behind: it must not be sent again', async () => {
-  const { take, body, reads } = setUp({ refusal: overloaded });
+test('reports an oversized export as too large even if the store is overloaded, so that it is not retried', async () => {
+  const { ingest, body, reads } = setUp({ admissionError: overloaded });
   const large = body(request, limits.requestBytesMax + 1);
-  await expect(take('protobuf', large)).rejects.toMatchObject({
+  await expect(ingest('protobuf', large)).rejects.toMatchObject({
     code: 'too-large',
     limit: 'requestBytesMax',
   });
   expect(reads()).toBe(0);
 });
 
-test('protobuf goes on as it came, JSON as protobuf; room is given back', async () => {
-  const { intake, take, body, written } = setUp();
+test('passes protobuf through, converts JSON to protobuf, and releases the reserved memory', async () => {
+  const { intake, ingest, body, written } = setUp();
   const json = Buffer.from(
     '{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"0102030405060708090a0b0c0d0e0f10","spanId":"a1a2a3a4a5a6a7a8"}]}]}]}',
   );
-  await take('protobuf', body(request));
-  expect(await take('json', body(json))).toEqual({
+  await ingest('protobuf', body(request));
+  expect(await ingest('json', body(json))).toEqual({
     mode: 'cp',
     rejectedSpans: 0,
     message: '',
@@ -76,64 +79,72 @@ test('protobuf goes on as it came, JSON as protobuf; room is given back', async 
     Buffer.from(request).toString('hex'),
     Buffer.from(request).toString('hex'),
   ]);
-  await expect(take('json', body(Buffer.from('{')))).rejects.toMatchObject({ code: 'bad-request' });
+  await expect(ingest('json', body(Buffer.from('{')))).rejects.toMatchObject({ code: 'bad-request' });
   expect(intake.admittedBytes).toBe(0);
 });
 
-describe('an export that is not empty and from which no span is read', () => {
-  const place = 'send spans in resourceSpans[].scopeSpans[].spans[]';
+describe('a non-empty export without spans', () => {
+  const advice = 'send spans in resourceSpans[].scopeSpans[].spans[]';
   const span = { traceId: '0102030405060708090a0b0c0d0e0f10', spanId: 'a1a2a3a4a5a6a7a8' };
 
   test.each<[string, object | Uint8Array, string]>([
-    ['no envelope', { scopeSpans: [{ spans: [span] }] }, `"scopeSpans" was ignored; ${place}`],
-    ['names of another store', { batches: [{ scopeSpans: [{ spans: [span] }] }] }, `"batches" was ignored; ${place}`],
-    ['a level left out', { version: 1, resourceSpans: [{ spans: [span] }] }, `"spans" was ignored; ${place}`],
+    ['no envelope', { scopeSpans: [{ spans: [span] }] }, `"scopeSpans" was ignored; ${advice}`],
+    [
+      'field names of another trace store',
+      { batches: [{ scopeSpans: [{ spans: [span] }] }] },
+      `"batches" was ignored; ${advice}`,
+    ],
+    ['a missing nesting level', { version: 1, resourceSpans: [{ spans: [span] }] }, `"spans" was ignored; ${advice}`],
     ['logs', { resourceLogs: [{}] }, 'it held logs, and Quorate stores traces only. Send logs elsewhere'],
     ['metrics', { resourceMetrics: [{}] }, 'it held metrics, and Quorate stores traces only. Send metrics elsewhere'],
-    ['names of protobuf', { resource_spans: [{}] }, place],
-    ['an empty resource', { resourceSpans: [{}] }, place],
-    ['a scope without spans', { resourceSpans: [{ scopeSpans: [{ scope: { name: 'lib' }, spans: [] }] }] }, place],
-    ['unknown fields of protobuf', bytesField(7, 'x'), place],
-    ['an empty scope in protobuf', messageField(1, [messageField(2, [])]), place],
-  ])('%s: a warning that names the mistake, a counter and a log line', async (_, document, mistake) => {
-    const { take, body, warnings, meters } = setUp();
-    const message = `the request held no spans, so nothing was stored: ${mistake}`;
-    const answer =
+    ['snake_case field names', { resource_spans: [{}] }, advice],
+    ['an empty resource', { resourceSpans: [{}] }, advice],
+    ['a scope without spans', { resourceSpans: [{ scopeSpans: [{ scope: { name: 'lib' }, spans: [] }] }] }, advice],
+    ['unknown protobuf fields', bytesField(7, 'x'), advice],
+    ['an empty scope in protobuf', messageField(1, [messageField(2, [])]), advice],
+  ])('%s: returns a warning with the cause, counts it and logs it', async (_, document, reason) => {
+    const { ingest, body, warnings, meters } = setUp();
+    const message = `the request held no spans, so nothing was stored: ${reason}`;
+    const result =
       document instanceof Uint8Array
-        ? take('protobuf', body(document))
-        : take('json', body(Buffer.from(JSON.stringify(document))));
-    expect(await answer).toEqual({ mode: 'cp', rejectedSpans: 0, message });
+        ? ingest('protobuf', body(document))
+        : ingest('json', body(Buffer.from(JSON.stringify(document))));
+    expect(await result).toEqual({ mode: 'cp', rejectedSpans: 0, message });
     expect(await meters.registry.metrics()).toContain('exports_without_spans_total{protocol="http"} 1');
     const fields = { userAgent: 'OTel-Test/1', why: message };
     expect(warnings).toEqual([['10.0.0.7', expect.stringMatching(/^an export of a client held no spans, /), fields]]);
   });
 
-  test.each(['{}', '{"resourceSpans":[]}', '{"resourceSpans":null}', null])('%s is empty: a success', async (text) => {
-    const { take, body, warnings } = setUp();
-    const answer = text === null ? take('protobuf', body(Buffer.alloc(0))) : take('json', body(Buffer.from(text)));
-    expect(await answer).toEqual({ mode: 'cp', rejectedSpans: 0, message: '' });
-    expect(warnings).toEqual([]);
-  });
+  test.each(['{}', '{"resourceSpans":[]}', '{"resourceSpans":null}', null])(
+    '%s counts as empty, and succeeds without a warning',
+    async (text) => {
+      const { ingest, body, warnings } = setUp();
+      const result =
+        text === null ? ingest('protobuf', body(Buffer.alloc(0))) : ingest('json', body(Buffer.from(text)));
+      expect(await result).toEqual({ mode: 'cp', rejectedSpans: 0, message: '' });
+      expect(warnings).toEqual([]);
+    },
+  );
 });
 
-test('rejected spans are in the log, with their sender: many exporters do not tell', async () => {
-  const { take, body, warnings } = setUp();
-  const why = 'span 1: trace id must be 16 bytes, not 0';
-  expect(await take('protobuf', body(exportOf(spanFields(), Buffer.alloc(0))))).toEqual({
+test('logs rejected spans with their sender, because many exporters do not report them', async () => {
+  const { ingest, body, warnings } = setUp();
+  const reason = 'span 1: trace id must be 16 bytes, not 0';
+  expect(await ingest('protobuf', body(exportOf(spanFields(), Buffer.alloc(0))))).toEqual({
     mode: 'cp',
     rejectedSpans: 1,
-    message: why,
+    message: reason,
   });
   expect(warnings).toEqual([
     [
       '10.0.0.7',
       expect.stringMatching(/^spans of a client were rejected and not stored: /),
-      { userAgent: 'OTel-Test/1', spans: 1, why },
+      { userAgent: 'OTel-Test/1', spans: 1, why: reason },
     ],
   ]);
 });
 
-test('a gateway may still be sending an export after its acknowledgement, so the next export does not overwrite it', async () => {
+test('does not reuse a buffer that a gateway may still be sending after the acknowledgment', async () => {
   const sent: Uint8Array[] = [];
   const intake = new Intake({
     store: {

@@ -5,72 +5,74 @@ import { RequestBufferPool } from '../../../src/api/otlp/request-buffer-pool.ts'
 import { limits } from '../../../src/common/limits.ts';
 
 const KiB = 1024;
-const always = (): boolean => true;
+const alwaysReserve = (): boolean => true;
 
-describe('buffers of requests', () => {
-  test('one that was given back is used again, by one request at a time', () => {
-    const buffers = new RequestBufferPool();
-    const first = buffers.acquire(100 * KiB, always);
+describe('RequestBufferPool', () => {
+  test('reuses a released buffer for one request at a time', () => {
+    const pool = new RequestBufferPool();
+    const first = pool.acquire(100 * KiB, alwaysReserve);
     expect(first.length).toBe(100 * KiB);
-    buffers.release(first);
-    const second = buffers.acquire(90 * KiB, always);
-    const third = buffers.acquire(90 * KiB, always);
+    pool.release(first);
+    const second = pool.acquire(90 * KiB, alwaysReserve);
+    const third = pool.acquire(90 * KiB, alwaysReserve);
     expect(second.buffer).toBe(first.buffer);
     expect(third.buffer).not.toBe(first.buffer);
     expect(second.length).toBe(90 * KiB);
   });
 
-  test("one that is given back twice, or comes from elsewhere, is nobody else's", () => {
-    const buffers = new RequestBufferPool();
-    const taken = buffers.acquire(100 * KiB, always);
-    buffers.release(taken);
-    buffers.release(taken);
+  test('ignores a double release, and a buffer that it did not allocate', () => {
+    const pool = new RequestBufferPool();
+    const acquired = pool.acquire(100 * KiB, alwaysReserve);
+    pool.release(acquired);
+    pool.release(acquired);
     const foreign = Buffer.allocUnsafeSlow(128 * KiB).subarray(0, 100 * KiB);
-    buffers.release(foreign);
-    const next = [1, 2, 3].map(() => buffers.acquire(100 * KiB, always).buffer);
-    expect(next[0]).toBe(taken.buffer);
+    pool.release(foreign);
+    const next = [1, 2, 3].map(() => pool.acquire(100 * KiB, alwaysReserve).buffer);
+    expect(next[0]).toBe(acquired.buffer);
     expect(next).not.toContain(foreign.buffer);
     expect(new Set(next).size).toBe(3);
   });
 
-  test('what is reserved is what is taken up', () => {
+  test('reserves the full size class of a buffer', () => {
     const reserved: number[] = [];
-    const taken = new RequestBufferPool().acquire(100 * KiB, (bytes) => reserved.push(bytes) > 0);
+    const acquired = new RequestBufferPool().acquire(100 * KiB, (bytes) => reserved.push(bytes) > 0);
     expect(reserved).toEqual([128 * KiB]);
-    expect(taken.buffer.byteLength).toBe(128 * KiB);
+    expect(acquired.buffer.byteLength).toBe(128 * KiB);
   });
 
-  test('without room for more than the body itself, it gets no more', () => {
-    const buffers = new RequestBufferPool();
-    const taken = buffers.acquire(100 * KiB, () => false);
-    expect(taken.buffer.byteLength).toBe(100 * KiB);
-    buffers.release(taken);
-    expect(buffers.acquire(100 * KiB, always).buffer).not.toBe(taken.buffer);
+  test('allocates an unpooled buffer of the exact size if the size class cannot be reserved', () => {
+    const pool = new RequestBufferPool();
+    const acquired = pool.acquire(100 * KiB, () => false);
+    expect(acquired.buffer.byteLength).toBe(100 * KiB);
+    pool.release(acquired);
+    expect(pool.acquire(100 * KiB, alwaysReserve).buffer).not.toBe(acquired.buffer);
   });
 
-  test('so many bytes are kept, and no more', () => {
-    const buffers = new RequestBufferPool();
+  test('retains no more than the limit for spare buffers', () => {
+    const pool = new RequestBufferPool();
     const size = 256 * KiB;
-    const many = Array.from({ length: limits.spareBufferBytesMax / size + 1 }, () => buffers.acquire(size, always));
-    for (const each of many) buffers.release(each);
-    const again = new Set(many.map(() => buffers.acquire(size, always).buffer));
-    expect(many.filter(({ buffer }) => again.has(buffer))).toHaveLength(many.length - 1);
+    const originals = Array.from({ length: limits.spareBufferBytesMax / size + 1 }, () =>
+      pool.acquire(size, alwaysReserve),
+    );
+    for (const original of originals) pool.release(original);
+    const reacquired = new Set(originals.map(() => pool.acquire(size, alwaysReserve).buffer));
+    expect(originals.filter(({ buffer }) => reacquired.has(buffer))).toHaveLength(originals.length - 1);
   });
 
-  test('a body of any length gets room for just that', () => {
-    const buffers = new RequestBufferPool();
+  test('returns a view of exactly the requested length', () => {
+    const pool = new RequestBufferPool();
     for (const bytes of [0, 1, 8 * KiB - 1, 8 * KiB, 16 * KiB, 1024 * KiB, 1024 * KiB + 1]) {
-      const taken = buffers.acquire(bytes, always);
-      expect(taken.length).toBe(bytes);
-      buffers.release(taken);
+      const acquired = pool.acquire(bytes, alwaysReserve);
+      expect(acquired.length).toBe(bytes);
+      pool.release(acquired);
     }
   });
 });
 
-describe('a body of announced length', () => {
-  const filled = async (announced: number, ...chunks: readonly string[]): Promise<string> => {
+describe('a body with a declared length', () => {
+  const fill = async (declaredBytes: number, ...chunks: readonly string[]): Promise<string> => {
     const stream = new PassThrough();
-    const buffer = new Uint8Array(announced);
+    const buffer = new Uint8Array(declaredBytes);
     const done = fillBuffer(stream, buffer);
     for (const chunk of chunks) stream.write(chunk);
     stream.end();
@@ -78,14 +80,14 @@ describe('a body of announced length', () => {
     return Buffer.from(buffer).toString();
   };
 
-  test('is put together', async () => {
-    expect(await filled(7, 'ab', 'cde', 'fg')).toBe('abcdefg');
-    expect(await filled(0)).toBe('');
+  test('is assembled from its chunks', async () => {
+    expect(await fill(7, 'ab', 'cde', 'fg')).toBe('abcdefg');
+    expect(await fill(0)).toBe('');
   });
 
-  test('that is shorter, longer, or cut off is refused', async () => {
-    await expect(filled(7, 'abc')).rejects.toMatchObject({ code: 'unavailable' });
-    await expect(filled(2, 'a', 'bc')).rejects.toMatchObject({ code: 'unavailable' });
+  test('is rejected if it is shorter, longer or aborted', async () => {
+    await expect(fill(7, 'abc')).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(fill(2, 'a', 'bc')).rejects.toMatchObject({ code: 'unavailable' });
     const stream = new PassThrough();
     const done = fillBuffer(stream, new Uint8Array(7));
     stream.write('abc');

@@ -1,11 +1,11 @@
-/** Bodies in snappy as the reference implementation writes them, and damaged ones. */
+/** Snappy request bodies, both as the reference implementation writes them and malformed. */
 import { describe, expect, test } from 'vitest';
 import { parseContentCoding, readBody, type DecompressedBody } from '../../../src/api/otlp/request-body.ts';
 import { limits } from '../../../src/common/limits.ts';
 
 const text = Buffer.concat([Buffer.from('hello snappy '.repeat(8)), Buffer.from([...Array(20).keys()])]);
 const block = '7c3068656c6c6f20736e6170707920fe0d006a0d004c000102030405060708090a0b0c0d0e0f10111213';
-const head = 'ff060000734e61507059';
+const streamHeader = 'ff060000734e61507059';
 const frame = `002e00007f639f59${block}`;
 const padding = 'fe030000000000';
 
@@ -20,39 +20,43 @@ function read(hex: string, reserve: (total: number) => boolean = () => true): Pr
 
 test.each([
   ['a block', block, text],
-  ['a frame', head + frame, text],
-  ['frames, padding, another head', head + frame + padding + head + frame, Buffer.concat([text, text])],
-  // Its checksum is that of 32 zeros (RFC 3720, B.4), masked.
-  ['a frame that is not compressed', `${head}01240000faffd70f${'00'.repeat(32)}`, Buffer.alloc(32)],
-  ['a block of nothing', '00', Buffer.alloc(0)],
-  ['no frames', '', Buffer.alloc(0)],
-])('%s', async (_, hex, raw) => {
+  ['a frame', streamHeader + frame, text],
+  [
+    'frames with padding and a second stream header',
+    streamHeader + frame + padding + streamHeader + frame,
+    Buffer.concat([text, text]),
+  ],
+  // The checksum is the masked CRC-32C of 32 zero bytes (RFC 3720, B.4).
+  ['an uncompressed frame', `${streamHeader}01240000faffd70f${'00'.repeat(32)}`, Buffer.alloc(32)],
+  ['an empty block', '00', Buffer.alloc(0)],
+  ['an empty body', '', Buffer.alloc(0)],
+])('decompresses %s', async (_, hex, raw) => {
   const { bytes, receivedBytes } = await read(hex);
   expect([Buffer.from(bytes).toString('hex'), receivedBytes]).toEqual([raw.toString('hex'), hex.length / 2]);
 });
 
-describe('refused', () => {
+describe('rejects', () => {
   test.each([
-    ['a cut block', block.slice(0, -2), 'bad-request', 'cut'],
-    ['no length', 'ff', 'bad-request', 'without a length'],
-    ['a cut frame', head + frame.slice(0, -2), 'bad-request', 'cut'],
-    ['a cut head of a frame', `${head}0000`, 'bad-request', 'cut'],
-    ['a wrong checksum', head + frame.replace('7f', '7e'), 'bad-request', 'checksum'],
-    ['a frame of an unknown kind', `${head}02040000${'00'.repeat(4)}`, 'bad-request', 'kind 2'],
-    ['a frame too large', `${head}0007000000000000818004`, 'bad-request', '65536'],
-    ['frames without number', head + 'fe000000'.repeat(5_000), 'bad-request', 'frames'],
-    ['a block that says it holds 32 GiB', 'ffffffff7f', 'too-large', 'larger than'],
-    ['a block that says it holds a thousand times its size', '80808001', 'too-large', '100 times'],
+    ['a truncated block', block.slice(0, -2), 'bad-request', 'cut'],
+    ['a block without a length', 'ff', 'bad-request', 'without a length'],
+    ['a truncated frame', streamHeader + frame.slice(0, -2), 'bad-request', 'cut'],
+    ['a truncated frame header', `${streamHeader}0000`, 'bad-request', 'cut'],
+    ['a wrong checksum', streamHeader + frame.replace('7f', '7e'), 'bad-request', 'checksum'],
+    ['a frame of an unknown kind', `${streamHeader}02040000${'00'.repeat(4)}`, 'bad-request', 'kind 2'],
+    ['an oversized frame', `${streamHeader}0007000000000000818004`, 'bad-request', '65536'],
+    ['too many frames', streamHeader + 'fe000000'.repeat(5_000), 'bad-request', 'frames'],
+    ['a block that declares 32 GiB', 'ffffffff7f', 'too-large', 'larger than'],
+    ['a block that declares an excessive compression ratio', '80808001', 'too-large', '100 times'],
   ])('%s', async (_, hex, code, message) => {
     await expect(read(hex)).rejects.toMatchObject({ code, message: expect.stringContaining(message) });
   });
 
-  test('when there is no room for what it holds', async () => {
+  test('a body whose decompressed size cannot be reserved', async () => {
     await expect(read(block, (total) => total <= block.length / 2)).rejects.toMatchObject({ code: 'overloaded' });
   });
 });
 
-test('either name stands for either format', () => {
+test('accepts both Snappy content coding names for either format', () => {
   expect([parseContentCoding('Snappy'), parseContentCoding('x-snappy-framed'), parseContentCoding('lz4')]).toEqual([
     'snappy',
     'snappy',

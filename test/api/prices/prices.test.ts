@@ -1,4 +1,7 @@
-/** A call costs what the price file says for its provider, model, size and tier, or its cost is unknown. */
+/**
+ * The cost of a model call follows the price file's entry for its provider, model, size and tier. Otherwise it is
+ * unknown.
+ */
 import { expect, test } from 'vitest';
 import { Prices } from '../../../src/api/prices/prices.ts';
 import type { BilledTokens } from '../../../src/otlp/agents/call.ts';
@@ -48,7 +51,11 @@ const file = {
 const prices = new Prices();
 prices.load(JSON.stringify(file));
 
-const costOf = (model: string, tokens: Partial<BilledTokens>, more: Partial<BilledCall> = {}): number | null =>
+const computeCost = (
+  model: string,
+  tokens: Partial<BilledTokens>,
+  overrides: Partial<BilledCall> = {},
+): number | null =>
   prices.computeCost({
     model,
     provider: null,
@@ -56,7 +63,7 @@ const costOf = (model: string, tokens: Partial<BilledTokens>, more: Partial<Bill
     cost: null,
     isTotal: false,
     tokens: { read: 0, cached: 0, cacheWritten: 0, written: 0, ...tokens },
-    ...more,
+    ...overrides,
   });
 
 test.each<[string | null, string, number | null]>([
@@ -93,7 +100,7 @@ test.each<[string | null, string, number | null]>([
   [null, 'constructor', null],
   [null, '', null],
 ])('at the provider %s, a token of "%s" costs %s', (provider, model, cost) => {
-  expect(costOf(model, { read: 1 }, { provider })).toBe(cost);
+  expect(computeCost(model, { read: 1 }, { provider })).toBe(cost);
 });
 
 test.each<[string, Partial<BilledTokens>, Partial<BilledCall>, number | null]>([
@@ -110,8 +117,8 @@ test.each<[string, Partial<BilledTokens>, Partial<BilledCall>, number | null]>([
   ['ranges', { read: 40_000 }, {}, 120_000],
   ['embed', { read: 100 }, {}, 200],
   ['embed', { read: 100, written: 1 }, {}, null],
-])('%s with %j and %j costs %s', (model, tokens, more, cost) => {
-  expect(costOf(model, tokens, more)).toBe(cost);
+])('%s with %j and %j costs %s', (model, tokens, overrides, cost) => {
+  expect(computeCost(model, tokens, overrides)).toBe(cost);
 });
 
 test('the price list omits unknown and ambiguous models', async () => {
@@ -124,7 +131,7 @@ test.each([
   ['{', 'not JSON at line 1'],
   ['[]', 'it must be a JSON object'],
   ['{"opal-4":{"input_cost_per_token":-1}}', 'it has no price'],
-])('%s is rejected, and the previous prices stay', (text, reason) => {
+])('rejects the file %s, and keeps the previous prices', (text, reason) => {
   expect(() => prices.load(text)).toThrow(reason);
-  expect(costOf('mini', { read: 1 })).toBe(11);
+  expect(computeCost('mini', { read: 1 })).toBe(11);
 });

@@ -1,4 +1,4 @@
-/** Questions about AI agents to a node: what they used, and where a text was said. The answers do not depend on the SDK. */
+/** Queries about AI agents: token usage, conversation turns and text search. The results do not depend on the SDK. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,22 +7,22 @@ import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/commo
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { type SdkFormatName, sdkFormatNames, modelName } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator, type ExpectedUsage } from '../../support/agents/conversation-generator.ts';
-import { scriptedTurns as told } from '../../support/agents/conversation-script.ts';
+import { scriptedTurns } from '../../support/agents/conversation-script.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
 let node: OneNode;
 const truths = new Map<SdkFormatName, ExpectedUsage>();
 const sessions = new Map<SdkFormatName, string>();
-/** By form: the traces of its conversation, the first turn first. */
+/** The trace IDs of the conversation in each span format, in turn order. */
 const traceIds = new Map<SdkFormatName, readonly string[]>();
-/** Longer than what other stores keep of a value. */
+/** Longer than the attribute values that other trace stores retain. */
 const document = `${'The grinder has a steel burr and a dial from 1 to 40. '.repeat(740)}NEEDLE-7`;
 
-const folder = mkdtempSync(join(tmpdir(), 'quorate-prices-'));
+const directory = mkdtempSync(join(tmpdir(), 'quorate-prices-'));
 
 beforeAll(async () => {
-  const prices = join(folder, 'prices.json');
+  const prices = join(directory, 'prices.json');
   const price = { input_cost_per_token: 3e-6, cache_read_input_token_cost: 3e-7, output_cost_per_token: 15e-6 };
   writeFileSync(prices, JSON.stringify({ [`somebody/${modelName}`]: price }));
   node = await OneNode.start({ prices });
@@ -39,7 +39,7 @@ beforeAll(async () => {
       const headers = { 'content-type': 'application/json' };
       const { status } = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
       expect(status).toBe(200);
-      for (const fact of Object.keys(sum) as (keyof ExpectedUsage)[]) sum[fact] += expectedUsage[fact];
+      for (const field of Object.keys(sum) as (keyof ExpectedUsage)[]) sum[field] += expectedUsage[field];
     }
     truths.set(form, sum);
     sessions.set(form, talk.session);
@@ -47,72 +47,75 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await node.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
-async function usageAnswer(parameters: Readonly<Record<string, string>>): Promise<UsageResponse> {
+async function fetchUsageResponse(parameters: Readonly<Record<string, string>>): Promise<UsageResponse> {
   const response = await fetch(`${node.url}/api/v1/usage?${new URLSearchParams(parameters).toString()}`);
-  const answer = (await response.json()) as UsageResponse;
-  expect([response.status, answer.searchedTo]).toEqual([200, null]);
-  return answer;
+  const body = (await response.json()) as UsageResponse;
+  expect([response.status, body.searchedTo]).toEqual([200, null]);
+  return body;
 }
 
-const usageOf = async (parameters: Readonly<Record<string, string>>): Promise<readonly ModelUsage[]> =>
-  (await usageAnswer(parameters)).usage;
+const fetchUsage = async (parameters: Readonly<Record<string, string>>): Promise<readonly ModelUsage[]> =>
+  (await fetchUsageResponse(parameters)).usage;
 
-test('sums by model are those of all calls, each once', async () => {
+test('usage by model counts every call exactly once', async () => {
   const all = [...truths.values()];
-  const sum = (fact: keyof ExpectedUsage): number => all.reduce((total, truth) => total + truth[fact], 0);
-  const [only, ...others] = await usageOf({ q: 'last:1h' });
+  const sum = (field: keyof ExpectedUsage): number => all.reduce((total, truth) => total + truth[field], 0);
+  const [usage, ...others] = await fetchUsage({ q: 'last:1h' });
   expect(others).toEqual([]);
-  expect(only).toMatchObject({ value: modelName, calls: sum('calls'), read: sum('input'), written: sum('output') });
+  expect(usage).toMatchObject({ value: modelName, calls: sum('calls'), read: sum('input'), written: sum('output') });
 });
 
-test('calls cost what --prices says, and what some spans say themselves', async () => {
-  const [only] = await usageOf({ q: 'last:1h' });
-  const costs = Array.from(truths, ([form, { input, output, cached: real }]) => {
-    // LangSmith does not say what was cached.
-    const cached = form === 'langsmith' ? 0 : real;
+test('computes costs from --prices, or from the cost that a span reports', async () => {
+  const [usage] = await fetchUsage({ q: 'last:1h' });
+  const costs = Array.from(truths, ([form, { input, output, cached: reportedCached }]) => {
+    // LangSmith does not report cached tokens.
+    const cached = form === 'langsmith' ? 0 : reportedCached;
     return (input - cached) * 3e-6 + cached * 3e-7 + output * 15e-6;
   });
-  expect(only?.cost).toBeCloseTo(
+  expect(usage?.cost).toBeCloseTo(
     costs.reduce((sum, cost) => sum + cost, 0),
     3,
   );
-  expect(only?.unpriced.calls).toBe(0);
+  expect(usage?.unpriced.calls).toBe(0);
 });
 
-const sumOf = (numbers: readonly number[] = []): number => numbers.reduce((sum, number) => sum + number, 0);
+const sumValues = (numbers: readonly number[] = []): number => numbers.reduce((sum, number) => sum + number, 0);
 
-test('steps of time add up to the sums, of each value and of all', async () => {
-  const { usage, overTime, fromMs, stepMs } = await usageAnswer({ q: 'last:1h', by: 'agent', step: '120000' });
+test('the time series add up to the totals, both per group and overall', async () => {
+  const { usage, overTime, fromMs, stepMs } = await fetchUsageResponse({ q: 'last:1h', by: 'agent', step: '120000' });
   expect(stepMs).toBe(120_000);
-  for (const { overTime: its, ...sums } of usage) {
-    expect([sumOf(its?.calls), sumOf(its?.errors)]).toEqual([sums.calls, sums.errors]);
-    expect(sumOf(its?.tokens)).toBe(sums.read + sums.written);
-    expect(sumOf(its?.cost)).toBeCloseTo(sums.cost ?? 0, 9);
+  for (const { overTime: steps, ...sums } of usage) {
+    expect([sumValues(steps?.calls), sumValues(steps?.errors)]).toEqual([sums.calls, sums.errors]);
+    expect(sumValues(steps?.tokens)).toBe(sums.read + sums.written);
+    expect(sumValues(steps?.cost)).toBeCloseTo(sums.cost ?? 0, 9);
   }
-  expect(sumOf(overTime.calls)).toBe(sumOf(usage.map(({ calls }) => calls)));
+  expect(sumValues(overTime.calls)).toBe(sumValues(usage.map(({ calls }) => calls)));
   const [first, last] = [overTime.calls.findIndex(Boolean), overTime.calls.findLastIndex(Boolean)];
-  // All conversations began ten minutes ago, and took less than two.
+  // All conversations started ten minutes ago, and lasted less than two minutes.
   expect(last - first).toBeLessThanOrEqual(1);
   expect(Math.abs(fromMs + first * stepMs - (Date.now() - 600_000))).toBeLessThan(6 * stepMs);
 });
 
-test.each(sdkFormatNames)('%s: calls belong to their conversation, also if only the agent names it', async (form) => {
-  const session = sessions.get(form) ?? '';
-  const byConversation = await usageOf({ q: 'last:1h', by: 'conversation' });
-  expect(byConversation.find(({ value }) => value === session)?.read).toBe(truths.get(form)?.input);
-  expect(byConversation.some(({ value }) => value === null)).toBe(false);
+test.each(sdkFormatNames)(
+  '%s: attributes calls to their conversation, even if only the agent span has its ID',
+  async (form) => {
+    const session = sessions.get(form) ?? '';
+    const byConversation = await fetchUsage({ q: 'last:1h', by: 'conversation' });
+    expect(byConversation.find(({ value }) => value === session)?.read).toBe(truths.get(form)?.input);
+    expect(byConversation.some(({ value }) => value === null)).toBe(false);
+  },
+);
+
+test('returns the prices of known models', async () => {
+  const response = await fetch(`${node.url}/api/v1/prices?model=${modelName}&model=ruby-1`);
+  expect(await response.json()).toEqual({ prices: [{ model: modelName, read: 3e-6, cached: 3e-7, written: 15e-6 }] });
 });
 
-test('the prices of models', async () => {
-  const answer = await fetch(`${node.url}/api/v1/prices?model=${modelName}&model=ruby-1`);
-  expect(await answer.json()).toEqual({ prices: [{ model: modelName, read: 3e-6, cached: 3e-7, written: 15e-6 }] });
-});
-
-test('tools are counted by their names', async () => {
-  const tools = await usageOf({ q: 'last:1h', by: 'tool' });
+test('counts tool calls by name', async () => {
+  const tools = await fetchUsage({ q: 'last:1h', by: 'tool' });
   const pay = tools.find(({ value }) => value === 'pay_credit');
   expect(pay).toMatchObject({ calls: 2 * sdkFormatNames.length, errors: sdkFormatNames.length });
   expect(tools.reduce((total, { calls }) => total + calls, 0)).toBe(
@@ -120,79 +123,84 @@ test('tools are counted by their names', async () => {
   );
 });
 
-test('a query counts some of them', async () => {
-  const [only] = await usageOf({ q: `conversation:${sessions.get('semconv')}`, by: 'conversation' });
-  expect(only).toMatchObject({ value: sessions.get('semconv'), read: truths.get('semconv')?.input });
+test('a query restricts which calls are counted', async () => {
+  const [usage] = await fetchUsage({ q: `conversation:${sessions.get('semconv')}`, by: 'conversation' });
+  expect(usage).toMatchObject({ value: sessions.get('semconv'), read: truths.get('semconv')?.input });
 });
 
-async function turnsWith(condition: string, form: SdkFormatName): Promise<number[]> {
+async function findTurnNumbers(condition: string, form: SdkFormatName): Promise<number[]> {
   const q = `{${condition}} {conversation:${sessions.get(form)}}`;
-  const found: string[] = [];
-  // A text is looked for in every span, so a busy machine needs several pages.
+  const foundIds: string[] = [];
+  // A text search scans every span, so it can need several pages on a busy machine.
   for (let after: string | null = ''; after !== null;) {
     const parameters = new URLSearchParams({ q, ...(after === '' ? {} : { after }) });
-    const answer = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
-    const { traces, next } = (await answer.json()) as { traces: { traceId: string }[]; next: string | null };
-    found.push(...traces.map(({ traceId }) => traceId));
+    const response = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
+    const { traces, next } = (await response.json()) as { traces: { traceId: string }[]; next: string | null };
+    foundIds.push(...traces.map(({ traceId }) => traceId));
     after = next;
   }
-  return found.map((traceId) => 1 + (traceIds.get(form) ?? []).indexOf(traceId)).sort((a, b) => a - b);
+  return foundIds.map((traceId) => 1 + (traceIds.get(form) ?? []).indexOf(traceId)).sort((a, b) => a - b);
 }
 
-test.each(sdkFormatNames)('%s: a text is found in every turn that has it', async (form) => {
+test.each(sdkFormatNames)('%s: a text search finds every turn that contains the text', async (form) => {
   // Claude Code does not repeat the history.
   const withHistory = form === 'claude-code' ? [1] : [1, 2, 3];
-  expect(await turnsWith('text:NEEDLE-7', form)).toEqual(withHistory);
-  expect(await turnsWith('text:Lübeck', form)).toEqual(withHistory);
-  expect(await turnsWith('text:谢谢', form)).toEqual([4]);
-  expect(await turnsWith('text:needle-7', form)).toEqual([]);
+  expect(await findTurnNumbers('text:NEEDLE-7', form)).toEqual(withHistory);
+  expect(await findTurnNumbers('text:Lübeck', form)).toEqual(withHistory);
+  expect(await findTurnNumbers('text:谢谢', form)).toEqual([4]);
+  expect(await findTurnNumbers('text:needle-7', form)).toEqual([]);
 });
 
-async function turnsOf(parameters: Readonly<Record<string, string>>): Promise<TurnsResponse> {
-  const answer = await fetch(`${node.url}/api/v1/turns?${new URLSearchParams(parameters).toString()}`);
-  expect(answer.status).toBe(200);
-  return (await answer.json()) as TurnsResponse;
+async function fetchTurns(parameters: Readonly<Record<string, string>>): Promise<TurnsResponse> {
+  const response = await fetch(`${node.url}/api/v1/turns?${new URLSearchParams(parameters).toString()}`);
+  expect(response.status).toBe(200);
+  return (await response.json()) as TurnsResponse;
 }
 
-test.each(sdkFormatNames)('%s: a conversation comes as its turns, the first one first', async (form) => {
-  const { turns, next, truncated } = await turnsOf({ q: `conversation:${sessions.get(form)}` });
+test.each(sdkFormatNames)('%s: returns the turns of a conversation in order', async (form) => {
+  const { turns, next, truncated } = await fetchTurns({ q: `conversation:${sessions.get(form)}` });
   expect([turns.map(({ traceId }) => traceId), next, truncated]).toEqual([traceIds.get(form), null, false]);
   expect(turns.reduce((sum, { tokens }) => sum + tokens.read, 0)).toBe(truths.get(form)?.input);
   const rewritten = turns.map(({ steps }) => steps.some((step) => step.rewritten !== null));
-  // Claude Code sends no answers.
+  // Claude Code does not export model responses.
   expect(rewritten).toEqual([false, false, false, form !== 'claude-code']);
-  const paid = turns[2]?.steps.filter(({ tool }) => tool?.name === 'pay_credit');
-  expect(paid).toMatchObject([
+  const paymentSteps = turns[2]?.steps.filter(({ tool }) => tool?.name === 'pay_credit');
+  expect(paymentSteps).toMatchObject([
     { error: expect.stringContaining('card declined'), failedBelow: { name: 'POST /pay_credit' } },
     { error: null, failedBelow: null, tool: { args: '{"amount":10,"order":4711,"to":"voucher"}' } },
   ]);
 });
 
-test('turns come in pages', async () => {
+test('paginates turns', async () => {
   const all = sdkFormatNames.length * 4;
   expect(all).toBeLessThan(50);
-  const first = await turnsOf({ q: 'last:1h' });
-  const later = await turnsOf({ q: 'last:1h', after: '38' });
-  expect(later.turns.map(({ traceId }) => traceId)).toEqual(first.turns.slice(38).map(({ traceId }) => traceId));
+  const first = await fetchTurns({ q: 'last:1h' });
+  const secondPage = await fetchTurns({ q: 'last:1h', after: '38' });
+  expect(secondPage.turns.map(({ traceId }) => traceId)).toEqual(first.turns.slice(38).map(({ traceId }) => traceId));
 });
 
-test.each(sdkFormatNames)('%s: a list says what was asked, what failed, and what it cost', async (form) => {
-  const parameters = new URLSearchParams({ q: `conversation:${sessions.get(form)}`, order: 'oldest', turns: 'true' });
-  const answer = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
-  const { traces } = (await answer.json()) as { traces: { turn: TurnOverview }[] };
-  const found = traces.map(({ turn }) => turn);
-  expect(found.map(({ conversation }) => conversation)).toEqual(Array(4).fill(sessions.get(form)));
-  expect(found.map(({ asked }) => asked?.slice(0, 12))).toEqual(told.map(({ question }) => question.slice(0, 12)));
-  // Claude Code does not repeat the history.
-  if (form !== 'claude-code') expect(found[2]?.first).toBe(found[0]?.first);
-  expect(found.map(({ failed }) => failed?.name ?? null)).toEqual([null, null, 'pay_credit', null]);
-  expect(found[2]?.failed?.error).toContain('card declined');
-  const { input = 0, output = 0 } = truths.get(form) ?? {};
-  expect(sumOf(found.map(({ tokens }) => tokens))).toBe(input + output);
-  expect(found.every(({ cost }) => cost !== null && cost > 0)).toBe(true);
-});
+test.each(sdkFormatNames)(
+  '%s: the trace list shows the prompt, the failure and the cost of each turn',
+  async (form) => {
+    const parameters = new URLSearchParams({ q: `conversation:${sessions.get(form)}`, order: 'oldest', turns: 'true' });
+    const response = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
+    const { traces } = (await response.json()) as { traces: { turn: TurnOverview }[] };
+    const overviews = traces.map(({ turn }) => turn);
+    expect(overviews.map(({ conversation }) => conversation)).toEqual(Array(4).fill(sessions.get(form)));
+    expect(overviews.map(({ asked }) => asked?.slice(0, 12))).toEqual(
+      scriptedTurns.map(({ question }) => question.slice(0, 12)),
+    );
+    // Claude Code does not repeat the history.
+    if (form !== 'claude-code') expect(overviews[2]?.first).toBe(overviews[0]?.first);
+    expect(overviews.map(({ failed }) => failed?.name ?? null)).toEqual([null, null, 'pay_credit', null]);
+    expect(overviews[2]?.failed?.error).toContain('card declined');
+    const { input = 0, output = 0 } = truths.get(form) ?? {};
+    expect(sumValues(overviews.map(({ tokens }) => tokens))).toBe(input + output);
+    expect(overviews.every(({ cost }) => cost !== null && cost > 0)).toBe(true);
+  },
+);
 
-test('mistakes are answered with what to write instead', async () => {
+test('rejects invalid parameters with an actionable message', async () => {
   for (const [path, reason] of [
     ['usage?by=colour', 'by must be one of model'],
     ['usage?q={error}+{root}', 'span by span'],
@@ -201,7 +209,7 @@ test('mistakes are answered with what to write instead', async () => {
     ['turns?query=error', 'has no parameter'],
     ['traces?turns=all', 'turns must be true or false'],
   ] as const) {
-    const answer = await fetch(`${node.url}/api/v1/${path}`);
-    expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining(reason)]);
+    const response = await fetch(`${node.url}/api/v1/${path}`);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining(reason)]);
   }
 });
