@@ -2,7 +2,7 @@
 import { filterKey, spansKey } from '../../src/archive/file-name.ts';
 import { FilterBuilder } from '../../src/archive/filter-file.ts';
 import { parseKey, type SweepStore } from '../../src/archive/sweep.ts';
-import { tracesIn } from '../sim/deleted-traces.ts';
+import { scanTraceIds } from '../sim/deleted-traces.ts';
 
 export interface MemoryFiles {
   names(): Iterable<string>;
@@ -41,7 +41,7 @@ export function createMemoryStore(files: MemoryFiles): SweepStore {
 function buildFilter(payloads: readonly Uint8Array[]): Uint8Array {
   const builder = new FilterBuilder();
   builder.endGroup(
-    payloads.flatMap(tracesIn).map((traceId) => ({ raw: Buffer.from(traceId, 'hex'), traceIdOffset: 0 })),
+    payloads.flatMap(scanTraceIds).map((traceId) => ({ raw: Buffer.from(traceId, 'hex'), traceIdOffset: 0 })),
   );
   return builder.finish();
 }

@@ -167,7 +167,7 @@ describe('damage in many places', () => {
     victim.crash();
     const hurt = [0, 2, 3, 4].map((offset) => old + offset);
     for (const index of hurt) victim.loseEntry(index);
-    cluster.network.disturb({ lossPpm: 300_000, duplicatePpm: 300_000, delayMaxMs: 50 });
+    cluster.network.setFaults({ lossPpm: 300_000, duplicatePpm: 300_000, maxDelayMs: 50 });
     await cluster.start(victim);
     await cluster.until(() => victim.store?.ready === true);
     for (const trace of [4, 6, 7, 8]) await cluster.read(victim, trace, 'stale');

@@ -5,7 +5,7 @@ import { entryKey } from '../../src/store/log/log-keys.ts';
 import { type TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { Transport } from '../../src/replication/transport/transport.ts';
-import { WatchedTransport } from '../sim/links.ts';
+import { ObservedTransport } from '../sim/links.ts';
 import { MessageLinks } from '../sim/message-links.ts';
 import { ClockSkew } from '../sim/platform/clock.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
@@ -72,13 +72,13 @@ export class ClusterNode {
     const note = (level: string) => (_: object, message: string) => this.log.push(`${level}: ${message}`);
     this.store = await TraceStore.open({
       platform,
-      transport: new WatchedTransport(connect(this, platform), platform.process, {
-        leaving: (from, to, message) => {
+      transport: new ObservedTransport(connect(this, platform), platform.process, {
+        onSend: (from, to, message) => {
           this.#cluster.sent.push(`${from}>${to} ${message.kind}`);
           if (message.kind === 'raft' && message.message.type === 'append' && message.message.entries.length > 0)
             this.#cluster.appends.push({ to, entries: message.message.entries.length });
         },
-        delivered: (_, to, message) => {
+        onDeliver: (_, to, message) => {
           if (getMessageFormatLevel(message) > this.formats.newest)
             this.#cluster.unreadable.push(`${message.kind} to ${to}`);
         },
@@ -162,7 +162,7 @@ export class StoreCluster {
 
   constructor({
     logVerifyBytes,
-    connect = ({ id }, { process }) => this.network.transport(id, process),
+    connect = ({ id }, { process }) => this.network.createTransport(id, process),
     tuning,
     retention,
     archive,
@@ -176,7 +176,7 @@ export class StoreCluster {
     this.network = new MessageLinks({
       scheduler: this.scheduler,
       random: this.random.fork('network'),
-      note: () => undefined,
+      record: () => undefined,
     });
     const [first, second, third] = members.map((id) => new ClusterNode(id, this));
     if (first === undefined || second === undefined || third === undefined) throw new Error('there are three members');

@@ -85,7 +85,7 @@ export class ApWitness {
     this.#acked.set(trace, acked);
     for (const spanId of spanIds) {
       demand(
-        disk?.ownLogHolds(Buffer.from(spanId, 'hex')) === true || this.#options.isCommitted(spanId),
+        disk?.localLogContains(Buffer.from(spanId, 'hex')) === true || this.#options.isCommitted(spanId),
         () => `N2: ${node} acknowledged span ${spanId}, which is not on its disk`,
       );
       if (!acked.has(spanId)) acked.set(spanId, { node, event: this.#events, byMember: this.#options.isMember(node) });

@@ -172,7 +172,7 @@ export class ArchivePlace {
 
   /** No file has a deleted trace, whether the log names it or not. */
   get isClean(): boolean {
-    this.#clean ??= [...this.#files.values()].every(({ payloads }) => this.#erased.in(payloads) === null);
+    this.#clean ??= [...this.#files.values()].every(({ payloads }) => this.#erased.findDeleted(payloads) === null);
     return this.#clean;
   }
 
@@ -195,7 +195,7 @@ export class ArchivePlace {
 
   #checkRespects(name: string, when: string): void {
     const cleanTo = this.#named.get(name) ?? 0;
-    const trace = this.#erased.in(this.#files.get(name)?.payloads ?? [], cleanTo);
+    const trace = this.#erased.findDeleted(this.#files.get(name)?.payloads ?? [], cleanTo);
     if (trace !== null)
       this.#options.broken(
         `V4: ${when}. The log says that ${name} is clean up to entry ${cleanTo}, and it has ${trace}`,
@@ -236,7 +236,7 @@ export class ArchivePlace {
     if (entry.kind === 'block') this.#blocks.set(entry.index, entry.hash);
     if (entry.kind === 'archive') this.#archived(entry);
     if (entry.kind === 'erase') {
-      this.#erased.committed(entry);
+      this.#erased.onCommitted(entry);
       this.#clean = null;
     }
     if (entry.kind === 'trim') this.#trimmed(decodeTrim(entry.payload).position.index);

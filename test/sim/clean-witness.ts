@@ -24,7 +24,7 @@ export class CleanWitness {
 
   /** An entry is applied for the first time. */
   committed(entry: Entry): void {
-    this.#deleted.committed(entry);
+    this.#deleted.onCommitted(entry);
     if (entry.kind === 'block') this.#original.set(entry.index, entry.payload);
     if (entry.kind === 'erase') this.#erasures.push(entry.index);
     if (entry.kind === 'trim') this.#trimmed(entry);
@@ -41,7 +41,7 @@ export class CleanWitness {
 
   /** Whether this is a block with traces that are deleted by now. */
   hasDeleted({ kind, payload }: Entry): boolean {
-    return kind === 'block' && !this.#deleted.isEmpty && this.#deleted.in([payload]) !== null;
+    return kind === 'block' && !this.#deleted.isEmpty && this.#deleted.findDeleted([payload]) !== null;
   }
 
   /** The payload of a committed block before any trace was taken out. */
@@ -55,7 +55,7 @@ export class CleanWitness {
    */
   hasCleaned(node: NodeId, index: number | null): boolean {
     const payload = index === null ? undefined : this.#written.get(node)?.get(asIndex(index));
-    return payload !== undefined && this.#deleted.in([payload]) === null;
+    return payload !== undefined && this.#deleted.findDeleted([payload]) === null;
   }
 
   /** An entry is durable on the disk of `node`. */
@@ -76,9 +76,9 @@ export class CleanWitness {
     const last = Math.max(after, cleanTo, message.applied);
     for (let index = asIndex(after + 1); index <= last; index = asIndex(index + 1)) {
       const payload = this.#written.get(node)?.get(index);
-      const trace = payload === undefined ? null : this.#deleted.in([payload], cleanTo);
+      const trace = payload === undefined ? null : this.#deleted.findDeleted([payload], cleanTo);
       const entry = trace === null ? null : disk.entry(index);
-      if (entry !== null && this.#deleted.in([entry.payload], cleanTo) !== null)
+      if (entry !== null && this.#deleted.findDeleted([entry.payload], cleanTo) !== null)
         throw violation(
           `Y2: ${node} says that it is clean up to entry ${cleanTo}, and its entry ${index} has ${trace}`,
         );

@@ -1,4 +1,4 @@
-/** What every client of a simulated cluster has, and what it tells the simulation. */
+/** Options shared by all clients of a simulated cluster, including the callbacks through which they report results. */
 import type { TraceStore } from '../../src/service/trace-store.ts';
 import type { ApWitness } from './ap-witness.ts';
 import type { BrokenInvariant } from './invariants.ts';
@@ -7,29 +7,28 @@ import type { SimScheduler } from './platform/scheduler.ts';
 
 export interface ClientOptions {
   readonly scheduler: SimScheduler;
-  /** The running stores; a client picks one and may find it dead a moment later. */
-  readonly stores: () => readonly Target[];
-  /** A client met what no client may meet. */
-  readonly broken: (what: BrokenInvariant) => void;
-  /** Where the mode changes: who watches that. Otherwise null, and every read is a linearizable one. */
-  readonly apWatch: ApWatch | null;
-  /** A client has ended an operation. */
-  readonly note: (operation: ClientOperation) => void;
+  /** Returns the running nodes. A node may die right after a client has picked it. */
+  readonly getTargets: () => readonly ClientTarget[];
+  readonly reportViolation: (message: BrokenInvariant) => void;
+  /** Checks reads and writes in runs that use AP mode. If null, every read is linearizable. */
+  readonly apObserver: ApObserver | null;
+  /** Called when an operation has finished. */
+  readonly recordOperation: (operation: ClientOperation) => void;
 }
 
-/** Both as `ApWitness` has them; it throws when a promise is broken. */
-export type ApWatch = Pick<ApWitness, 'acknowledged' | 'reads' | 'shown'>;
+/** The methods of `ApChecker` that clients call. */
+export type ApObserver = Pick<ApWitness, 'acknowledged' | 'reads' | 'shown'>;
 
 export interface ClientOperation {
   readonly client: string;
   readonly node: string;
-  readonly what: 'write' | 'read' | 'search' | 'count';
+  readonly action: 'write' | 'read' | 'search' | 'count';
   readonly startMs: number;
   readonly outcome: 'ok' | 'unknown' | 'refused';
 }
 
-/** A running node and the store it opened. */
-export interface Target {
+/** A running node with its open store. */
+export interface ClientTarget {
   readonly id: string;
   readonly store: TraceStore;
   readonly process: SimProcess;

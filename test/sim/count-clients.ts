@@ -2,7 +2,7 @@
 import { byService } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
-import type { ClientOptions, Target } from './client.ts';
+import type { ClientOptions, ClientTarget } from './client.ts';
 import {
   allMinutes,
   type CountedExport,
@@ -15,7 +15,7 @@ import type { SimRandom } from './platform/random.ts';
 export interface CountClientsOptions extends ClientOptions {
   readonly random: SimRandom;
   /** Waits for an answer as long as a client does; null if there is none, or if the node refused. */
-  readonly ask: <Answer>(target: Target, answer: Promise<Answer>) => Promise<Answer | null>;
+  readonly ask: <Answer>(target: ClientTarget, answer: Promise<Answer>) => Promise<Answer | null>;
   readonly spans: CountedSpans;
   /** Blocks are large enough for more names than they keep. */
   readonly hasLargeBlocks: boolean;
@@ -37,16 +37,16 @@ export class CountClients {
   }
 
   async sendOrCount(name: string): Promise<void> {
-    const { random, stores } = this.#options;
-    const targets = stores();
+    const { random, getTargets } = this.#options;
+    const targets = getTargets();
     if (targets.length === 0) return;
     const target = random.pick(targets);
     if (random.below(3) > 0) await this.#send(name, target);
     else await this.#count(name, target, randomTime(random));
   }
 
-  async #send(name: string, target: Target): Promise<void> {
-    const { random, ask, spans, broken, note, scheduler, hasLargeBlocks } = this.#options;
+  async #send(name: string, target: ClientTarget): Promise<void> {
+    const { random, ask, spans, reportViolation, recordOperation, scheduler, hasLargeBlocks } = this.#options;
     const again = random.below(3) === 0 ? this.#unanswered.shift() : undefined;
     const request = again ?? spans.export(random, hasLargeBlocks && random.below(8) === 0);
     const startMs = scheduler.nowMs;
@@ -54,30 +54,36 @@ export class CountClients {
     const answer = await ask(target, target.store.write(request.body));
     if (answer === null) this.#unanswered.push(request);
     else if (answer.mode === 'cp' && !spans.isCommitted(request))
-      broken(`R12: ${target.id} acknowledged ${request.spans} spans to count, which are not all committed`);
-    note({ client: name, node: target.id, what: 'write', startMs, outcome: answer === null ? 'unknown' : 'ok' });
+      reportViolation(`R12: ${target.id} acknowledged ${request.spans} spans to count, which are not all committed`);
+    recordOperation({
+      client: name,
+      node: target.id,
+      action: 'write',
+      startMs,
+      outcome: answer === null ? 'unknown' : 'ok',
+    });
   }
 
   /** What a node says when all is well, and no node has spans that others lack. Resolves with null if it refused. */
-  async countAll(target: Target): Promise<true | null> {
+  async countAll(target: ClientTarget): Promise<true | null> {
     const { random } = this.#options;
     for (const time of [allMinutes, randomTime(random), randomTime(random)])
       if ((await this.#count('at last', target, time)) === null) return null;
     return true;
   }
 
-  async #count(name: string, target: Target, time: CountedTime): Promise<true | null> {
-    const { ask, apWatch, random, spans, broken, note, scheduler } = this.#options;
+  async #count(name: string, target: ClientTarget, time: CountedTime): Promise<true | null> {
+    const { ask, apObserver, random, spans, reportViolation, recordOperation, scheduler } = this.#options;
     const startMs = scheduler.nowMs;
     const isLast = name === 'at last';
-    const asked = apWatch === null || (!isLast && random.below(4) === 0) ? 'linearizable' : null;
+    const asked = apObserver === null || (!isLast && random.below(4) === 0) ? 'linearizable' : null;
     const before = { all: spans.asks(null), applied: spans.asks(target.store.cluster.replicaStatus?.applied ?? 0) };
     const read = await ask(
       target,
       target.store.statistics.callRates(asked, createStepsWithin(time, minuteMs), byService),
     );
     const isWhole = read !== null && read.result.summarisedFrom === null;
-    note({ client: name, node: target.id, what: 'count', startMs, outcome: isWhole ? 'ok' : 'refused' });
+    recordOperation({ client: name, node: target.id, action: 'count', startMs, outcome: isWhole ? 'ok' : 'refused' });
     if (!isWhole) return null;
     this.counts.answers += 1;
     const { fromMs, series } = read.result;
@@ -94,7 +100,7 @@ export class CountClients {
       if (count === undefined || least === undefined || most === undefined || (count >= least && count <= most))
         continue;
       const [from, to] = [time.fromNs, time.toNs];
-      broken(
+      reportViolation(
         `Q6: ${target.id} counts ${count} spans of service and minute "${cell}" in ${from} to ${to}, and there are ${least} to ${most}`,
       );
     }

@@ -6,8 +6,8 @@ import { toError, QuorateError } from '../../src/common/errors.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import type { ClientOptions, Target } from './client.ts';
-import { tracesIn } from './deleted-traces.ts';
+import type { ClientOptions, ClientTarget } from './client.ts';
+import { scanTraceIds } from './deleted-traces.ts';
 import type { SimRandom } from './platform/random.ts';
 
 /** What the disk of a node says. */
@@ -20,7 +20,7 @@ export interface NodeOnDisk {
 export interface DeletionClientsOptions extends ClientOptions {
   readonly random: SimRandom;
   /** Waits for an answer as long as a client does; null if there is none, or if the node refused. */
-  readonly ask: <Answer>(target: Target, answer: Promise<Answer>) => Promise<Answer | null>;
+  readonly ask: <Answer>(target: ClientTarget, answer: Promise<Answer>) => Promise<Answer | null>;
   /** null: the disk was damaged, or is gone. */
   readonly onDisk: (node: string) => NodeOnDisk | null;
 }
@@ -66,8 +66,8 @@ export class DeletionClients {
   }
 
   async doSome(name: string): Promise<void> {
-    const { random, stores } = this.#options;
-    const targets = stores();
+    const { random, getTargets } = this.#options;
+    const targets = getTargets();
     if (targets.length === 0) return;
     const target = random.pick(targets);
     const deleted = this.#deleted;
@@ -84,7 +84,7 @@ export class DeletionClients {
 
   /** The ids of a few lasting traces that have spans in these blocks, and are not deleted yet. */
   lastingIn(payloads: readonly Uint8Array[]): readonly string[] {
-    const there = new Set(this.#isOn ? payloads.flatMap(tracesIn) : []);
+    const there = new Set(this.#isOn ? payloads.flatMap(scanTraceIds) : []);
     const lasting = this.#traces.filter(
       ({ id, isLasting, deletedBy }) => isLasting && deletedBy === null && there.has(id),
     );
@@ -93,18 +93,18 @@ export class DeletionClients {
 
   /** Deletes these traces through `node`, if it runs. */
   deleteNow(node: string, traceIds: readonly string[]): void {
-    const target = this.#options.stores().find(({ id }) => id === node);
+    const target = this.#options.getTargets().find(({ id }) => id === node);
     if (target !== undefined) this.#delete(target, this.#named(traceIds));
   }
 
   /** Sends more spans of these traces through `node`, if it runs. */
   sendAgain(node: string, traceIds: readonly string[]): void {
-    const { stores, broken } = this.#options;
-    const target = stores().find(({ id }) => id === node);
+    const { getTargets, reportViolation } = this.#options;
+    const target = getTargets().find(({ id }) => id === node);
     if (target === undefined) return;
     for (const trace of this.#named(traceIds))
       this.#write('a queue', target, trace).catch((error: unknown) =>
-        broken(`L6: a client was answered with ${toError(error).stack}`),
+        reportViolation(`L6: a client was answered with ${toError(error).stack}`),
       );
   }
 
@@ -119,8 +119,8 @@ export class DeletionClients {
   }
 
   /** More spans of a known trace, or a new trace. */
-  async #write(name: string, target: Target, known: Trace | undefined): Promise<void> {
-    const { random, ask, note, scheduler } = this.#options;
+  async #write(name: string, target: ClientTarget, known: Trace | undefined): Promise<void> {
+    const { random, ask, recordOperation, scheduler } = this.#options;
     const { traceId, spanIds, body } = createSmallExport(this.#spans, {
       spans: 1 + random.below(3),
       hasIdAttribute: true,
@@ -137,36 +137,45 @@ export class DeletionClients {
     trace.spanIds.push(...spanIds);
     const startMs = scheduler.nowMs;
     const answer = await ask(target, target.store.write(body));
-    note({ client: name, node: target.id, what: 'write', startMs, outcome: answer === null ? 'unknown' : 'ok' });
+    recordOperation({
+      client: name,
+      node: target.id,
+      action: 'write',
+      startMs,
+      outcome: answer === null ? 'unknown' : 'ok',
+    });
   }
 
-  #deleteSome(target: Target): void {
+  #deleteSome(target: ClientTarget): void {
     const left = this.#traces.filter(({ deletedBy, isLasting }) => deletedBy === null && !isLasting);
     this.#delete(target, this.#options.random.shuffle(left).slice(0, 3));
   }
 
-  #delete({ store, process, id }: Target, traces: readonly Trace[]): void {
-    const { broken } = this.#options;
+  #delete({ store, process, id }: ClientTarget, traces: readonly Trace[]): void {
+    const { reportViolation } = this.#options;
     if (traces.length === 0) return;
     const traceIds = Buffer.from(traces.map((trace) => trace.id).join(''), 'hex');
     store.deletions.deleteTraces({ traceIds, spans: traces.length, ticket: null, by: id }).then(
       (deletion) => {
         const index = store.deletions.all.find((one) => one.deletion === deletion)?.index;
         if (!process.alive) return;
-        if (index === undefined) return broken(`Y1: ${id} does not know deletion ${deletion}, which it has just made`);
+        if (index === undefined)
+          return reportViolation(`Y1: ${id} does not know deletion ${deletion}, which it has just made`);
         for (const trace of traces) trace.deletedBy = index;
         this.counts.deleted += traces.length;
       },
       (error: unknown) => {
         if (process.alive && !(error instanceof QuorateError))
-          broken(`L6: a deletion on ${id} failed with ${error instanceof Error ? error.stack : String(error)}`);
+          reportViolation(
+            `L6: a deletion on ${id} failed with ${error instanceof Error ? error.stack : String(error)}`,
+          );
       },
     );
   }
 
   /** Which nodes must hide the trace by now. */
   #note({ deletedBy, hiddenOn }: Trace): void {
-    for (const { id, store } of this.#options.stores()) {
+    for (const { id, store } of this.#options.getTargets()) {
       const disk = this.#options.onDisk(id);
       const applied = store.cluster.replicaStatus?.applied ?? 0;
       if (disk !== null && deletedBy !== null && Math.min(applied, disk.commit) >= deletedBy)
@@ -175,14 +184,14 @@ export class DeletionClients {
   }
 
   /** Resolves with null if the node refused. */
-  async #look(name: string, target: Target, trace: Trace): Promise<true | null> {
-    const { random, ask, apWatch, broken, note, scheduler, onDisk } = this.#options;
+  async #look(name: string, target: ClientTarget, trace: Trace): Promise<true | null> {
+    const { random, ask, apObserver, reportViolation, recordOperation, scheduler, onDisk } = this.#options;
     this.#note(trace);
     const startMs = scheduler.nowMs;
     const isHidden = trace.hiddenOn.has(onDisk(target.id)?.replica ?? '');
     // At last all nodes have all of the log, and the cluster may be in mode ap.
     const isLast = name === 'at last';
-    const isStale = (isHidden || isLast) && (apWatch !== null || random.below(2) === 0);
+    const isStale = (isHidden || isLast) && (apObserver !== null || random.below(2) === 0);
     const asked = isStale ? 'stale' : 'linearizable';
     const searches = random.below(3) === 0;
     const found = searches
@@ -194,18 +203,24 @@ export class DeletionClients {
             return { isShown: page.trace !== null };
           }),
         );
-    note({ client: name, node: target.id, what: 'read', startMs, outcome: found === null ? 'refused' : 'ok' });
+    recordOperation({
+      client: name,
+      node: target.id,
+      action: 'read',
+      startMs,
+      outcome: found === null ? 'refused' : 'ok',
+    });
     if (found === null) return null;
     this.counts.looks += 1;
     if (found.isShown)
-      broken(
+      reportViolation(
         `Y1: a ${asked} ${searches ? 'search' : 'lookup'} on ${target.id} shows trace ${trace.id}, which entry ${trace.deletedBy} deleted`,
       );
     return true;
   }
 
   #search(
-    target: Target,
+    target: ClientTarget,
     spanId: string,
     asked: 'stale' | 'linearizable',
   ): Promise<{ readonly isShown: boolean } | null> {
@@ -225,7 +240,7 @@ export class DeletionClients {
   }
 
   /** All is well, and the node is asked for every deleted trace. Resolves with null if it refused. */
-  async lookForAll(target: Target): Promise<true | null> {
+  async lookForAll(target: ClientTarget): Promise<true | null> {
     for (const trace of this.#deleted) if ((await this.#look('at last', target, trace)) === null) return null;
     return true;
   }

@@ -1,4 +1,7 @@
-/** What would be left on one simulated disk if its machine lost power now: read from the platter, not from the code under test. */
+/**
+ * The durable state of one simulated disk: what would survive a power loss now. It is read directly from the disk,
+ * without relying on the node under test.
+ */
 import { localStores } from '../../src/replication/ap/local-log.ts';
 import { formatLevelOfRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
 import { asIndex, type Configuration, type Entry, type EntryKind, type LogIndex } from '../../src/raft/types.ts';
@@ -20,150 +23,154 @@ export interface EntryOnDisk {
   readonly term: number;
   readonly kind: EntryKind;
   readonly payload: Uint8Array;
-  /** Deleted traces were taken out of the payload. */
+  /** True if deleted traces have been purged from the payload. */
   readonly isRewritten: boolean;
-  /** The format level that a binary must read to take it. */
-  readonly level: number;
-  /** Of its record. */
+  /** The format level that a binary needs to read this entry. */
+  readonly formatLevel: number;
+  /** Size of the stored record. */
   readonly bytes: number;
   readonly configuration: Configuration | null;
-  /** The index of the configuration before it; null for other entries. */
+  /** For a configuration entry, the index of the previous configuration. Otherwise null. */
   readonly previousConfiguration: LogIndex | null;
 }
 
-type Newest = { readonly state: HardState; readonly counter: number };
+type CountedHardState = { readonly state: HardState; readonly counter: number };
 
 const baseByteKey = toByteKey(baseKey);
 const emptySlots: readonly Uint8Array[] = Array.from({ length: hardStateSlots.slotCount }, () => new Uint8Array(0));
 
 export class DiskView {
   readonly #disk: SimDiskState;
-  readonly #written: (entry: EntryOnDisk) => void;
-  /** The newest durable hard state, of this version of its file. */
-  #hardState: { readonly file: object; readonly version: number; readonly newest: Newest | null } | null = null;
+  readonly #onWritten: (entry: EntryOnDisk) => void;
+  /** The latest durable hard state, cached for one version of its file. */
+  #hardState: { readonly file: object; readonly version: number; readonly newest: CountedHardState | null } | null =
+    null;
   /** The record last decoded from each half of the hard-state file. */
-  readonly #slotRecords: { readonly record: string; readonly newest: Newest | null }[] = [];
-  /** By stored value, as of `#inPlaceChanges`. */
+  readonly #slotRecords: { readonly record: string; readonly newest: CountedHardState | null }[] = [];
+  /** Decoded entries by stored value, valid as of `#inPlaceChanges`. */
   readonly #decoded = new Map<Uint8Array, EntryOnDisk>();
   #inPlaceChanges = 0;
   #version = 0;
-  /** The log's durable entries as they were put; null: to be read again. */
+  /** The durable entries of the log, or null if they must be reloaded. */
   #entries: Map<LogIndex, EntryOnDisk> | null = null;
   #base: BaseRecord | null = null;
-  #writtenBelow: LogIndex | null = null;
+  #indexWrittenBelowBase: LogIndex | null = null;
   #log: KeyValueState | null = null;
 
-  /** @param written sees each entry as it becomes durable */
-  constructor(disk: SimDiskState, written: (entry: EntryOnDisk) => void) {
+  /** `onWritten` is called for each entry as it becomes durable. */
+  constructor(disk: SimDiskState, onWritten: (entry: EntryOnDisk) => void) {
     this.#disk = disk;
-    this.#written = written;
+    this.#onWritten = onWritten;
   }
 
-  /** The newest durable hard state; null when there is none. */
+  /** Returns the latest durable hard state, or null if there is none. */
   hardState(): HardState | null {
-    return this.#newest()?.state ?? null;
+    return this.#readLatestHardState()?.state ?? null;
   }
 
-  /** How often the newest durable hard state says it was written. */
+  /** The write counter of the latest durable hard state. */
   get hardStateCounter(): number {
-    return this.#newest()?.counter ?? 0;
+    return this.#readLatestHardState()?.counter ?? 0;
   }
 
-  #newest(): Newest | null {
+  #readLatestHardState(): CountedHardState | null {
     const file = this.#disk.slotFiles.get('hard-state');
     if (file === undefined) return null;
-    const known = this.#hardState;
-    if (known?.file === file && known.version === file.version) return known.newest;
+    const cached = this.#hardState;
+    if (cached?.file === file && cached.version === file.version) return cached.newest;
     const { slotBytes, slotCount } = hardStateSlots;
     const bytes = Buffer.from(file.bytes.buffer, file.bytes.byteOffset, file.bytes.length);
-    let newest: Newest | null = null;
+    let newest: CountedHardState | null = null;
     for (let slot = 0; slot < slotCount; slot += 1) {
-      const found = this.#readSlot(slot, bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes));
-      if (found !== null && found.counter > (newest?.counter ?? 0)) newest = found;
+      const candidate = this.#readSlot(slot, bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes));
+      if (candidate !== null && candidate.counter > (newest?.counter ?? 0)) newest = candidate;
     }
     this.#hardState = { file, version: file.version, newest };
     return newest;
   }
 
   /** Decodes each record once: a write leaves half of the slots unchanged, and puts equal copies into the others. */
-  #readSlot(position: number, slot: Buffer): Newest | null {
+  #readSlot(position: number, slot: Buffer): CountedHardState | null {
     const record = slot.toString('latin1', 0, 4 + slot.readUint32BE(0));
     const half = position < hardStateSlots.slotCount / 2 ? 0 : 1;
-    const known = this.#slotRecords[half];
-    if (known?.record === record) return known.newest;
+    const cached = this.#slotRecords[half];
+    if (cached?.record === record) return cached.newest;
     const { newest } = readHardState(emptySlots.with(position, slot), Infinity);
     this.#slotRecords[half] = { record, newest };
     return newest;
   }
 
-  /** A durable entry above the base; null when there is none, or it is damaged. */
+  /** Returns a durable entry above the base, or null if it is missing or corrupt. */
   entry(index: LogIndex): EntryOnDisk | null {
-    const entry = this.#current().get(index) ?? null;
+    const entry = this.#loadEntries().get(index) ?? null;
     return index > (this.#base?.position.index ?? 0) ? entry : null;
   }
 
   /** Increases whenever the log on this disk changes. */
   get logVersion(): number {
-    this.#current();
+    this.#loadEntries();
     return this.#version;
   }
 
-  /** The durable base record; null when there is none, or it is damaged. */
+  /** The durable base record, or null if it is missing or corrupt. */
   get baseRecord(): BaseRecord | null {
-    this.#current();
+    this.#loadEntries();
     return this.#base;
   }
 
-  /** The log begins after this entry: what is at or below it has expired, and counts as held (rule E1). */
+  /** The log starts after this index. Entries up to it have expired, and count as present (rule E1). */
   get base(): LogIndex {
     return this.baseRecord?.position.index ?? asIndex(0);
   }
 
-  /** An entry that was written at or below the base, where nothing is written any more (rule E1). */
-  get writtenBelow(): LogIndex | null {
-    return this.#writtenBelow;
+  /** The index of an entry that was written at or below the base, which violates rule E1. Null if there is none. */
+  get indexWrittenBelowBase(): LogIndex | null {
+    return this.#indexWrittenBelowBase;
   }
 
-  /** Entries at or below the base that take up space. */
-  get trimmedEntries(): number {
+  /** Number of entries at or below the base that still take up space. */
+  get trimmedEntryCount(): number {
     const { base } = this;
-    return [...this.#current().keys()].filter((index) => index <= base).length;
+    return [...this.#loadEntries().keys()].filter((index) => index <= base).length;
   }
 
-  /** The newest entry with at least so many bytes of entries behind it; 0 when there is none. */
-  newestBelow(tailBytes: number): number {
-    const entries = this.#current();
+  /**
+   * Returns the highest index that is followed by at least `tailBytes` of entries, but no less than the base of a
+   * non-empty log.
+   */
+  findIndexBeforeTail(tailBytes: number): number {
+    const entries = this.#loadEntries();
     let index = Math.max(0, ...entries.keys());
     for (let bytes = 0; index > this.base && bytes < tailBytes; index -= 1)
       bytes += entries.get(asIndex(index))?.bytes ?? 0;
     return index;
   }
 
-  /** Whether a synced record of the own log holds these bytes (rule H1). */
-  ownLogHolds(bytes: Buffer): boolean {
-    const own = this.#disk.keyValues.get(localStores.log);
-    if (own === undefined) return false;
+  /** Returns whether a synced record of the local log contains these bytes (rule H1). */
+  localLogContains(bytes: Buffer): boolean {
+    const localLog = this.#disk.keyValues.get(localStores.log);
+    if (localLog === undefined) return false;
     const pending = new Set(
-      own.history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),
+      localLog.history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),
     );
-    return own.contents.all().some((key) => {
-      const { buffer, byteOffset, length } = own.contents.get(key) ?? new Uint8Array(0);
+    return localLog.contents.all().some((key) => {
+      const { buffer, byteOffset, length } = localLog.contents.get(key) ?? new Uint8Array(0);
       return !pending.has(key) && Buffer.from(buffer, byteOffset, length).includes(bytes);
     });
   }
 
-  #current(): Map<LogIndex, EntryOnDisk> {
+  #loadEntries(): Map<LogIndex, EntryOnDisk> {
     const log = this.#disk.keyValue('log');
     if (this.#log !== log) {
       this.#log = log;
       this.#version += 1;
       this.#entries = null;
-      log.onChange = (batch) => this.#changed(batch);
+      log.onChange = (batch) => this.#onLogChanged(batch);
     }
     return (this.#entries ??= this.#readAll(log));
   }
 
-  #changed(batch: Readonly<Batch> | null): void {
+  #onLogChanged(batch: Readonly<Batch> | null): void {
     this.#version += 1;
     if (batch?.durable !== true || this.#entries === null) {
       this.#entries = null;
@@ -171,22 +178,22 @@ export class DiskView {
     }
     const base = this.#base?.position.index ?? 0;
     for (const { key, value } of batch.writes) {
-      if (key === baseByteKey) this.#base = baseIn(value);
-      const index = indexOf(key);
+      if (key === baseByteKey) this.#base = tryDecodeBase(value);
+      const index = parseIndex(key);
       if (index === null) continue;
-      if (index <= base && value !== undefined) this.#writtenBelow = index;
+      if (index <= base && value !== undefined) this.#indexWrittenBelowBase = index;
       this.#entries.delete(index);
       const entry = value === undefined ? null : this.#decode(index, value);
       if (entry === null) continue;
       this.#entries.set(index, entry);
-      this.#written(entry);
+      this.#onWritten(entry);
     }
   }
 
   #decode(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
-    const known = this.#decoded.get(record);
-    if (known?.index === index) return known;
-    const entry = decoded(index, record);
+    const cached = this.#decoded.get(record);
+    if (cached?.index === index) return cached;
+    const entry = tryDecodeEntry(index, record);
     if (entry !== null) this.#decoded.set(record, entry);
     return entry;
   }
@@ -198,9 +205,9 @@ export class DiskView {
     if (this.#inPlaceChanges !== log.inPlaceChanges) this.#decoded.clear();
     this.#inPlaceChanges = log.inPlaceChanges;
     const entries = new Map<LogIndex, EntryOnDisk>();
-    this.#base = baseIn(log.contents.get(baseByteKey));
+    this.#base = tryDecodeBase(log.contents.get(baseByteKey));
     for (const key of log.contents.keys(toByteKey(entryKey(0)), toByteKey(entriesEnd))) {
-      const index = indexOf(key);
+      const index = parseIndex(key);
       const value = log.contents.get(key);
       if (index === null || value === undefined || pending.has(key)) continue;
       const entry = this.#decode(index, value);
@@ -210,7 +217,7 @@ export class DiskView {
   }
 }
 
-function baseIn(record: Uint8Array | undefined): BaseRecord | null {
+function tryDecodeBase(record: Uint8Array | undefined): BaseRecord | null {
   try {
     return record === undefined ? null : decodeBaseRecord(record, Infinity);
   } catch {
@@ -218,25 +225,25 @@ function baseIn(record: Uint8Array | undefined): BaseRecord | null {
   }
 }
 
-function indexOf(key: ByteKey): LogIndex | null {
+function parseIndex(key: ByteKey): LogIndex | null {
   const index = parseEntryKey(fromByteKey(key));
   return index === null ? null : asIndex(index);
 }
 
-/** Blocks of the level that brought rows also name their exports, and earlier ones do not. */
-function levelOf(entry: Pick<Entry, 'kind' | 'payload'>): number {
-  const namesExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
-  return namesExports ? formatLevelOfRollups : getRequiredFormatLevel(entry);
+/** Blocks list their exports since the format level that introduced rollups, so the list identifies that level. */
+function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
+  const listsExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
+  return listsExports ? formatLevelOfRollups : getRequiredFormatLevel(entry);
 }
 
-function decoded(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
+function tryDecodeEntry(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
   try {
     const { hash, previousHash, term, kind, payload, rewritten } = decodeEntry(record, index);
     const isRewritten = rewritten !== undefined;
     if (isRewritten && hashPayload(payload) !== rewritten.payloadHash) return null;
     const logged = kind === 'configuration' ? decodeConfiguration(payload) : null;
     const { configuration = null, previous: previousConfiguration = null } = logged ?? {};
-    const [level, bytes] = [levelOf({ kind, payload }), record.length];
+    const [formatLevel, bytes] = [getFormatLevel({ kind, payload }), record.length];
     return {
       index,
       hash,
@@ -245,7 +252,7 @@ function decoded(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
       kind,
       payload,
       isRewritten,
-      level,
+      formatLevel,
       bytes,
       configuration,
       previousConfiguration,

@@ -1,7 +1,6 @@
 /**
- * What must hold while a cluster is upgraded from a binary that does not read the newest format level to one that does
- * (rule B4; invariants U1, U3 and U4). Looked at from outside: what binaries are on the machines,
- * what is on their disks, what reaches them.
+ * Checks the invariants of a rolling upgrade to a binary that reads a newer format level (rule B4; invariants U1, U3
+ * and U4). It observes only which binary each machine runs, what is on its disk, and which messages reach it.
  */
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
@@ -15,29 +14,33 @@ const oldestSimulatedLevel = 2;
 /** One range for each earlier release, because an upgrade may skip some. */
 export const oldFormats: readonly FormatRange[] = Array.from(
   { length: formatRange.newest - oldestSimulatedLevel },
-  (_, back) => ({ oldest: formatRange.oldest, newest: formatRange.newest - 1 - back }),
+  (_, releasesBack) => ({ oldest: formatRange.oldest, newest: formatRange.newest - 1 - releasesBack }),
 );
 
-/** `node` made an entry durable; `members` are all members. */
-export function checkWritten(node: SimNode, { index, kind, level }: EntryOnDisk, members: readonly SimNode[]): void {
+/** Checks an entry that has become durable on `node`. */
+export function checkWrittenFormat(
+  node: SimNode,
+  { index, kind, formatLevel }: EntryOnDisk,
+  members: readonly SimNode[],
+): void {
   demand(
-    node.formats.newest >= level,
+    node.formats.newest >= formatLevel,
     () => `U4: entry ${index}, ${kind}, is on the disk of ${node.id}, whose binary does not read it`,
   );
-  const marked = node.view.hardState()?.formatLevelWritten ?? 0;
+  const recordedLevel = node.view.hardState()?.formatLevelWritten ?? 0;
   demand(
-    marked >= level,
+    recordedLevel >= formatLevel,
     () => `U3: entry ${index}, ${kind}, is on the disk of ${node.id} before its hard state says so`,
   );
-  const old = kind === 'format-level' ? members.filter(({ formats }) => formats.newest < level) : [];
+  const outdatedMembers = kind === 'format-level' ? members.filter(({ formats }) => formats.newest < formatLevel) : [];
   demand(
-    old.length === 0,
-    () => `U1: entry ${index} raises the level, which ${old.map(({ id }) => id).join(', ')} cannot read`,
+    outdatedMembers.length === 0,
+    () => `U1: entry ${index} raises the level, which ${outdatedMembers.map(({ id }) => id).join(', ')} cannot read`,
   );
 }
 
-/** A message reached `node`. */
-export function checkReceived(node: SimNode, message: PeerMessage): void {
+/** Checks a message that has been delivered to `node`. */
+export function checkReceivedFormat(node: SimNode, message: PeerMessage): void {
   demand(
     getMessageFormatLevel(message) <= node.formats.newest,
     () => `U4: a message (${message.kind}) reached ${node.id}, whose binary does not read it`,

@@ -1,5 +1,5 @@
 /** Holds and releases traces of a simulated cluster, while its archive expires (invariant V2). */
-import type { ClientOptions, Target } from './client.ts';
+import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export interface HoldClientsOptions extends ClientOptions {
@@ -7,7 +7,7 @@ export interface HoldClientsOptions extends ClientOptions {
   /** Whether this cluster has holds. */
   readonly isOn: boolean;
   readonly traces: readonly string[];
-  readonly ask: (target: Target, answer: Promise<void>) => Promise<void | null>;
+  readonly ask: (target: ClientTarget, answer: Promise<void>) => Promise<void | null>;
 }
 
 export class HoldClients {
@@ -23,8 +23,8 @@ export class HoldClients {
 
   /** Holds a trace, or releases one. Whether that is possible now is for the leader to say. */
   async changeSome(): Promise<void> {
-    const { ask, random, stores, traces } = this.#options;
-    const targets = stores();
+    const { ask, random, getTargets, traces } = this.#options;
+    const targets = getTargets();
     if (targets.length === 0) return;
     const target = random.pick(targets);
     const { archive } = target.store;

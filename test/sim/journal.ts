@@ -1,12 +1,12 @@
 /**
- * What happened in a run, event by event: hashed, so that two runs of a seed can be told to be the same; the last of it kept
- * for whoever reads a failure; all of it when somebody wants to draw it.
+ * The event log of a run. All events are hashed, to verify that two runs of a seed are identical. The most recent ones
+ * are kept for failure reports, and optionally all of them for a timeline.
  */
 import { createHash } from 'node:crypto';
 import type { NodeId } from '../../src/raft/types.ts';
 
 export type SimEvent =
-  /** @param sentMs null where it is not known */
+  /** `sentMs` is null if the send time is unknown. */
   | {
       readonly kind: 'message';
       readonly from: NodeId;
@@ -14,14 +14,14 @@ export type SimEvent =
       readonly name: string;
       readonly sentMs: number | null;
     }
-  | { readonly kind: 'fault'; readonly what: string; readonly nodes: readonly NodeId[] }
-  /** A node is in another state than before: down, paused, opening, stopping, or a Raft role. */
+  | { readonly kind: 'fault'; readonly action: string; readonly nodes: readonly NodeId[] }
+  /** A node has changed its state: down, paused, starting, or a Raft role. */
   | { readonly kind: 'state'; readonly node: NodeId; readonly state: string; readonly term: number }
   | {
       readonly kind: 'client';
       readonly client: string;
       readonly node: string;
-      readonly what: 'write' | 'read' | 'search' | 'count';
+      readonly action: 'write' | 'read' | 'search' | 'count';
       readonly startMs: number;
       readonly outcome: 'ok' | 'unknown' | 'refused';
     }
@@ -29,17 +29,17 @@ export type SimEvent =
 
 export type TimedEvent = SimEvent & { readonly timeMs: number };
 
-/** An event in words: in the trace, in the last lines of a failure, and in the timeline. */
-export function textOf(event: SimEvent): string {
+/** Formats an event for the trace hash, failure reports and the timeline. */
+export function formatEvent(event: SimEvent): string {
   switch (event.kind) {
     case 'message':
       return `${event.from}>${event.to} ${event.name}`;
     case 'fault':
-      return `fault ${event.what} ${event.nodes.join(' ')}`.trimEnd();
+      return `fault ${event.action} ${event.nodes.join(' ')}`.trimEnd();
     case 'state':
       return `${event.node} ${event.state} in term ${event.term}`;
     case 'client':
-      return `${event.client} ${event.what} through ${event.node}: ${event.outcome}, begun ${event.startMs.toFixed(3)}`;
+      return `${event.client} ${event.action} through ${event.node}: ${event.outcome}, begun ${event.startMs.toFixed(3)}`;
     case 'note':
       break;
   }
@@ -48,19 +48,18 @@ export function textOf(event: SimEvent): string {
 
 export interface JournalOptions {
   readonly nowMs: () => number;
-  /** Called with each event, for people. */
+  /** Receives each event as a line of verbose output. */
   readonly trace?: ((line: string) => void) | undefined;
-  /** Keep every event. */
-  readonly keep: boolean;
+  readonly keepEvents: boolean;
 }
 
-const lastLinesKept = 60;
-const hashedAtOnce = 16_384;
+const maxLastLines = 60;
+const hashChunkLength = 16_384;
 
 export class Journal {
   readonly #options: JournalOptions;
   readonly #hash = createHash('sha256');
-  /** Lines that wait for the hash. */
+  /** Lines that have not been hashed yet. */
   #unhashed = '';
   readonly #lastLines: string[] = [];
   readonly #events: TimedEvent[] = [];
@@ -69,41 +68,41 @@ export class Journal {
     this.#options = options;
   }
 
-  /** The newest events, as lines. */
+  /** The most recent events, formatted. */
   get lastLines(): readonly string[] {
     return this.#lastLines;
   }
 
-  /** Every event, when they are kept. */
+  /** All events, or none unless `keepEvents` is set. */
   get events(): readonly TimedEvent[] {
     return this.#events;
   }
 
   add(event: SimEvent): void {
-    const { nowMs, trace, keep } = this.#options;
+    const { nowMs, trace, keepEvents } = this.#options;
     const timeMs = nowMs();
-    const line = `${timeMs.toFixed(3)} ${textOf(event)}`;
+    const line = `${timeMs.toFixed(3)} ${formatEvent(event)}`;
     this.#unhashed += line;
-    if (this.#unhashed.length > hashedAtOnce) this.#hashRest();
+    if (this.#unhashed.length > hashChunkLength) this.#flushHash();
     this.#lastLines.push(line);
-    if (this.#lastLines.length > lastLinesKept) this.#lastLines.shift();
-    if (keep) this.#events.push({ ...event, timeMs });
+    if (this.#lastLines.length > maxLastLines) this.#lastLines.shift();
+    if (keepEvents) this.#events.push({ ...event, timeMs });
     trace?.(line);
   }
 
-  #hashRest(): void {
+  #flushHash(): void {
     this.#hash.update(this.#unhashed);
     this.#unhashed = '';
   }
 
-  /** A node's own words: for people, no part of the hash. */
-  say(line: string): void {
+  /** Writes a node's log line to the verbose output. It is not part of the hash. */
+  log(line: string): void {
     this.#options.trace?.(`${this.#options.nowMs().toFixed(3)} ${line}`);
   }
 
-  /** Of everything so far. Ends the journal. */
+  /** Returns the hash of all events. No event may be added afterward. */
   digest(): string {
-    this.#hashRest();
+    this.#flushHash();
     return this.#hash.digest('hex').slice(0, 16);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * What connects the nodes of a simulation, as the nemesis and the nodes see it. Two kinds: `MessageLinks` loses and reorders
- * messages as no stream would; `TcpLinks` runs the real transport over simulated streams.
+ * The network between simulated nodes, as used by the nodes and the nemesis. There are two implementations:
+ * `MessageLinks` loses and reorders messages as no stream would, and `TcpLinks` runs the real transport over simulated
+ * streams.
  */
 import type { NodeId } from '../../src/raft/types.ts';
 import type {
@@ -14,54 +15,54 @@ import type { CrashKind } from './platform/disk-io.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 
-/** What does not get through: everything, one kind of connection, or what is large (rule I4). */
-export type Cut = 'all' | Channel | 'large';
+/** What a cut blocks: everything, one channel, or large messages (rule I4). */
+export type CutKind = 'all' | Channel | 'large';
 
 export interface NetworkFaults {
-  /** Of a million messages. */
+  /** Rates are in messages per million. */
   readonly lossPpm: number;
   readonly duplicatePpm: number;
-  /** Arrive with a bit flipped. */
+  /** Messages that arrive with a flipped bit. */
   readonly garblePpm: number;
-  /** Longest ordinary delay in ms; one message in fifty takes up to ten times that. */
-  readonly delayMaxMs: number;
+  /** Maximum normal delay. One message in fifty takes up to ten times as long. */
+  readonly maxDelayMs: number;
 }
 
-export const noFaults: NetworkFaults = { lossPpm: 0, duplicatePpm: 0, garblePpm: 0, delayMaxMs: 4 };
+export const noFaults: NetworkFaults = { lossPpm: 0, duplicatePpm: 0, garblePpm: 0, maxDelayMs: 4 };
 
 export interface SimLinks {
-  /** The transport of one boot of a node; `join` is whom it asks where the others are, when it does not know. */
-  transport(node: NodeId, process: SimProcess, random: SimRandom, join: NodeId | null): Transport;
-  /** From now on `what` does not get from one to the other. */
-  cut(from: NodeId, to: NodeId, what?: Cut): void;
-  /** Ends all cuts. */
+  /** Creates the transport for one boot of a node. `join` is the node to contact if this one knows no members. */
+  createTransport(node: NodeId, process: SimProcess, random: SimRandom, join: NodeId | null): Transport;
+  /** Blocks traffic of the given kind in one direction. */
+  cut(from: NodeId, to: NodeId, kind?: CutKind): void;
+  /** Removes all cuts. */
   heal(): void;
-  /** All links are like this from now on; what is not named is as good as it gets. */
-  disturb(faults: Partial<NetworkFaults>): void;
-  crashed(node: NodeId, process: SimProcess, kind: CrashKind): void;
+  /** Sets the fault rates of all links. Omitted fields are reset to `noFaults`. */
+  setFaults(faults: Partial<NetworkFaults>): void;
+  onCrash(node: NodeId, process: SimProcess, kind: CrashKind): void;
 }
 
-export interface Watch {
-  /** Whether `delivered` needs send times. Tracking them is expensive, and only timelines use them. */
+export interface TransportObserver {
+  /** Whether `onDeliver` needs send times. Tracking them is expensive, and only timelines use them. */
   readonly needsSendTimes?: boolean;
-  /** A message is about to leave its node; throws when it must not. */
-  leaving(from: NodeId, to: NodeId, message: PeerMessage): void;
-  /** @param sentMs null where the message that arrives is another object than the one that was sent */
-  delivered(from: NodeId, to: NodeId, message: PeerMessage, sentMs: number | null): void;
+  /** Called just before a message leaves its node. */
+  onSend(from: NodeId, to: NodeId, message: PeerMessage): void;
+  /** `sentMs` is null if the send time is unknown, for example because the message was serialized on the way. */
+  onDeliver(from: NodeId, to: NodeId, message: PeerMessage, sentMs: number | null): void;
 }
 
-/** Shows each message on its way out and in; its process may die right before or right after one leaves. */
-export class WatchedTransport implements Transport {
+/** Reports every message that is sent or delivered to an observer, and adds crash points before and after each send. */
+export class ObservedTransport implements Transport {
   static readonly #sentMs = new WeakMap<PeerMessage, number>();
   readonly #inner: Transport;
   readonly #process: SimProcess;
-  readonly #watch: Watch;
+  readonly #observer: TransportObserver;
   #node: NodeId | null = null;
 
-  constructor(inner: Transport, process: SimProcess, watch: Watch) {
+  constructor(inner: Transport, process: SimProcess, observer: TransportObserver) {
     this.#inner = inner;
     this.#process = process;
-    this.#watch = watch;
+    this.#observer = observer;
   }
 
   start(hello: () => Hello, handlers: TransportHandlers): Promise<void> {
@@ -70,8 +71,8 @@ export class WatchedTransport implements Transport {
     return this.#inner.start(hello, {
       ...handlers,
       onMessage: (from, message) => {
-        const sentMs = this.#watch.needsSendTimes === true ? WatchedTransport.#sentMs.get(message) : undefined;
-        this.#watch.delivered(from.node, node, message, sentMs ?? null);
+        const sentMs = this.#observer.needsSendTimes === true ? ObservedTransport.#sentMs.get(message) : undefined;
+        this.#observer.onDeliver(from.node, node, message, sentMs ?? null);
         handlers.onMessage(from, message);
       },
     });
@@ -81,8 +82,8 @@ export class WatchedTransport implements Transport {
     if (this.#node === null) return false;
     this.#process.crashPoint('before a message');
     if (!this.#process.alive) return false;
-    this.#watch.leaving(this.#node, to, message);
-    if (this.#watch.needsSendTimes === true) WatchedTransport.#sentMs.set(message, this.#process.scheduler.nowMs);
+    this.#observer.onSend(this.#node, to, message);
+    if (this.#observer.needsSendTimes === true) ObservedTransport.#sentMs.set(message, this.#process.scheduler.nowMs);
     const sent = this.#inner.send(to, channel, message);
     this.#process.crashPoint('after a message');
     return sent;

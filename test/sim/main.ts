@@ -17,7 +17,7 @@ import { plantedBugs } from './plants.ts';
 import { replant } from './replant.ts';
 import { commandOf, shrink } from './shrink.ts';
 import { simulate, SimulationFailure, type SimulationOptions } from './simulation.ts';
-import { timelineOf } from './timeline.ts';
+import { renderTimeline } from './timeline.ts';
 
 const { values } = parseArgs({
   options: {
@@ -74,7 +74,7 @@ async function one(seed: number): Promise<boolean> {
   const seen = { keepEvents: values.timeline !== undefined, ...(values.verbose ? { trace: print } : {}) };
   try {
     const report = await simulate({ ...options, ...seen });
-    if (values.timeline !== undefined) writeFileSync(values.timeline, timelineOf({ seed, events: report.events }));
+    if (values.timeline !== undefined) writeFileSync(values.timeline, renderTimeline({ seed, events: report.events }));
     const faults = [...report.faults].map(([name, count]) => `${name} ${count}`).join(', ');
     print(
       `seed ${seed}: ${report.nodes} nodes, ${(report.simulatedMs / 1_000).toFixed(1)} s simulated, ${report.steps} steps, ` +
@@ -85,7 +85,7 @@ async function one(seed: number): Promise<boolean> {
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
     if (values.timeline !== undefined)
-      writeFileSync(values.timeline, timelineOf({ seed, events: error.events, verdict: error.verdict }));
+      writeFileSync(values.timeline, renderTimeline({ seed, events: error.events, verdict: error.verdict }));
     await explain(options, error);
     return false;
   }

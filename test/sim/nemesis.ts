@@ -1,18 +1,18 @@
 /**
- * Brings faults, drawn from the seed, until it is told to be calm. Each has a number and randomness of its own, so a run can
- * be done again without some of them: that is how a failing seed is made small.
+ * Injects faults drawn from the seed until the fault phase ends. Each fault has its own ID and random stream, so a run
+ * can be repeated without some of them. That is how a failing seed is minimized.
  */
 import type { LogIndex, NodeId } from '../../src/raft/types.ts';
-import type { Configurations } from './configurations.ts';
+import type { ConfigurationTracker } from './configuration-tracker.ts';
 import type { DeletionClients } from './deletion-clients.ts';
 import type { FaultAtlas } from './fault-atlas.ts';
 import type { Fault, FaultContext } from './faults/context.ts';
-import { bringReplacedBack, damageUnread } from './faults/damage.ts';
-import { deleteWithOneBehind, mixUpPayload, stopBeforeCleaning } from './faults/deletion.ts';
+import { restoreReplacedEntries, damageUnreadEntry } from './faults/damage.ts';
+import { deleteWithLaggingFollower, restoreOriginalPayload, stopBeforePurge } from './faults/deletion.ts';
 import { faults } from './faults/faults.ts';
 import { modeFaults } from './faults/mode.ts';
-import { cutOff } from './faults/network.ts';
-import { crashWhileFounding } from './faults/process.ts';
+import { disconnect } from './faults/network.ts';
+import { crashDuringBootstrap } from './faults/process.ts';
 import type { BrokenInvariant } from './invariants.ts';
 import type { SimLinks } from './links.ts';
 import type { SimRandom } from './platform/random.ts';
@@ -25,204 +25,210 @@ export interface NemesisOptions {
   readonly scheduler: SimScheduler;
   readonly random: SimRandom;
   readonly atlas: FaultAtlas;
-  readonly configurations: Configurations;
-  readonly voters: () => readonly SimNode[];
-  readonly committed: () => number;
-  readonly counterHeard: (node: SimNode) => number;
-  readonly ownLogLost: (node: SimNode) => void;
-  readonly broken: (what: BrokenInvariant) => void;
-  /** The numbers of the only faults that come; null: all. */
+  readonly configurations: ConfigurationTracker;
+  readonly getVoters: () => readonly SimNode[];
+  readonly getCommitIndex: () => number;
+  readonly getObservedCounter: (node: SimNode) => number;
+  readonly onLocalLogLost: (node: SimNode) => void;
+  readonly reportViolation: (message: BrokenInvariant) => void;
+  /** IDs of the only faults to inject, or null for all. */
   readonly only: ReadonlySet<string> | null;
-  readonly note: (fault: string, nodes: readonly NodeId[]) => void;
+  readonly recordFault: (fault: string, nodes: readonly NodeId[]) => void;
 }
 
-/** How a node that nobody waits for spends the time in which the others must do without it. */
+/** How a node stays unavailable while the majority must make progress without it. */
 type Absence = 'dead' | 'paused' | 'cut off' | 'mute' | 'deaf';
 
 export class Nemesis {
-  /** How often each fault came. */
+  /** Number of injections by fault name. */
   readonly counts = new Map<string, number>();
   readonly #options: NemesisOptions;
-  /** Longest time between two faults, virtual ms. */
-  readonly #gapMaxMs: number;
+  /** Maximum time between two faults, in virtual milliseconds. */
+  readonly #maxGapMs: number;
   readonly #absent = new Set<NodeId>();
-  readonly #numbers: string[] = [];
-  #planned = 0;
-  #following = 0;
-  #quietUntilMs = 0;
-  #calm = false;
+  readonly #faultIds: string[] = [];
+  #randomFaultCount = 0;
+  #triggeredFaultCount = 0;
+  #suppressedUntilMs = 0;
+  #hasEnded = false;
 
   constructor(options: NemesisOptions) {
     this.#options = options;
-    this.#gapMaxMs = options.random.pick([900, 1_800, 3_600]);
+    this.#maxGapMs = options.random.pick([900, 1_800, 3_600]);
   }
 
-  /** The numbers of the faults that came. */
-  get numbers(): readonly string[] {
-    return this.#numbers;
+  /** IDs of the faults injected so far. */
+  get faultIds(): readonly string[] {
+    return this.#faultIds;
   }
 
-  /** Brings a fault every now and then, until `calm`. */
+  /** Injects faults at random intervals until the fault phase ends. */
   start(): void {
     const { scheduler, random } = this.#options;
-    scheduler.after(random.between(50, this.#gapMaxMs), () => {
-      if (this.#calm) return;
-      this.#planned += 1;
-      const number = `${this.#planned}`;
-      const own = random.fork(`fault ${number}`);
-      if (scheduler.nowMs >= this.#quietUntilMs) this.#bring(draw(own, faults), number, own);
+    scheduler.after(random.between(50, this.#maxGapMs), () => {
+      if (this.#hasEnded) return;
+      this.#randomFaultCount += 1;
+      const faultId = `${this.#randomFaultCount}`;
+      const faultRandom = random.fork(`fault ${faultId}`);
+      if (scheduler.nowMs >= this.#suppressedUntilMs)
+        this.#inject(pickWeighted(faultRandom, faults), faultId, faultRandom);
       this.start();
     });
   }
 
-  /** Brings what only matters where the mode changes, besides all else. */
-  startModes(): void {
+  /** Additionally injects the faults for clusters that use AP mode. */
+  startModeFaults(): void {
     const { scheduler, random } = this.#options;
     scheduler.after(random.between(500, 8_000), () => {
-      if (this.#calm) return;
-      const { name, bring } = draw(random.fork(`mode ${scheduler.nowMs}`), modeFaults);
-      this.#follow(name, bring);
-      this.startModes();
+      if (this.#hasEnded) return;
+      const { name, inject } = pickWeighted(random.fork(`mode ${scheduler.nowMs}`), modeFaults);
+      this.#injectTriggered(name, inject);
+      this.startModeFaults();
     });
   }
 
-  /** Brings what only matters where traces are deleted, besides all else. */
-  startDeletions(deletions: DeletionClients): void {
+  /** Additionally injects the faults for clusters that delete traces. */
+  startDeletionFaults(deletions: DeletionClients): void {
     const { scheduler, random } = this.#options;
     scheduler.after(random.fork(`deletion ${scheduler.nowMs}`).between(3_000, 12_000), () => {
-      if (this.#calm) return;
-      this.#follow('deletion with one node behind', (context) => deleteWithOneBehind(context, deletions));
-      this.startDeletions(deletions);
+      if (this.#hasEnded) return;
+      this.#injectTriggered('deletion with one node behind', (context) =>
+        deleteWithLaggingFollower(context, deletions),
+      );
+      this.startDeletionFaults(deletions);
     });
   }
 
-  /** `node` begins to found the cluster, or to join its founding. */
-  founding(node: SimNode): void {
-    this.#follow('crash while founding', (context) => crashWhileFounding(context, node));
+  /** Called when `node` starts to bootstrap the cluster, or to join the bootstrap. */
+  onBootstrapStarted(node: SimNode): void {
+    this.#injectTriggered('crash while founding', (context) => crashDuringBootstrap(context, node));
   }
 
-  /** `node` has just replaced entries. */
-  replacedEntries(node: SimNode): void {
-    if (!this.#calm) this.#follow('replaced entries back', (context) => bringReplacedBack(context, node));
+  /** Called when `node` has replaced conflicting entries. */
+  onEntriesReplaced(node: SimNode): void {
+    if (!this.#hasEnded)
+      this.#injectTriggered('replaced entries back', (context) => restoreReplacedEntries(context, node));
   }
 
-  /** A block with deleted traces has just been committed. */
-  tracesCameBack(): void {
-    if (!this.#calm) this.#follow('stop before cleaning', stopBeforeCleaning);
+  /** Called when a block that contains deleted traces has been committed. */
+  onDeletedTracesCommitted(): void {
+    if (!this.#hasEnded) this.#injectTriggered('stop before cleaning', stopBeforePurge);
   }
 
-  #follow(name: string, bring: (context: FaultContext) => void): void {
-    this.#following += 1;
-    const number = `f${this.#following}`;
-    this.#bring({ name, weight: 0, bring }, number, this.#options.random.fork(`following ${number}`));
+  #injectTriggered(name: string, inject: (context: FaultContext) => void): void {
+    this.#triggeredFaultCount += 1;
+    const faultId = `f${this.#triggeredFaultCount}`;
+    this.#inject({ name, weight: 0, inject }, faultId, this.#options.random.fork(`following ${faultId}`));
   }
 
-  #bring({ name, bring }: Fault, number: string, random: SimRandom): void {
-    const { nodes, links, scheduler, atlas, configurations, voters } = this.#options;
-    const { committed, counterHeard, ownLogLost, broken, only, note } = this.#options;
-    if (only?.has(number) === false) return;
-    this.#numbers.push(number);
-    let counted = false;
-    bring({
+  #inject({ name, inject }: Fault, faultId: string, random: SimRandom): void {
+    const { nodes, links, scheduler, atlas, configurations, getVoters } = this.#options;
+    const { getCommitIndex, getObservedCounter, onLocalLogLost, reportViolation, only, recordFault } = this.#options;
+    if (only?.has(faultId) === false) return;
+    this.#faultIds.push(faultId);
+    let isCounted = false;
+    inject({
       nodes,
       links,
       scheduler,
       atlas,
       configurations,
-      voters,
+      getVoters,
       random,
-      committed,
-      counterHeard,
-      ownLogLost,
-      broken,
-      note: (what, ...whom) => {
-        if (!counted) this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
-        counted = true;
-        note(
-          `#${number} ${what}`,
-          whom.map(({ id }) => id),
+      getCommitIndex,
+      getObservedCounter,
+      onLocalLogLost,
+      reportViolation,
+      record: (description, ...affected) => {
+        if (!isCounted) this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
+        isCounted = true;
+        recordFault(
+          `#${faultId} ${description}`,
+          affected.map(({ id }) => id),
         );
       },
-      later: (delayMs, undo) => {
+      schedule: (delayMs, action) => {
         scheduler.after(delayMs, () => {
-          if (!this.#calm) undo();
+          if (!this.#hasEnded) action();
         });
       },
-      start: (node) => this.#start(node),
-      quiet: (durationMs) => (this.#quietUntilMs = scheduler.nowMs + durationMs),
-      isQuiet: () => scheduler.nowMs < this.#quietUntilMs,
+      startNode: (node) => this.#startNode(node),
+      suppressFaults: (durationMs) => (this.#suppressedUntilMs = scheduler.nowMs + durationMs),
+      isSuppressed: () => scheduler.nowMs < this.#suppressedUntilMs,
     });
   }
 
-  #start(node: SimNode): void {
-    if (!this.#absent.has(node.id) && !this.#options.atlas.barred.has(node.id)) node.start();
+  #startNode(node: SimNode): void {
+    if (!this.#absent.has(node.id) && !this.#options.atlas.banned.has(node.id)) node.start();
   }
 
   /**
-   * Faults end for a random majority, which must now get on alone: the others stay dead, paused or behind a cut. Whoever lost
-   * something counts as absent, or the majority may lack what only the absent have. Gives the nodes that are well, and whether
-   * those are all.
+   * Ends the faults for a random majority, which must then make progress on its own while the other nodes stay dead,
+   * paused or cut off. Damaged nodes count toward the absent minority, or the majority might lack entries that only
+   * absent nodes have. Returns the healthy nodes, and whether they are all of the nodes.
    */
-  healMajority(): { readonly well: readonly SimNode[]; readonly everyone: boolean } {
-    const { nodes, links, atlas, random, note, voters } = this.#options;
+  healMajority(): { readonly healthyNodes: readonly SimNode[]; readonly isWholeCluster: boolean } {
+    const { nodes, links, atlas, random, recordFault, getVoters } = this.#options;
     this.#endFaults();
-    const hurt = new Set([...atlas.damaged, ...atlas.lost]);
-    const absences = random.below(3);
+    const damagedIds = new Set([...atlas.damaged, ...atlas.lostVoters]);
+    const maxAbsent = random.below(3);
     const absent: SimNode[] = [];
-    for (const node of random.shuffle(voters().filter(({ id }) => !hurt.has(id)))) {
-      if (absent.length < absences && atlas.mayHurt([...absent, node])) absent.push(node);
+    for (const node of random.shuffle(getVoters().filter(({ id }) => !damagedIds.has(id)))) {
+      if (absent.length < maxAbsent && atlas.canDamage([...absent, node])) absent.push(node);
     }
     for (const node of absent) {
       this.#absent.add(node.id);
-      const how = random.pick<Absence>(['dead', 'paused', 'cut off', 'mute', 'deaf']);
-      note(`stays ${how}`, [node.id]);
-      if (how === 'dead') node.crash(random.pick(['process', 'power']));
-      else if (how === 'paused') node.boot?.process.pause();
-      else if (how === 'cut off') cutOff(links, node, nodes);
+      const absence = random.pick<Absence>(['dead', 'paused', 'cut off', 'mute', 'deaf']);
+      recordFault(`stays ${absence}`, [node.id]);
+      if (absence === 'dead') node.crash(random.pick(['process', 'power']));
+      else if (absence === 'paused') node.boot?.process.pause();
+      else if (absence === 'cut off') disconnect(links, node, nodes);
       else
         for (const other of nodes)
-          if (how === 'mute') links.cut(node.id, other.id);
+          if (absence === 'mute') links.cut(node.id, other.id);
           else links.cut(other.id, node.id);
     }
     for (const node of nodes) if (!this.#absent.has(node.id)) this.#heal(node);
-    const well = nodes.filter(({ id }) => !this.#absent.has(id) && !atlas.lost.has(id));
-    return { well, everyone: absent.length === 0 && atlas.lost.size === 0 };
+    const healthyNodes = nodes.filter(({ id }) => !this.#absent.has(id) && !atlas.lostVoters.has(id));
+    return { healthyNodes, isWholeCluster: absent.length === 0 && atlas.lostVoters.size === 0 };
   }
 
-  /** The rest is well too; who was told to stay away comes back with an empty disk, as the sentence said. */
+  /**
+   * Heals the remaining nodes. A banned node returns with an empty disk, as its error message instructs the operator.
+   */
   healAll(): void {
-    const { nodes, atlas, note } = this.#options;
+    const { nodes, atlas, recordFault } = this.#options;
     this.#endFaults();
     this.#absent.clear();
-    note('all is well', []);
+    recordFault('all is well', []);
     for (const node of nodes) {
-      if (atlas.barred.delete(node.id)) {
+      if (atlas.banned.delete(node.id)) {
         node.crash('process');
-        atlas.lose(node);
-        this.#options.ownLogLost(node);
+        atlas.markVoterLost(node);
+        this.#options.onLocalLogLost(node);
         node.disk.wipe();
       }
       this.#heal(node);
     }
   }
 
-  /** Damage that no client meets any more. */
-  damageUnread(): void {
+  /** Corrupts an entry after the clients have stopped, so that only the scrub can find it. */
+  damageUnreadEntry(): void {
     const { random } = this.#options;
-    this.#bring({ name: 'unread entry damaged', weight: 0, bring: damageUnread }, 'last', random.fork('last'));
+    this.#inject({ name: 'unread entry damaged', weight: 0, inject: damageUnreadEntry }, 'last', random.fork('last'));
   }
 
-  /** The same for a rewritten entry. `original` gives the first payload of a block. */
-  mixUpPayload(original: (index: LogIndex) => Uint8Array | undefined): void {
-    const bring = (context: FaultContext): void => mixUpPayload(context, original);
-    this.#bring({ name: 'payload mixed up', weight: 0, bring }, 'mixed', this.#options.random.fork('mixed'));
+  /** The same for a rewritten entry. `getOriginalPayload` returns a block's payload from before any purge. */
+  restoreOriginalPayload(getOriginalPayload: (index: LogIndex) => Uint8Array | undefined): void {
+    const inject = (context: FaultContext): void => restoreOriginalPayload(context, getOriginalPayload);
+    this.#inject({ name: 'payload mixed up', weight: 0, inject }, 'mixed', this.#options.random.fork('mixed'));
   }
 
   #endFaults(): void {
     const { links } = this.#options;
-    this.#calm = true;
+    this.#hasEnded = true;
     links.heal();
-    links.disturb({});
+    links.setFaults({});
   }
 
   #heal(node: SimNode): void {
@@ -232,16 +238,16 @@ export class Nemesis {
     atlas.skewed.delete(node.id);
     node.boot?.process.armCrashPoint(Infinity, () => undefined);
     node.boot?.process.resume();
-    if (atlas.barred.has(node.id) || node.stopping) node.crash('process');
-    this.#start(node);
+    if (atlas.banned.has(node.id) || node.isStopping) node.crash('process');
+    this.#startNode(node);
   }
 }
 
-function draw(random: SimRandom, table: readonly Fault[]): Fault {
-  let ticket = random.below(table.reduce((sum, { weight }) => sum + weight, 0));
+function pickWeighted(random: SimRandom, table: readonly Fault[]): Fault {
+  let remaining = random.below(table.reduce((sum, { weight }) => sum + weight, 0));
   for (const fault of table) {
-    ticket -= fault.weight;
-    if (ticket < 0) return fault;
+    remaining -= fault.weight;
+    if (remaining < 0) return fault;
   }
   throw new Error('the weights do not add up');
 }

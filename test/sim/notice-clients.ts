@@ -12,14 +12,14 @@ import { decodeTombstoneRecord } from '../../src/store/log/tombstone-record.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import type { EventPage } from '../../src/service/events.ts';
 import type { TraceStore } from '../../src/service/trace-store.ts';
-import type { ClientOptions, Target } from './client.ts';
+import type { ClientOptions, ClientTarget } from './client.ts';
 import { epochMs } from './platform/clock.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export interface NoticeClientsOptions extends ClientOptions {
   readonly random: SimRandom;
   /** Waits for an answer as long as a client does; null if there is none, or if the node refused. */
-  readonly ask: <Answer>(target: Target, answer: Promise<Answer>) => Promise<Answer | null>;
+  readonly ask: <Answer>(target: ClientTarget, answer: Promise<Answer>) => Promise<Answer | null>;
 }
 
 /** Of seeds. In the others, the log has no notices. */
@@ -61,14 +61,14 @@ export class NoticeClients {
     const sinceMs = timeMs - retainedMinutes * minuteMs;
     for (const [before, old] of this.#notices)
       if (old.service === service && before > this.#trimmed && old.timeMs > sinceMs)
-        this.#options.broken(`Q7: entries ${before} and ${index} both tell ${service}`);
+        this.#options.reportViolation(`Q7: entries ${before} and ${index} both tell ${service}`);
     this.#notices.set(index, { service, timeMs });
   }
 
   /** A node looks, finds all changes so far, and tells the new ones if it leads. Nobody waits for that. */
   async lookSome(): Promise<void> {
-    const { random, stores, scheduler } = this.#options;
-    const targets = stores();
+    const { random, getTargets, scheduler } = this.#options;
+    const targets = getTargets();
     if (targets.length === 0) return;
     const { id, store, process } = random.pick(targets);
     if (this.#looking.has(store)) return;
@@ -89,13 +89,15 @@ export class NoticeClients {
   #tells(node: string, event: string): void {
     const index = indexOf(event);
     if (!this.#notices.has(index) || this.#told.has(index))
-      this.#options.broken(`Q7: ${node} tells ${event}, which is ${this.#told.has(index) ? 'told' : 'not committed'}`);
+      this.#options.reportViolation(
+        `Q7: ${node} tells ${event}, which is ${this.#told.has(index) ? 'told' : 'not committed'}`,
+      );
     this.#told.add(index);
     this.counts.told += 1;
   }
 
   /** The events of a node when all is well: one for each notice, in their order. Resolves with null if it refused. */
-  async listAll(target: Target): Promise<true | null> {
+  async listAll(target: ClientTarget): Promise<true | null> {
     if (!this.#isOn) return true;
     const { events } = target.store;
     const found: number[] = [];
@@ -114,7 +116,7 @@ export class NoticeClients {
       place = page.upTo;
     }
     if (found.join() !== expected.join())
-      this.#options.broken(
+      this.#options.reportViolation(
         `Q7: ${target.id} has events of entries ${found.join()}, and the notices are ${expected.join()}`,
       );
     return true;

@@ -6,13 +6,13 @@ import type { TraceCondition } from '../../src/query/language/query.ts';
 import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { Searches, SearchRequest } from '../../src/service/searches.ts';
-import type { ClientOptions, Target } from './client.ts';
+import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export interface SearchClientsOptions extends ClientOptions {
   readonly random: SimRandom;
   /** Waits for an answer as long as a client does; null if there is none, or if the node refused. */
-  readonly ask: <Answer>(target: Target, answer: Promise<Answer>) => Promise<Answer | null>;
+  readonly ask: <Answer>(target: ClientTarget, answer: Promise<Answer>) => Promise<Answer | null>;
   /** All spans that were sent, by trace. */
   readonly sent: ReadonlyMap<string, readonly string[]>;
   /** Those of these spans that have expired by now. */
@@ -62,19 +62,19 @@ export class SearchClients {
 
   /** One search of either kind, through any node. */
   async searchSome(name: string): Promise<void> {
-    const { random, stores } = this.#options;
-    const target = this.#pick(stores());
+    const { random, getTargets } = this.#options;
+    const target = this.#pick(getTargets());
     if (target === undefined) return;
-    await (random.below(4) === 0 ? this.listAll(name, target, stores) : this.#findSpan(name, target));
+    await (random.below(4) === 0 ? this.listAll(name, target, getTargets) : this.#findSpan(name, target));
   }
 
-  #pick(targets: readonly Target[]): Target | undefined {
+  #pick(targets: readonly ClientTarget[]): ClientTarget | undefined {
     return targets[this.#options.random.below(Math.max(1, targets.length))];
   }
 
   /** Searches for a span by an attribute that no other span has. */
-  async #findSpan(name: string, target: Target): Promise<void> {
-    const { random, apWatch, sent, expired, broken } = this.#options;
+  async #findSpan(name: string, target: ClientTarget): Promise<void> {
+    const { random, apObserver, sent, expired, reportViolation } = this.#options;
     // Mostly a trace that still grows.
     const traces = [...sent.keys()].slice(random.below(3) === 0 ? 0 : -4);
     const trace = traces[random.below(Math.max(1, traces.length))] ?? '';
@@ -82,34 +82,35 @@ export class SearchClients {
     if (spanIds.length === 0) return;
     const spanId = random.pick(spanIds);
     const isCommitted = this.#committed.get(trace)?.has(spanId) === true;
-    const start = apWatch?.reads();
+    const start = apObserver?.reads();
     const test = { kind: 'equals', text: spanId, isString: true } as const;
     const condition: TraceCondition = { kind: 'some', spans: { kind: 'attribute', key: 'span', test } };
-    const asked = apWatch === null || random.below(4) === 0 ? 'linearizable' : null;
+    const asked = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
     const found = await this.#search(name, target, condition, { asked, others: () => [], limit: 2 });
     if (found === null) return;
     const [one, ...others] = found.traces;
     const where = `a search for span ${spanId} of trace ${trace} on ${target.id}`;
     if (others.length > 0 || (one !== undefined && one.traceId !== trace))
-      return broken(`Q1: ${where} finds ${found.traces.map(({ traceId }) => traceId).join(', ')}`);
+      return reportViolation(`Q1: ${where} finds ${found.traces.map(({ traceId }) => traceId).join(', ')}`);
     const { consistency, unsettled, epoch } = found;
     const isFound = one !== undefined || expired([spanId]).length > 0;
     if (consistency === 'linearizable') {
-      if (!isFound && isCommitted) return broken(`Q4: ${where} finds nothing, but the span was acknowledged before`);
+      if (!isFound && isCommitted)
+        return reportViolation(`Q4: ${where} finds nothing, but the span was acknowledged before`);
       if (one !== undefined) this.committed(trace, [spanId]);
     }
     // A block can leave the own log between two pages, and then it is above the entry up to which they go (rule S3).
     if (start === undefined || (consistency === 'stale' && found.pages > 1)) return;
     // The rules for reads in mode ap, about this span alone.
     const shown = new Set((sent.get(trace) ?? []).filter((each) => each !== spanId || isFound));
-    apWatch?.shown({ trace, node: target.id, start, consistency, spanIds: shown, unsettled, epoch });
+    apObserver?.shown({ trace, node: target.id, start, consistency, spanIds: shown, unsettled, epoch });
   }
 
   /** Lists all traces, in pages from `first` and then from any of `others`. Resolves with null if a node refused. */
-  async listAll(name: string, first: Target, others: () => readonly Target[]): Promise<true | null> {
-    const { random, expired, broken, sent, apWatch } = this.#options;
+  async listAll(name: string, first: ClientTarget, others: () => readonly ClientTarget[]): Promise<true | null> {
+    const { random, expired, reportViolation, sent, apObserver } = this.#options;
     // At last the cluster may be in mode ap, and then all nodes have copied what they took.
-    const asked = name === 'at last' && apWatch !== null ? null : 'linearizable';
+    const asked = name === 'at last' && apObserver !== null ? null : 'linearizable';
     const before = new Map([...this.#committed].map(([trace, spanIds]) => [trace, [...spanIds]]));
     const limit = 1 + random.below(8);
     const found = await this.#search(name, first, everything, { asked, others, limit });
@@ -120,13 +121,13 @@ export class SearchClients {
       // If the newest spans of a trace expire between two pages, the rest of it can come again.
       const spanIds = sent.get(trace);
       if (length > 1 && spanIds !== undefined && expired(spanIds).length === 0)
-        broken(`Q3: ${where} finds trace ${trace} twice`);
+        reportViolation(`Q3: ${where} finds trace ${trace} twice`);
     }
     if (found.consistency === 'linearizable')
       for (const { traceId, spans } of found.traces) {
         const most = found.sentBefore.get(traceId) ?? 0;
         if (sent.has(traceId) && spans > most)
-          broken(
+          reportViolation(
             `Q3: ${where} finds ${spans} spans of trace ${traceId}, but ${most} were sent before the first page came`,
           );
       }
@@ -135,7 +136,7 @@ export class SearchClients {
       if (spans >= spanIds.length) continue;
       const left = spanIds.length - expired(spanIds).length;
       if (spans < left)
-        broken(`Q3: ${where} finds ${spans} spans of trace ${trace}, but ${left} were acknowledged before`);
+        reportViolation(`Q3: ${where} finds ${spans} spans of trace ${trace}, but ${left} were acknowledged before`);
     }
     return true;
   }
@@ -143,11 +144,11 @@ export class SearchClients {
   /** All pages of a search; null if a node refused one, or did not answer. */
   async #search(
     name: string,
-    first: Target,
+    first: ClientTarget,
     traces: TraceCondition,
-    how: { readonly asked: Consistency | null; readonly others: () => readonly Target[]; readonly limit: number },
+    how: { readonly asked: Consistency | null; readonly others: () => readonly ClientTarget[]; readonly limit: number },
   ): Promise<Found | null> {
-    const { random, scheduler, note, ask, broken, sent } = this.#options;
+    const { random, scheduler, recordOperation, ask, reportViolation, sent } = this.#options;
     const startMs = scheduler.nowMs;
     const all: TraceSummary[] = [];
     const unsettled = new Set<string>();
@@ -160,7 +161,13 @@ export class SearchClients {
       const request: SearchRequest = { query: { traces, lastMs: null }, time: always, limit: how.limit, after, workMs };
       const page: SearchPage | null = await ask(target, target.store.searches.page(request, how.asked));
       if (page === null || page.end.next === null)
-        note({ client: name, node: target.id, what: 'search', startMs, outcome: page === null ? 'refused' : 'ok' });
+        recordOperation({
+          client: name,
+          node: target.id,
+          action: 'search',
+          startMs,
+          outcome: page === null ? 'refused' : 'ok',
+        });
       if (page === null) return null;
       if (pages === 1) sentBefore = new Map([...sent].map(([trace, { length }]) => [trace, length]));
       all.push(...page.traces);
@@ -177,7 +184,7 @@ export class SearchClients {
       await new Promise<void>((resolve) => void scheduler.after(random.pick([0, 30]), resolve));
       target = this.#pick(how.others()) ?? target;
     }
-    broken(`Q5: a search on ${first.id} does not end within ${pagesMax} pages`);
+    reportViolation(`Q5: a search on ${first.id} does not end within ${pagesMax} pages`);
     return null;
   }
 }

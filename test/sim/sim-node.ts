@@ -1,4 +1,4 @@
-/** One machine of a simulation: its disk and clock outlive its processes; each boot is a TraceStore of its own. */
+/** One simulated machine. Its disk and clock outlive its processes, and each boot opens a new TraceStore. */
 import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import { toError } from '../../src/common/errors.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -8,7 +8,7 @@ import { asNodeId, type Entry, type Mode, type NodeId } from '../../src/raft/typ
 import { TraceStore } from '../../src/service/trace-store.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { DiskView, type EntryOnDisk } from './disk-view.ts';
-import { type SimLinks, type Watch, WatchedTransport } from './links.ts';
+import { type SimLinks, type TransportObserver, ObservedTransport } from './links.ts';
 import { ClockSkew, SimClock } from './platform/clock.ts';
 import { simCodec } from './platform/codec.ts';
 import { SimDiskState } from './platform/disk-state.ts';
@@ -25,52 +25,53 @@ export interface SimNodeOptions {
   readonly scheduler: SimScheduler;
   readonly random: SimRandom;
   readonly links: SimLinks;
-  readonly retention: Retained;
-  /** Blocks as large as on real machines. Otherwise most exports with dozens of spans are split. */
+  readonly retention: SimRetention;
+  /** Use the production block size. Otherwise blocks are so small that most exports with dozens of spans are split. */
   readonly hasLargeBlocks: boolean;
-  /** `--mode`. */
+  /** The value of `--mode`. */
   readonly mode: Mode;
   readonly logger?: Logger;
-  /** The archive of this run; null: none. */
+  /** Creates the archive options for one boot, or returns null if there is no archive. */
   readonly archive?: ((process: SimProcess, random: SimRandom) => ArchiveOptions | null) | undefined;
-  readonly watch: NodeWatch;
+  readonly observer: NodeObserver;
 }
 
-/** How much of the log is kept. */
-export interface Retained {
+/** Retention limits of the log. */
+export interface SimRetention {
   readonly ageMs: number | null;
   readonly bytes: number | null;
 }
 
-export interface NodeWatch extends Watch {
-  /** An entry became durable on a node's disk. */
-  written(entry: EntryOnDisk): void;
-  committed(node: NodeId, boot: string, entry: Entry): void;
-  /** The node stopped by itself. */
-  failed(node: SimNode, error: Error): void;
+export interface NodeObserver extends TransportObserver {
+  /** Called when an entry has become durable on the node's disk. */
+  onWritten(entry: EntryOnDisk): void;
+  onApplied(node: NodeId, boot: string, entry: Entry): void;
+  /** Called when the node has stopped because of an error. */
+  onFatal(node: SimNode, error: Error): void;
 }
 
 /** One run of the node's process. */
 export interface Boot {
-  /** Unique per run. */
+  /** Unique across all boots of all nodes. */
   readonly name: string;
   readonly process: SimProcess;
   readonly disk: SimDisk;
-  /** null until it has opened its data directory. */
+  /** Null until the data directory has been opened. */
   store: TraceStore | null;
 }
 
-/** Small, so that most traces come in pages, exports are split, and much of a log lies below what an open verifies. */
+/** Small, so that much of a log lies below the tail that is verified at startup. */
 export const verifiedTailBytes = 4_096;
-/** Clocks further apart than this are wrong: far less than by default, for a run is over in a minute. */
+/** Maximum tolerated clock difference. Far below the default, because a run lasts only about a minute. */
 export const clockToleranceMs = 1_000;
+/** Scaled down, so that most traces are read in several pages and exports are split across blocks. */
 const smallLimits = {
   lookupBlocksMax: 24,
-  // So short that the last `archive` entry is often not applied yet at the next look (rule J2).
+  // Short enough that the last `archive` entry is often still unapplied at the next poll (rule J2).
   archiveLookMs: 50,
   archiveExpireEveryMs: 1_000,
   archiveRawBytesMax: 16_384,
-  // Later than an upload that comes late.
+  // Longer than the delay of any late upload.
   archiveSweepAfterMs: 16_000,
   blockRawBytesTarget: 2_048,
   indexFlushEntries: 24,
@@ -86,79 +87,84 @@ export class SimNode {
   readonly disk: SimDiskState;
   readonly view: DiskView;
   readonly skew = new ClockSkew();
-  /** What the binary on this machine reads; another one counts from the next start on. */
+  /** The format levels that this machine's binary reads. A change takes effect at the next start. */
   formats: FormatRange = formatRange;
   readonly #options: SimNodeOptions;
   #boot: Boot | null = null;
-  #boots = 0;
-  #stopping: Boot | null = null;
+  #bootCount = 0;
+  #stoppingBoot: Boot | null = null;
 
   constructor(options: SimNodeOptions) {
     this.#options = options;
     this.id = asNodeId(options.id);
     this.disk = new SimDiskState(options.random.fork('disk'));
-    this.view = new DiskView(this.disk, options.watch.written);
+    this.view = new DiskView(this.disk, options.observer.onWritten);
   }
 
   get boot(): Boot | null {
     return this.#boot;
   }
 
-  /** The store, when the process runs and has opened it. */
+  /** The store, or null unless the process is running and has opened it. */
   get store(): TraceStore | null {
     return this.#boot?.store ?? null;
   }
 
-  /** It is ready, and says that its files are clean of all deletions that it knows. */
-  get saysClean(): boolean {
+  /** True if the node is ready and reports that it has purged every deletion known to it. */
+  get reportsPurged(): boolean {
     const { store } = this;
     if (store?.ready !== true) return false;
-    const newest = store.deletions.all.at(-1);
-    const nodes = newest && store.deletions.getNodeStatuses(newest.deletion);
-    return nodes?.find(({ id }) => id === this.id)?.state === 'clean';
+    const latestDeletion = store.deletions.all.at(-1);
+    const statuses = latestDeletion && store.deletions.getNodeStatuses(latestDeletion.deletion);
+    return statuses?.find(({ id }) => id === this.id)?.state === 'clean';
   }
 
-  /** It was told to stop and has not ended yet. */
-  get stopping(): boolean {
-    return this.#stopping !== null && this.#stopping === this.#boot;
+  /** True between a request to stop and the end of the process. */
+  get isStopping(): boolean {
+    return this.#stoppingBoot !== null && this.#stoppingBoot === this.#boot;
   }
 
   start(): void {
     if (this.#boot !== null) return;
-    this.#boots += 1;
+    this.#bootCount += 1;
     this.disk.hasWriteFailed = false;
-    const { scheduler, random, links, members, retention, hasLargeBlocks, mode, logger, watch, archive } =
+    const { scheduler, random, links, members, retention, hasLargeBlocks, mode, logger, observer, archive } =
       this.#options;
     const process = new SimProcess(scheduler);
-    const name = `${this.id}.${this.#boots}`;
-    const forked = random.fork(name);
-    const disk = new SimDisk(this.disk, process, forked.fork('disk'));
+    const name = `${this.id}.${this.#bootCount}`;
+    const bootRandom = random.fork(name);
+    const disk = new SimDisk(this.disk, process, bootRandom.fork('disk'));
     const boot: Boot = { name, process, disk, store: null };
     this.#boot = boot;
     const fail = (error: Error): void => {
       if (!process.alive) return;
       this.crash('process');
-      watch.failed(this, error);
+      observer.onFatal(this, error);
     };
-    const { lookupBlocksMax, ...small } = smallLimits;
-    const archived = archive?.(process, forked.fork('archive')) ?? null;
+    const { lookupBlocksMax, ...smallTuning } = smallLimits;
+    const archiveOptions = archive?.(process, bootRandom.fork('archive')) ?? null;
     const tuning = {
-      ...small,
+      ...smallTuning,
       ...(hasLargeBlocks ? { blockRawBytesTarget: limits.blockRawBytesTarget } : {}),
-      archiveAroundMs: (archived?.settings.keep.length ?? 0) > 0 ? 500 : 0,
+      archiveAroundMs: (archiveOptions?.settings.keep.length ?? 0) > 0 ? 500 : 0,
     };
     const opened = TraceStore.open({
       platform: {
         clock: new SimClock(process, this.skew),
-        random: forked.fork('random'),
+        random: bootRandom.fork('random'),
         codec: simCodec,
-        executor: new SimExecutor(process, forked.fork('executor')),
+        executor: new SimExecutor(process, bootRandom.fork('executor')),
         disk,
       },
-      transport: new WatchedTransport(
-        links.transport(this.id, process, forked.fork('transport'), members.length > 0 ? null : asNodeId('n1')),
+      transport: new ObservedTransport(
+        links.createTransport(
+          this.id,
+          process,
+          bootRandom.fork('transport'),
+          members.length > 0 ? null : asNodeId('n1'),
+        ),
         process,
-        watch,
+        observer,
       ),
       node: this.id,
       http: `http://${this.id}`,
@@ -167,14 +173,14 @@ export class SimNode {
       logger: logger ?? silentLogger,
       tuning,
       retention,
-      archive: archived,
+      archive: archiveOptions,
       mode,
       formats: this.formats,
       limits: { ...limits, lookupBlocksMax },
       consumers: [
         createTestConsumer((entry) => {
           if (!process.alive) return;
-          watch.committed(this.id, name, entry);
+          observer.onApplied(this.id, name, entry);
           process.crashPoint('after an entry was applied');
         }),
       ],
@@ -185,27 +191,27 @@ export class SimNode {
     }, fail);
   }
 
-  /** kill -9, or the power of this machine fails. What was in flight is decided by the seed. */
+  /** Simulates kill -9 or a power loss. The seed decides which operations in flight take effect. */
   crash(kind: CrashKind): void {
     const boot = this.#boot;
     if (boot === null) return;
     this.#boot = null;
     boot.disk.crash(kind);
-    this.#options.links.crashed(this.id, boot.process, kind);
+    this.#options.links.onCrash(this.id, boot.process, kind);
   }
 
-  /** SIGTERM: it closes what it has open, then its process ends. Resolves when it is gone, however that came. */
+  /** Simulates SIGTERM: closes the store, then ends the process. Resolves once the process is gone. */
   async stop(): Promise<void> {
     const boot = this.#boot;
     if (boot?.store == null) {
       this.crash('process');
       return;
     }
-    this.#stopping = boot;
+    this.#stoppingBoot = boot;
     try {
       await boot.store.close();
     } catch (error) {
-      if (boot.process.alive) this.#options.watch.failed(this, toError(error));
+      if (boot.process.alive) this.#options.observer.onFatal(this, toError(error));
     }
     if (this.#boot === boot) this.crash('process');
   }

@@ -9,14 +9,14 @@ import { asIndex, asNodeId, type Mode, modes, type NodeId, toNodeId, toReplicaId
 import { parseEntryKey } from '../../src/store/log/log-keys.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
-import { Configurations } from './configurations.ts';
+import { ConfigurationTracker } from './configuration-tracker.ts';
 import { ApWitness } from './ap-witness.ts';
 import { ArchivePlace } from './archive-place.ts';
 import { CleanWitness } from './clean-witness.ts';
 import { FaultAtlas } from './fault-atlas.ts';
-import type { ApWatch, Target } from './client.ts';
+import type { ApObserver, ClientTarget } from './client.ts';
 import { CountedSpans } from './counted-spans.ts';
-import { checkReceived, checkWritten, newFormats, oldFormats } from './format-levels.ts';
+import { checkReceivedFormat, checkWrittenFormat, newFormats, oldFormats } from './format-levels.ts';
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
@@ -26,7 +26,7 @@ import { fromByteKey } from './platform/ordered-bytes.ts';
 import type { SimProcess } from './platform/process.ts';
 import { SimRandom } from './platform/random.ts';
 import { SimScheduler } from './platform/scheduler.ts';
-import { type Boot, clockToleranceMs, type Retained, SimNode } from './sim-node.ts';
+import { type Boot, clockToleranceMs, type SimRetention, SimNode } from './sim-node.ts';
 import { TcpLinks } from './tcp-links.ts';
 import { Violation, violation, Witness } from './witness.ts';
 import { SimWorkload } from './workload.ts';
@@ -164,14 +164,14 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
 class Simulation {
   readonly #options: SimulationOptions;
   readonly #random: SimRandom;
-  readonly #retention: Retained;
+  readonly #retention: SimRetention;
   readonly #hasLargeBlocks: boolean;
   readonly #archive: ArchivePlace;
   readonly #countedSpans = new CountedSpans();
   readonly #scheduler = new SimScheduler();
   readonly #journal: Journal;
   readonly #marks = new Set<CoverageMark>();
-  readonly #configurations: Configurations;
+  readonly #configurations: ConfigurationTracker;
   readonly #atlas: FaultAtlas;
   readonly #nodes: SimNode[] = [];
   readonly #witness: Witness;
@@ -200,7 +200,7 @@ class Simulation {
     this.#random = new SimRandom(options.seed);
     const scheduler = this.#scheduler;
     const nowMs = (): number => scheduler.nowMs;
-    this.#journal = new Journal({ nowMs, trace: options.trace, keep: options.keepEvents === true });
+    this.#journal = new Journal({ nowMs, trace: options.trace, keepEvents: options.keepEvents === true });
     const size = options.nodes ?? (this.#random.chance(0.3) ? 5 : 3);
     const spares = size < 5 ? 1 + this.#random.below(2) : this.#random.below(2);
     const ids = Array.from({ length: size + spares }, (_, n) => asNodeId(`n${n + 1}`));
@@ -222,7 +222,7 @@ class Simulation {
     for (const id of ids) this.#nodes.push(this.#newNode(id, members.includes(id) ? members : [], links));
     const old = this.#random.fork('release').pick(oldFormats);
     if (this.#upgrading) for (const node of this.#nodes.slice(0, size)) node.formats = old;
-    this.#configurations = new Configurations(members);
+    this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
     const disks = new Map(this.#nodes.map((node) => [node.id, node.view]));
     this.#cleanWitness = new CleanWitness(disks);
@@ -230,8 +230,8 @@ class Simulation {
       ? new ApWitness({
           disks,
           isHurt: (node) => {
-            const { damaged, damagedOutside, lost } = this.#atlas;
-            return [damaged, damagedOutside, lost].some((hurt) => hurt.has(asNodeId(node)));
+            const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
+            return [damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(asNodeId(node)));
           },
           isCommitted: (spanId) => this.#witness.isCommitted(spanId),
           step: () => this.#scheduler.eventCount,
@@ -247,11 +247,11 @@ class Simulation {
         this.#workload.notices.committed(entry);
         this.#archive.committed(entry);
         this.#cleanWitness.committed(entry);
-        if (this.#cleanWitness.hasDeleted(entry)) this.#nemesis.tracesCameBack();
+        if (this.#cleanWitness.hasDeleted(entry)) this.#nemesis.onDeletedTracesCommitted();
       },
       damaged: this.#atlas.damaged,
-      damagedOutside: this.#atlas.damagedOutside,
-      lost: this.#atlas.lost,
+      damagedOutside: this.#atlas.damagedNonVoters,
+      lost: this.#atlas.lostVoters,
       configurations: this.#configurations,
       holes: this.#atlas.holes,
       nowMs,
@@ -264,14 +264,14 @@ class Simulation {
       random: this.#random.fork('nemesis'),
       atlas: this.#atlas,
       configurations: this.#configurations,
-      voters: () => this.#voters,
-      committed: () => this.#witness.highestCommitted,
-      counterHeard: (node) => this.#counterHeard(node),
-      ownLogLost: (node) => this.#apWitness?.lost(node.id),
-      broken: (what) => (this.#failure ??= violation(what)),
+      getVoters: () => this.#voters,
+      getCommitIndex: () => this.#witness.highestCommitted,
+      getObservedCounter: (node) => this.#counterHeard(node),
+      onLocalLogLost: (node) => this.#apWitness?.lost(node.id),
+      reportViolation: (what) => (this.#failure ??= violation(what)),
       only: options.only === undefined ? null : new Set(options.only),
-      note: (what, nodes) => {
-        this.#journal.add({ kind: 'fault', what, nodes });
+      recordFault: (action, nodes) => {
+        this.#journal.add({ kind: 'fault', action, nodes });
         if (nodes.length > 0) this.#workload.stir();
       },
     });
@@ -280,20 +280,20 @@ class Simulation {
       scheduler,
       random: this.#random.fork('workload'),
       history: this.#history,
-      stores: () => targetsOf(this.#nodes.filter((node) => this.#mayServe(node))),
-      broken: (what) => (this.#failure ??= violation(what)),
+      getTargets: () => targetsOf(this.#nodes.filter((node) => this.#mayServe(node))),
+      reportViolation: (what) => (this.#failure ??= violation(what)),
       expired: (spanIds, base) => this.#witness.expired(spanIds, base),
       acknowledged: (spanIds, node) => this.#guard(() => this.#witness.acknowledged(spanIds, node)),
-      apWatch: this.#apWitness && guarded(this.#apWitness, (check) => this.#guard(check)),
-      note: (operation) => this.#journal.add({ kind: 'client', ...operation }),
+      apObserver: this.#apWitness && guarded(this.#apWitness, (check) => this.#guard(check)),
+      recordOperation: (operation) => this.#journal.add({ kind: 'client', ...operation }),
       countedSpans: this.#countedSpans,
       hasHolds: this.#archive.hasHolds,
       hasLargeBlocks: this.#hasLargeBlocks,
       onDisk: (id) => {
         const node = this.#node(asNodeId(id));
         const state = node.view.hardState();
-        const { damaged, damagedOutside, lost } = this.#atlas;
-        const isHurt = [damaged, damagedOutside, lost].some((hurt) => hurt.has(node.id));
+        const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
+        const isHurt = [damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(node.id));
         return isHurt || state === null
           ? null
           : { replica: toReplicaId(node.id, state.incarnation), commit: state.commit };
@@ -313,19 +313,19 @@ class Simulation {
 
   /** Whoever may be a voter, as far as anybody knows. */
   #mayServe(node: SimNode): boolean {
-    return node.store?.cluster.replicaStatus != null || this.#atlas.counts(node);
+    return node.store?.cluster.replicaStatus != null || this.#atlas.isPotentialVoter(node);
   }
 
   get #voters(): readonly SimNode[] {
-    const { newest } = this.#configurations;
-    if (newest === null) return this.#nodes.filter((node) => this.#atlas.counts(node));
-    return this.#nodes.filter(({ id }) => newest.voters.some((voter) => toNodeId(voter) === id));
+    const { latest } = this.#configurations;
+    if (latest === null) return this.#nodes.filter((node) => this.#atlas.isPotentialVoter(node));
+    return this.#nodes.filter(({ id }) => latest.voters.some((voter) => toNodeId(voter) === id));
   }
 
   /** Who is, or becomes by itself, a voter. */
   get #members(): readonly SimNode[] {
-    const { newest } = this.#configurations;
-    const learners = new Set(newest?.learners.map(({ replica }) => replica));
+    const { latest } = this.#configurations;
+    const learners = new Set(latest?.learners.map(({ replica }) => replica));
     const isLearner = ({ id, view }: SimNode): boolean =>
       learners.has(toReplicaId(id, view.hardState()?.incarnation ?? ''));
     return this.#nodes.filter((node) => this.#voters.includes(node) || isLearner(node));
@@ -336,10 +336,10 @@ class Simulation {
     const random = this.#random.fork('network');
     if (this.#random.chance(tcpShare)) {
       this.#marks.add('TCP transport');
-      const skew = (id: NodeId): SimNode['skew'] => this.#node(id).skew;
-      return new TcpLinks({ scheduler, random, members, skew });
+      const getSkew = (id: NodeId): SimNode['skew'] => this.#node(id).skew;
+      return new TcpLinks({ scheduler, random, members, getSkew });
     }
-    return new MessageLinks({ scheduler, random, note: (text) => this.#journal.add({ kind: 'note', text }) });
+    return new MessageLinks({ scheduler, random, record: (text) => this.#journal.add({ kind: 'note', text }) });
   }
 
   #newNode(id: NodeId, members: readonly NodeId[], links: SimLinks): SimNode {
@@ -354,30 +354,30 @@ class Simulation {
       mode: this.#firstMode,
       archive: (process, random) => this.#archive.for(process, random),
       logger: this.#logger(id),
-      watch: {
+      observer: {
         needsSendTimes: this.#options.keepEvents === true,
-        leaving: (from, _to, message) =>
+        onSend: (from, _to, message) =>
           this.#guard(() => {
             this.#witness.message(from, message);
             this.#cleanWitness.message(from, message);
           }),
-        delivered: (from, to, message, sentMs) => {
+        onDeliver: (from, to, message, sentMs) => {
           this.#heard(from, to, message);
-          if (this.#upgrading) this.#guard(() => checkReceived(this.#node(to), message));
+          if (this.#upgrading) this.#guard(() => checkReceivedFormat(this.#node(to), message));
           this.#journal.add({ kind: 'message', from, to, name: nameOf(message), sentMs });
         },
-        written: (entry) => {
-          this.#configurations.written(entry);
+        onWritten: (entry) => {
+          this.#configurations.onWritten(entry);
           this.#cleanWitness.written(id, entry);
           this.#guard(() => this.#witness.written(entry));
-          if (this.#upgrading) this.#guard(() => checkWritten(this.#node(id), entry, this.#members));
+          if (this.#upgrading) this.#guard(() => checkWrittenFormat(this.#node(id), entry, this.#members));
         },
-        committed: (node, boot, entry) =>
+        onApplied: (node, boot, entry) =>
           this.#guard(() => {
             this.#witness.applied(node, boot, entry);
             this.#apWitness?.applied(node, boot, entry);
           }),
-        failed: (node, error) => this.#stopped(node, error),
+        onFatal: (node, error) => this.#stopped(node, error),
       },
     });
   }
@@ -397,23 +397,28 @@ class Simulation {
       this.#workload.start();
       if (this.#upgrading) await this.#upgrade();
       this.#nemesis.start();
-      if (this.#apWitness !== null) this.#nemesis.startModes();
-      if (this.#workload.deletions.isOn) this.#nemesis.startDeletions(this.#workload.deletions);
+      if (this.#apWitness !== null) this.#nemesis.startModeFaults();
+      if (this.#workload.deletions.isOn) this.#nemesis.startDeletionFaults(this.#workload.deletions);
       await this.#advance(this.#options.faultMs ?? defaultFaultMs);
       this.#workload.stop();
-      const { well, everyone } = this.#nemesis.healMajority();
-      const names = well.map(({ id }) => id).join(' ');
-      await this.#converge((node) => well.includes(node), everyone, `${names} are ready and equal by themselves`);
+      const { healthyNodes, isWholeCluster } = this.#nemesis.healMajority();
+      const names = healthyNodes.map(({ id }) => id).join(' ');
+      await this.#converge(
+        (node) => healthyNodes.includes(node),
+        isWholeCluster,
+        `${names} are ready and equal by themselves`,
+      );
       this.#nemesis.healAll();
-      if (!everyone) await this.#converge(() => true, true, 'all members are ready and equal');
+      if (!isWholeCluster) await this.#converge(() => true, true, 'all members are ready and equal');
       await this.#until(
         archiveCleanWithinMs,
         'deleted traces have left the archive',
         () => this.#archive.isClean,
         'V3',
       );
-      this.#nemesis.damageUnread();
-      if (this.#workload.deletions.isOn) this.#nemesis.mixUpPayload((index) => this.#cleanWitness.original(index));
+      this.#nemesis.damageUnreadEntry();
+      if (this.#workload.deletions.isOn)
+        this.#nemesis.restoreOriginalPayload((index) => this.#cleanWitness.original(index));
       await this.#until(
         scrubbedWithinMs,
         'every disk of a member holds every committed entry, and nothing that was trimmed',
@@ -523,7 +528,7 @@ class Simulation {
     for (const target of readers) {
       const { searches, counters, notices, deletions } = this.#workload;
       // A node that is replaced leaves the cluster at this time, and then refuses every page.
-      const others = (): readonly Target[] => targetsOf(nodes).filter((other) => this.#isMember(other));
+      const others = (): readonly ClientTarget[] => targetsOf(nodes).filter((other) => this.#isMember(other));
       await this.#atLast(target, 'search', () => searches.listAll('at last', target, others));
       await this.#atLast(target, 'count spans', () => counters.countAll(target));
       await this.#atLast(target, 'list its events', () => notices.listAll(target));
@@ -548,9 +553,9 @@ class Simulation {
       return own?.every(({ state }) => state === 'clean') ?? false;
     };
     await this.#until(convergeWithinMs, 'all files are clean of deleted traces', () => nodes.every(isClean), 'Y2');
-    const { damaged, damagedOutside, lost } = this.#atlas;
+    const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
     for (const { id, disk } of nodes) {
-      if ([damaged, damagedOutside, lost].some((hurt) => hurt.has(id))) continue;
+      if ([damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(id))) continue;
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
           if (name === 'log' && this.#cleanWitness.hasCleaned(id, parseEntryKey(fromByteKey(key)))) continue;
@@ -566,7 +571,7 @@ class Simulation {
   }
 
   /** Still: a change that was asked for before may have taken it out meanwhile. */
-  #isMember({ id }: Target): boolean {
+  #isMember({ id }: ClientTarget): boolean {
     return this.#members.some((node) => node.id === id);
   }
 
@@ -585,7 +590,7 @@ class Simulation {
   #areDisksWhole(nodes: readonly SimNode[]): boolean {
     const [one, ...others] = nodes;
     if (one === undefined) return true;
-    if (nodes.some(({ view }) => view.trimmedEntries > 0)) return false;
+    if (nodes.some(({ view }) => view.trimmedEntryCount > 0)) return false;
     const base = Math.max(...nodes.map(({ view }) => view.base));
     for (let index = this.#witness.highestCommitted; index > base; index -= 1) {
       const hash = one.view.entry(asIndex(index))?.hash;
@@ -600,7 +605,7 @@ class Simulation {
   }
 
   /** A first read may find the index damaged and be told to come back; after that it must be answered. */
-  async #atLast<Answer>(target: Target, what: string, ask: () => Promise<Answer | null>): Promise<Answer | null> {
+  async #atLast<Answer>(target: ClientTarget, what: string, ask: () => Promise<Answer | null>): Promise<Answer | null> {
     for (let attempt = 0; attempt < 20 && this.#isMember(target); attempt += 1) {
       const answer = await this.#complete(ask());
       if (answer !== null) return answer;
@@ -672,7 +677,7 @@ class Simulation {
     }
     if (boot == null || status == null) return;
     const incarnation = node.view.hardState()?.incarnation ?? '';
-    if (this.#atlas.goneIncarnations.has(incarnation))
+    if (this.#atlas.retiredIncarnations.has(incarnation))
       throw violation(`W3: ${id} lost all that it had promised, and takes part again as ${id}#${incarnation}`);
     this.#witness.status(id, boot.name, status, boot.process);
     const mode = boot.store?.cluster.mode;
@@ -682,10 +687,10 @@ class Simulation {
     this.#witness.ready(id, boot.name, status, isReady);
     if (status.lostTail !== null) this.#marks.add('recovering voter');
     else if (status.applied >= this.#witness.highestCommitted)
-      this.#atlas.caughtUp(node, this.#witness.highestCommitted);
+      this.#atlas.onCaughtUp(node, this.#witness.highestCommitted);
     if (status.last < (this.#lastIndex.get(boot.name) ?? 0)) {
       this.#marks.add('conflict truncation');
-      this.#nemesis.replacedEntries(node);
+      this.#nemesis.onEntriesReplaced(node);
     }
     this.#lastIndex.set(boot.name, status.last);
   }
@@ -717,7 +722,7 @@ class Simulation {
   /** A node stopped by itself: right after a write error, or because it must stay away; a bug otherwise. */
   #stopped(node: SimNode, error: Error): void {
     this.#journal.add({ kind: 'note', text: `stopped ${node.id}: ${error.message}` });
-    if (node.disk.hasWriteFailed || this.#atlas.lost.has(node.id)) return;
+    if (node.disk.hasWriteFailed || this.#atlas.lostVoters.has(node.id)) return;
     this.#failure ??= violation(`L5: ${node.id} stopped by itself: ${error.stack ?? error.message}`);
   }
 
@@ -728,8 +733,8 @@ class Simulation {
       if (message === 'a damaged log entry was repaired') this.#marks.add('repaired entry');
       if (message === 'traces are deleted') this.#archive.deletionBegun();
       if (message.startsWith('the scrub found damage')) this.#marks.add('damage met by the scrub');
-      if (/founded the cluster|of the new cluster/.test(message)) this.#nemesis.founding(this.#node(id));
-      if (this.#options.trace !== undefined) this.#journal.say(`${id} ${level}: ${message} ${JSON.stringify(fields)}`);
+      if (/founded the cluster|of the new cluster/.test(message)) this.#nemesis.onBootstrapStarted(this.#node(id));
+      if (this.#options.trace !== undefined) this.#journal.log(`${id} ${level}: ${message} ${JSON.stringify(fields)}`);
     };
     return { debug: note('debug'), info: note('info'), warn: note('warn'), error: note('error') };
   }
@@ -753,7 +758,7 @@ class Simulation {
       seed: this.#options.seed,
       verdict: cause instanceof Violation ? cause.message : (cause.stack ?? cause.message),
       lastLines: this.#journal.lastLines,
-      faultNumbers: this.#nemesis.numbers,
+      faultNumbers: this.#nemesis.faultIds,
       timeMs: this.#scheduler.nowMs,
       events: this.#journal.events,
       cause,
@@ -762,7 +767,7 @@ class Simulation {
 }
 
 /** Of most seeds something expires: by age in some seconds, or by bytes after some dozens of exports. */
-function drawRetention(random: SimRandom): Retained {
+function drawRetention(random: SimRandom): SimRetention {
   const by = random.pick(['nothing', 'age', 'age', 'both', 'bytes', 'bytes']);
   return {
     ageMs: by === 'age' || by === 'both' ? random.between(5_000, 20_000) : null,
@@ -771,12 +776,12 @@ function drawRetention(random: SimRandom): Retained {
 }
 
 /** Entry times and the time that age goes by may each be off by the tolerance, and chips run a tenth too fast. */
-function ageMsMinOf({ ageMs, bytes }: Retained): number | null {
+function ageMsMinOf({ ageMs, bytes }: SimRetention): number | null {
   return ageMs === null || bytes !== null ? null : 0.9 * ageMs - 2 * clockToleranceMs;
 }
 
 /** A check that fails ends the run, and not the client that made it. */
-function guarded(witness: ApWitness, guard: (check: () => void) => void): ApWatch {
+function guarded(witness: ApWitness, guard: (check: () => void) => void): ApObserver {
   return {
     reads: () => witness.reads(),
     acknowledged: (...acknowledged) => guard(() => witness.acknowledged(...acknowledged)),
@@ -784,7 +789,7 @@ function guarded(witness: ApWitness, guard: (check: () => void) => void): ApWatc
   };
 }
 
-function targetsOf(nodes: readonly SimNode[]): Target[] {
+function targetsOf(nodes: readonly SimNode[]): ClientTarget[] {
   return nodes.flatMap(({ id, boot }) =>
     boot?.store == null ? [] : [{ id, store: boot.store, process: boot.process }],
   );

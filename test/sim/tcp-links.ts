@@ -2,7 +2,7 @@
 import type { NodeId } from '../../src/raft/types.ts';
 import { TcpTransport } from '../../src/replication/transport/tcp.ts';
 import type { Transport } from '../../src/replication/transport/transport.ts';
-import { type Cut, type NetworkFaults, noFaults, type SimLinks } from './links.ts';
+import { type CutKind, type NetworkFaults, noFaults, type SimLinks } from './links.ts';
 import { SimClock, type ClockSkew } from './platform/clock.ts';
 import type { CrashKind } from './platform/disk-io.ts';
 import { SimPipeNetwork } from './platform/pipe.ts';
@@ -11,41 +11,44 @@ import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
 
 const port = 4319;
-/** A write above this is stuck on a link that lets only small ones through: a heartbeat is below, an entry above. */
+/**
+ * On a link that blocks large messages, larger writes are stuck. A heartbeat is smaller than this, and an entry is
+ * larger.
+ */
 const stuckAboveBytes = 420;
 
 export class TcpLinks implements SimLinks {
   readonly #pipes: SimPipeNetwork;
   readonly #members: readonly NodeId[];
-  readonly #skew: (node: NodeId) => ClockSkew;
+  readonly #getSkew: (node: NodeId) => ClockSkew;
 
   constructor(options: {
     scheduler: SimScheduler;
     random: SimRandom;
     members: readonly NodeId[];
-    skew: (node: NodeId) => ClockSkew;
+    getSkew: (node: NodeId) => ClockSkew;
   }) {
     this.#pipes = new SimPipeNetwork(options.scheduler, options.random);
     this.#members = options.members;
-    this.#skew = options.skew;
-    this.disturb({});
+    this.#getSkew = options.getSkew;
+    this.setFaults({});
   }
 
-  transport(node: NodeId, process: SimProcess, random: SimRandom, join: NodeId | null): Transport {
+  createTransport(node: NodeId, process: SimProcess, random: SimRandom, join: NodeId | null): Transport {
     return new TcpTransport({
       self: node,
       ...(join === null ? {} : { join: { host: join, port } }),
       listen: { host: node, port },
       network: this.#pipes.view(node, process),
-      clock: new SimClock(process, this.#skew(node)),
+      clock: new SimClock(process, this.#getSkew(node)),
       random,
     });
   }
 
-  /** A stream has no channel that shows: what is bulk is what is large. */
-  cut(from: NodeId, to: NodeId, what: Cut = 'all'): void {
+  /** Streams carry no channel label, so bulk traffic is recognized by its size. */
+  cut(from: NodeId, to: NodeId, kind: CutKind = 'all'): void {
     const link = this.#pipes.link(from, to);
-    if (what === 'all' || what === 'control') link.cut = true;
+    if (kind === 'all' || kind === 'control') link.cut = true;
     else link.stuckAboveBytes = stuckAboveBytes;
   }
 
@@ -53,17 +56,17 @@ export class TcpLinks implements SimLinks {
     this.#pipes.heal();
   }
 
-  /** Streams lose nothing and repeat nothing; they get slow, and at worst deliver a wrong bit. */
-  disturb(faults: Partial<NetworkFaults>): void {
-    const { delayMaxMs, garblePpm } = { ...noFaults, ...faults };
+  /** Streams never lose or duplicate data, so only the delay and the bit flips apply. */
+  setFaults(faults: Partial<NetworkFaults>): void {
+    const { maxDelayMs, garblePpm } = { ...noFaults, ...faults };
     for (const from of this.#members) {
       for (const to of this.#members) {
-        Object.assign(this.#pipes.link(from, to), { delayMs: [0, delayMaxMs], garblePpm });
+        Object.assign(this.#pipes.link(from, to), { delayMs: [0, maxDelayMs], garblePpm });
       }
     }
   }
 
-  crashed(node: NodeId, process: SimProcess, kind: CrashKind): void {
+  onCrash(node: NodeId, process: SimProcess, kind: CrashKind): void {
     this.#pipes.crash(node, process, kind);
   }
 }

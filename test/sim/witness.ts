@@ -22,7 +22,7 @@ import type { BaseRecord } from '../../src/store/log/base-record.ts';
 import type { HardState } from '../../src/store/log/hard-state.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
-import type { Configurations } from './configurations.ts';
+import type { ConfigurationTracker } from './configuration-tracker.ts';
 import type { DiskView, EntryOnDisk } from './disk-view.ts';
 import type { BrokenInvariant } from './invariants.ts';
 import type { SimProcess } from './platform/process.ts';
@@ -52,7 +52,7 @@ export class Witness {
   readonly #damagedOutside: ReadonlySet<NodeId>;
   /** Nodes that are no longer the voters they were. */
   readonly #lost: ReadonlySet<NodeId>;
-  readonly #configurations: Configurations;
+  readonly #configurations: ConfigurationTracker;
   /** Old entries that were damaged on purpose, as `node index`. */
   readonly #holes: ReadonlySet<string>;
   readonly #nowMs: () => number;
@@ -104,7 +104,7 @@ export class Witness {
     damaged: ReadonlySet<NodeId>;
     damagedOutside: ReadonlySet<NodeId>;
     lost: ReadonlySet<NodeId>;
-    configurations: Configurations;
+    configurations: ConfigurationTracker;
     holes: ReadonlySet<string>;
     nowMs: () => number;
     /** Nothing younger is trimmed by age; null: there is no retention by age, or other data goes before. */
@@ -344,7 +344,7 @@ export class Witness {
       () => `O9: the time of entry ${index} is before that of the entry before it`,
     );
     this.#lastTimeMs = entry.timeMs;
-    this.#configurations.committed(entry);
+    this.#configurations.onCommitted(entry);
     if (entry.kind === 'trim') this.#trimmed(entry);
     demand(
       this.#heldByQuorum(index, hash),
@@ -362,7 +362,7 @@ export class Witness {
   /** Is the entry on a majority of the disks of each half of a configuration that may have decided it? */
   #heldByQuorum(index: LogIndex, hash: string): boolean {
     return this.#configurations
-      .forEntry(index)
+      .getDecidingConfigurations(index)
       .some((configuration) =>
         getVoterSets(configuration).every(
           (voters) => voters.filter((voter) => this.#holds(voter, index, hash)).length > voters.length / 2,
@@ -381,7 +381,7 @@ export class Witness {
   /** Looks at one running node after a step. */
   status(id: NodeId, boot: string, replica: ReplicaStatus, process: SimProcess): void {
     const { role, term, commit, applied, last } = replica;
-    this.#configurations.founded(replica.configuration.configuration);
+    this.#configurations.onBootstrapped(replica.configuration.configuration);
     demand(
       applied <= commit && commit <= last,
       () => `O1: ${id} has applied ${applied}, commit ${commit}, last ${last}`,
@@ -463,7 +463,10 @@ export class Witness {
   /** A base on a disk is one that the cluster agreed on, and says nothing newer than its position (rule E1, bug m8). */
   #base(id: NodeId): void {
     const disk = this.#disks.get(id);
-    demand(disk?.writtenBelow == null, () => `K3: ${id} wrote entry ${disk?.writtenBelow} below the base of its log`);
+    demand(
+      disk?.indexWrittenBelowBase == null,
+      () => `K3: ${id} wrote entry ${disk?.indexWrittenBelowBase} below the base of its log`,
+    );
     const base = disk?.baseRecord;
     if (base == null || base === this.#bases.get(id)) return;
     this.#bases.set(id, base);

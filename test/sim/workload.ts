@@ -14,7 +14,7 @@ import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import type { HistoryRecorder } from '../support/history.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import type { ClientOptions, Target } from './client.ts';
+import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
 import { CountClients } from './count-clients.ts';
 import type { CountedSpans } from './counted-spans.ts';
@@ -143,7 +143,7 @@ export class SimWorkload {
     const clients = 2 + this.#options.random.below(4);
     for (let client = 1; client <= clients; client += 1) {
       this.#serve(`client ${client}`).catch((error: unknown) =>
-        this.#options.broken(`L6: a client was answered with ${toError(error).stack}`),
+        this.#options.reportViolation(`L6: a client was answered with ${toError(error).stack}`),
       );
     }
   }
@@ -170,7 +170,7 @@ export class SimWorkload {
   #look(): void {
     this.notices
       .lookSome()
-      .catch((error: unknown) => this.#options.broken(`L6: a look failed with ${toError(error).stack}`));
+      .catch((error: unknown) => this.#options.reportViolation(`L6: a look failed with ${toError(error).stack}`));
   }
 
   #rest(longestMs: number): Promise<void> {
@@ -221,8 +221,8 @@ export class SimWorkload {
   }
 
   /** One write through one node; true when it was acknowledged. */
-  async write(name: string, target: Target, request: ExportRequest): Promise<boolean> {
-    const { history, scheduler, acknowledged, note } = this.#options;
+  async write(name: string, target: ClientTarget, request: ExportRequest): Promise<boolean> {
+    const { history, scheduler, acknowledged, recordOperation } = this.#options;
     const startMs = scheduler.nowMs;
     const sent = this.#spanIds.get(request.trace) ?? [];
     this.#spanIds.set(request.trace, sent);
@@ -243,14 +243,14 @@ export class SimWorkload {
     // A linearizable read shows one that was acknowledged alone sooner or later, and need not do so at once (rule H7).
     for (const add of adds) add.finish(outcome === 'alone' ? 'unknown' : outcome);
     const shown = outcome === 'fail' ? 'refused' : outcome === 'alone' ? 'ok' : outcome;
-    note({ client: name, node: target.id, what: 'write', startMs, outcome: shown });
+    recordOperation({ client: name, node: target.id, action: 'write', startMs, outcome: shown });
     if (outcome === 'ok' || outcome === 'alone') {
       this.counts.acked += 1;
       if (request.spanIds.length >= 30) this.counts.splitExports += 1;
       if (outcome === 'ok') {
         acknowledged(request.spanIds, target.id);
         this.searches.committed(request.trace, request.spanIds);
-      } else this.#options.apWatch?.acknowledged(target.id, request.trace, request.spanIds);
+      } else this.#options.apObserver?.acknowledged(target.id, request.trace, request.spanIds);
     } else if (outcome === 'unknown') {
       this.counts.unknown += 1;
       this.#unanswered.push(request);
@@ -271,22 +271,22 @@ export class SimWorkload {
   }
 
   /** One read, linearizable where the mode allows it; what it showed, with what has expired, or null if it was refused. */
-  async read(name: string, target: Target, trace: string): Promise<ReadonlySet<string> | null> {
-    const { history, scheduler, note, apWatch, random } = this.#options;
+  async read(name: string, target: ClientTarget, trace: string): Promise<ReadonlySet<string> | null> {
+    const { history, scheduler, recordOperation, apObserver, random } = this.#options;
     const startMs = scheduler.nowMs;
     const pending = history.read(`${name} through ${target.id}`, trace, 'linearizable');
-    const start = apWatch?.reads();
-    const asked = apWatch === null || random.below(4) === 0 ? 'linearizable' : null;
+    const start = apObserver?.reads();
+    const asked = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
     const answer = await this.#readPages(
       target,
       Buffer.from(trace, 'hex'),
-      name === 'at last' && apWatch ? null : asked,
+      name === 'at last' && apObserver ? null : asked,
     );
     this.counts.reads += 1;
-    note({
+    recordOperation({
       client: name,
       node: target.id,
-      what: 'read',
+      action: 'read',
       startMs,
       outcome: answer === null ? 'refused' : 'ok',
     });
@@ -300,17 +300,18 @@ export class SimWorkload {
     } else this.counts.staleReads += 1;
     const spanIds = new Set(shown);
     const { epoch } = target.store.cluster.mode;
-    if (start !== undefined) apWatch?.shown({ trace, node: target.id, start, consistency, spanIds, unsettled, epoch });
+    if (start !== undefined)
+      apObserver?.shown({ trace, node: target.id, start, consistency, spanIds, unsettled, epoch });
     return spanIds;
   }
 
   /** What the read would have shown had nothing expired: all of that was committed before the trim point that it took (rule D3). */
-  #withExpired(trace: string, { trace: bytes, base, expired }: Answer, target: Target): string[] {
+  #withExpired(trace: string, { trace: bytes, base, expired }: Answer, target: ClientTarget): string[] {
     const shown = spanIdsOf(bytes);
     const gone = base === 0 ? [] : this.#options.expired(this.#spanIds.get(trace) ?? [], base);
     if (expired) this.counts.expiredReads += 1;
     if (expired && gone.length === 0)
-      this.#options.broken(`R6: ${target.id} says that part of ${trace} has expired, but none of it has`);
+      this.#options.reportViolation(`R6: ${target.id} says that part of ${trace} has expired, but none of it has`);
     return [...shown, ...gone.filter((spanId) => !shown.includes(spanId))];
   }
 
@@ -318,7 +319,7 @@ export class SimWorkload {
    * The whole trace, however many pages it comes in; null when it was refused. Pages follow the log, so with all that later
    * ones add it is the trace as of the last: still one linearizable read.
    */
-  async #readPages(target: Target, traceId: Uint8Array, asked: Consistency | null): Promise<Answer | null> {
+  async #readPages(target: ClientTarget, traceId: Uint8Array, asked: Consistency | null): Promise<Answer | null> {
     const pages: Uint8Array[] = [];
     const unsettled = new Set<string>();
     let consistency: Consistency = 'linearizable';
@@ -343,18 +344,18 @@ export class SimWorkload {
     return { trace: mergeTraceSync(pages, traceId), pages: pages.length, base, expired, consistency, unsettled };
   }
 
-  #pick(): Target | undefined {
-    const stores = this.#options.stores();
+  #pick(): ClientTarget | undefined {
+    const stores = this.#options.getTargets();
     return stores[this.#options.random.below(Math.max(1, stores.length))];
   }
 
-  #withPatience<Result>(operation: Promise<Result>, gaveUp: Result, target: Target): Promise<Result> {
-    const { scheduler, broken } = this.#options;
+  #withPatience<Result>(operation: Promise<Result>, gaveUp: Result, target: ClientTarget): Promise<Result> {
+    const { scheduler, reportViolation } = this.#options;
     const startMs = scheduler.nowMs;
     return new Promise((resolve, reject) => {
       const cancel = scheduler.after(timeoutMs, () => {
         if (target.process.hasRunSince(startMs))
-          broken(`L2: ${target.id} ran all the time and did not answer within ${timeoutMs} ms`);
+          reportViolation(`L2: ${target.id} ran all the time and did not answer within ${timeoutMs} ms`);
         resolve(gaveUp);
       });
       operation.then(

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { entryKey, journalKey } from '../../../src/store/log/log-keys.ts';
-import { cutOff } from '../../sim/faults/network.ts';
+import { disconnect } from '../../sim/faults/network.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -38,14 +38,14 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every point (seed %
     for (const deleted of [traceIds.slice(0, 2), traceIds.slice(4)]) {
       await cluster.delete(leader, deleted);
       await cluster.runFor(100);
-      await cluster.runUntil(() => cluster.nodes.every((node) => node.saysClean));
+      await cluster.runUntil(() => cluster.nodes.every((node) => node.reportsPurged));
     }
     expect([...cluster.findings]).toEqual([]);
   });
 
   test('of replacing the uncommitted entries of a former leader', async () => {
     const { cluster, leader } = await startScene({ seed });
-    cutOff(cluster.links, leader, cluster.nodes);
+    disconnect(cluster.links, leader, cluster.nodes);
     const committed = lastIndexOf(leader);
     // Several blocks, so that the new log is also shorter.
     for (let sent = 0; sent < 3; sent += 1) cluster.send(leader, 2_000);
@@ -77,18 +77,18 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every point (seed %
     await cluster.write(leader, 12);
     await cluster.runUntil(() => leader.view.base > deletedAt);
     await cluster.start();
-    await cluster.runUntil(() => cluster.nodes.every((node) => node.saysClean));
+    await cluster.runUntil(() => cluster.nodes.every((node) => node.reportsPurged));
     expect([...cluster.findings]).toEqual([]);
   });
 
   test('of writing and draining the own log in mode ap', async () => {
     const { cluster, leader, follower } = await startScene({ seed, mode: 'ap' });
-    cutOff(cluster.links, follower, cluster.nodes);
+    disconnect(cluster.links, follower, cluster.nodes);
     const traceIds = await cluster.write(follower, 5);
     cluster.links.heal();
     await cluster.runFor(5_000);
     await cluster.delete(leader, traceIds.slice(0, 1));
-    await cluster.runUntil(() => cluster.nodes.every((node) => node.saysClean));
+    await cluster.runUntil(() => cluster.nodes.every((node) => node.reportsPurged));
     expect([...cluster.findings]).toEqual([]);
   });
 });
@@ -119,7 +119,7 @@ describe('verify still reports damage that resembles a crash', () => {
     await cluster.delete(leader, await cluster.write(leader, 1));
     const index = leader.store?.deletions.all[0]?.index ?? expect.fail('nothing was deleted');
     await cluster.write(leader, 12);
-    await cluster.runUntil(() => leader.view.base > index && leader.saysClean);
+    await cluster.runUntil(() => leader.view.base > index && leader.reportsPurged);
     leader.disk.keyValue('log').contents.set(toByteKey(journalKey(index, 'erase')), undefined);
     expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/missing from the list of deleted traces/)]);
   });

@@ -41,16 +41,16 @@ export class CrashPointCluster {
     const random = new SimRandom(seed);
     const scheduler = this.#scheduler;
     const ignore = (): void => undefined;
-    const failed = (_: SimNode, error: Error): void => void (this.#failure ??= error);
+    const onFatal = (_: SimNode, error: Error): void => void (this.#failure ??= error);
     const members = ['n1', 'n2', 'n3'].map(asNodeId);
     this.#random = new SeededRandom(seed);
-    this.links = new MessageLinks({ scheduler, random: random.fork('network'), note: ignore });
+    this.links = new MessageLinks({ scheduler, random: random.fork('network'), record: ignore });
     this.nodes = members.map(
       (id) =>
         new SimNode({
           ...{ id, members, scheduler, mode, links: this.links, random: random.fork(id), hasLargeBlocks: false },
           retention: { ageMs: null, bytes: retentionBytes ?? null },
-          watch: { leaving: ignore, delivered: ignore, written: ignore, committed: ignore, failed },
+          observer: { onSend: ignore, onDeliver: ignore, onWritten: ignore, onApplied: ignore, onFatal },
         }),
     );
   }

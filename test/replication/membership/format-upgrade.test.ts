@@ -48,10 +48,10 @@ const levels = (cluster: StoreCluster): unknown[] =>
 function watched(nodes: readonly ClusterNode[]): { views: readonly DiskView[]; early: string[] } {
   const early: string[] = [];
   const views = nodes.map(({ id, disk }) => {
-    const view: DiskView = new DiskView(disk, ({ kind, index, level }) => {
-      if (level > (view.hardState()?.formatLevelWritten ?? 0)) early.push(`${id}: entry ${index}, ${kind}`);
+    const view: DiskView = new DiskView(disk, ({ kind, index, formatLevel }) => {
+      if (formatLevel > (view.hardState()?.formatLevelWritten ?? 0)) early.push(`${id}: entry ${index}, ${kind}`);
     });
-    view.newestBelow(0);
+    view.findIndexBeforeTail(0);
     return view;
   });
   return { views, early };

@@ -87,7 +87,7 @@ describe('asked of any node', () => {
   test('a question that arrives twice is asked once', async () => {
     const stage = await readyCluster();
     const { cluster, followers } = stage;
-    cluster.network.disturb({ duplicatePpm: 1_000_000 });
+    cluster.network.setFaults({ duplicatePpm: 1_000_000 });
     expect(await ask(stage, followers[1], followers[0].id)).toContain(`${followers[0].id} leads term`);
   });
 

@@ -1,5 +1,5 @@
-/** What a fault is, and whom it can reach. */
-import type { Configurations } from '../configurations.ts';
+/** The definition of a fault, and the context through which it acts on the cluster. */
+import type { ConfigurationTracker } from '../configuration-tracker.ts';
 import type { FaultAtlas } from '../fault-atlas.ts';
 import type { BrokenInvariant } from '../invariants.ts';
 import type { SimLinks } from '../links.ts';
@@ -12,46 +12,48 @@ export interface FaultContext {
   readonly links: SimLinks;
   readonly scheduler: SimScheduler;
   readonly atlas: FaultAtlas;
-  /** This fault's own: one left out does not change the others. */
+  /** A stream dedicated to this fault, so that omitting one fault does not change the others. */
   readonly random: SimRandom;
-  /** Says what was done to whom. */
-  readonly note: (what: string, ...nodes: readonly SimNode[]) => void;
-  /** Undoes something later, unless all faults are over by then. */
-  readonly later: (delayMs: number, undo: () => void) => void;
-  /** Starts a node that is down, unless it is to stay down. */
-  readonly start: (node: SimNode) => void;
-  /** The nodes of the newest committed configuration. */
-  readonly voters: () => readonly SimNode[];
-  readonly configurations: Configurations;
-  /** The highest index known to be committed. */
-  readonly committed: () => number;
-  /** The newest hard-state counter of `node` that every other one has heard of in its present life; 0: not all have. */
-  readonly counterHeard: (node: SimNode) => number;
-  /** What only this node's own log held is gone: nobody can expect it any more. */
-  readonly ownLogLost: (node: SimNode) => void;
-  /** For so long no other fault begins, and none that was to come later. */
-  readonly quiet: (durationMs: number) => void;
-  readonly isQuiet: () => boolean;
-  /** A rule is broken. */
-  readonly broken: (what: BrokenInvariant) => void;
+  /** Records an action, and the nodes that it affects, in the journal. */
+  readonly record: (description: string, ...nodes: readonly SimNode[]) => void;
+  /** Schedules a follow-up, typically a recovery. It is skipped if the fault phase has ended by then. */
+  readonly schedule: (delayMs: number, action: () => void) => void;
+  /** Starts a node that is down, unless it must stay down. */
+  readonly startNode: (node: SimNode) => void;
+  /** Returns the voters of the latest committed configuration. */
+  readonly getVoters: () => readonly SimNode[];
+  readonly configurations: ConfigurationTracker;
+  /** Returns the highest index known to be committed. */
+  readonly getCommitIndex: () => number;
+  /**
+   * Returns the highest hard-state counter of `node` that every other voter has seen since it last started, or 0 if one
+   * has seen none.
+   */
+  readonly getObservedCounter: (node: SimNode) => number;
+  /** Tells the checker that spans held only by this node's local log are lost, so that reads need not return them. */
+  readonly onLocalLogLost: (node: SimNode) => void;
+  /** Suppresses new random faults for this long, as well as follow-up faults that check `isSuppressed`. */
+  readonly suppressFaults: (durationMs: number) => void;
+  readonly isSuppressed: () => boolean;
+  readonly reportViolation: (message: BrokenInvariant) => void;
 }
 
 export interface Fault {
   readonly name: string;
-  /** Share of all faults drawn; 0: it only follows from what happens. */
+  /** Relative probability of being drawn. 0 for faults that are only triggered by events. */
   readonly weight: number;
-  readonly bring: (context: FaultContext) => void;
+  readonly inject: (context: FaultContext) => void;
 }
 
-export function anyNode(f: FaultContext): SimNode {
-  return f.random.pick(f.nodes);
+export function pickNode(ctx: FaultContext): SimNode {
+  return ctx.random.pick(ctx.nodes);
 }
 
-export function leaderOf(f: FaultContext): SimNode | undefined {
-  return f.nodes.find((node) => node.store?.cluster.replicaStatus?.role === 'leader');
+export function findLeader(ctx: FaultContext): SimNode | undefined {
+  return ctx.nodes.find((node) => node.store?.cluster.replicaStatus?.role === 'leader');
 }
 
-export function onLeader(f: FaultContext, action: (node: SimNode) => void): void {
-  const leader = leaderOf(f);
+export function withLeader(ctx: FaultContext, action: (node: SimNode) => void): void {
+  const leader = findLeader(ctx);
   if (leader !== undefined) action(leader);
 }

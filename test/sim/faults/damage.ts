@@ -1,123 +1,130 @@
-/** Disks that lose or alter what they had taken, as far as the fault atlas allows. */
+/** Faults that lose or corrupt stored data, within the limits set by the fault atlas. */
 import { asIndex } from '../../../src/raft/types.ts';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { entriesEnd, entryKey } from '../../../src/store/log/log-keys.ts';
 import type { SimNode } from '../sim-node.ts';
 import { verifiedTailBytes } from '../sim-node.ts';
-import { anyNode, type FaultContext } from './context.ts';
+import { pickNode, type FaultContext } from './context.ts';
 import { crash } from './process.ts';
 
 const entryRange = { gte: entryKey(0), lt: entriesEnd };
 
-/** As long as a node may take to be refused by the others. */
-const rollBackMs = 3_000;
+/** Maximum time for the peers to reject a node whose hard state was rolled back. */
+const rejectionTimeoutMs = 3_000;
 
 /**
- * `node` has just replaced entries, and its disk forgets it again: the old entries are back, chained and whole, under a hard
- * state that may already call their successors committed.
+ * Undoes the writes with which `node` has just replaced conflicting entries. The old entries return, intact and
+ * correctly chained, under a hard state that may already mark their replacements as committed.
  */
-export function bringReplacedBack(f: FaultContext, node: SimNode): void {
-  if (!f.random.chance(0.8)) return;
-  f.later(f.random.between(5, 60), () =>
-    hurt(f, 'replaced entries back', node, () => node.disk.cutLog('log', 1 + f.random.below(6))),
+export function restoreReplacedEntries(ctx: FaultContext, node: SimNode): void {
+  if (!ctx.random.chance(0.8)) return;
+  ctx.schedule(ctx.random.between(5, 60), () =>
+    damageIfAllowed(ctx, 'replaced entries back', node, () => node.disk.cutLog('log', 1 + ctx.random.below(6))),
   );
 }
 
-/** Kills a node, hurts its disk while it is down, starts it again. */
-function hurt(f: FaultContext, what: string, node: SimNode, damage: () => void): void {
-  if (f.isQuiet() || !f.atlas.mayHurt([node])) return;
-  f.note(what, node);
-  node.crash(f.random.chance(0.5) ? 'power' : 'process');
-  (f.atlas.counts(node) ? f.atlas.damaged : f.atlas.damagedOutside).add(node.id);
+/** Crashes a node, damages its disk and restarts it, if the fault atlas allows that. */
+function damageIfAllowed(ctx: FaultContext, description: string, node: SimNode, damage: () => void): void {
+  if (ctx.isSuppressed() || !ctx.atlas.canDamage([node])) return;
+  ctx.record(description, node);
+  node.crash(ctx.random.chance(0.5) ? 'power' : 'process');
+  (ctx.atlas.isPotentialVoter(node) ? ctx.atlas.damaged : ctx.atlas.damagedNonVoters).add(node.id);
   damage();
-  f.later(f.random.between(20, 1_500), () => f.start(node));
+  ctx.schedule(ctx.random.between(20, 1_500), () => ctx.startNode(node));
 }
 
-export function damageLog(f: FaultContext): void {
-  const node = anyNode(f);
-  const [what, damage] = f.random.pick<[string, () => void]>([
+export function damageLog(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['log cut', () => node.disk.cutLog('log')],
     ['batch of the log vanished', () => node.disk.dropBatch('log')],
     ['bit of the log flipped', () => node.disk.flipBit('log')],
     ['table of the log lost', () => node.disk.forget('log', entryRange)],
     ['value of the log garbled', () => node.disk.garble('log', entryRange)],
   ]);
-  hurt(f, what, node, damage);
+  damageIfAllowed(ctx, description, node, damage);
 }
 
-/** An entry that was committed long ago, below what an open verifies: found when it is read, and fetched from a peer (rule A4). */
-export function damageOldEntry(f: FaultContext): void {
-  const node = anyNode(f);
-  // Far enough below that no open looks there: a fault of the tail may end the log, and counts as another damage.
-  const newest = Math.min(f.committed() - 20, node.view.newestBelow(3 * verifiedTailBytes));
+/**
+ * Corrupts an old committed entry, below the tail that is verified at startup. The damage is found when the entry is
+ * read, and repaired from a peer (rule A4).
+ */
+export function damageOldEntry(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  // Stay well below the verified tail: damage there may truncate the log, which is a different fault.
+  const maxIndex = Math.min(ctx.getCommitIndex() - 20, node.view.findIndexBeforeTail(3 * verifiedTailBytes));
   const { base } = node.view;
-  if (newest <= base) return;
-  if (f.random.chance(0.3)) return damageExpiring(f, node, newest);
-  const index = base + 1 + f.random.below(newest - base);
-  if (!f.atlas.mayLoseEntry(node, index)) return;
-  f.note(`entry ${index} damaged`, node);
-  damageEntry(f, node, index);
-  // While it runs, or where its next life finds it.
-  if (f.random.chance(0.5)) crash(f, node, 'process');
+  if (maxIndex <= base) return;
+  if (ctx.random.chance(0.3)) return damageExpiringEntries(ctx, node, maxIndex);
+  const index = base + 1 + ctx.random.below(maxIndex - base);
+  if (!ctx.atlas.canLoseEntry(node, index)) return;
+  ctx.record(`entry ${index} damaged`, node);
+  damageEntry(ctx, node, index);
+  // The damage is found either by the running process or after a restart.
+  if (ctx.random.chance(0.5)) crash(ctx, node, 'process');
 }
 
-/** Several that are about to expire, on a slow disk: trims overtake their repairs (rule E1). */
-function damageExpiring(f: FaultContext, node: SimNode, newest: number): void {
+/**
+ * Corrupts several entries that are about to expire, and slows the disk, so that trims race with their repair (rule
+ * E1).
+ */
+function damageExpiringEntries(ctx: FaultContext, node: SimNode, maxIndex: number): void {
   const { base } = node.view;
-  const count = Math.min(4 + f.random.below(8), newest - base);
+  const count = Math.min(4 + ctx.random.below(8), maxIndex - base);
   const indices = Array.from({ length: count }, (_, n) => base + 1 + n).filter((index) =>
-    f.atlas.mayLoseEntry(node, index),
+    ctx.atlas.canLoseEntry(node, index),
   );
   if (indices.length === 0) return;
-  f.note(`entries ${indices.join(' ')} damaged`, node);
-  for (const index of indices) damageEntry(f, node, index);
-  const lowestMs = f.random.between(100, 300);
-  node.disk.latency = { ...node.disk.latency, syncMs: [lowestMs, 2 * lowestMs], slowChance: 0 };
-  f.later(f.random.between(3_000, 8_000), () => node.disk.heal());
+  ctx.record(`entries ${indices.join(' ')} damaged`, node);
+  for (const index of indices) damageEntry(ctx, node, index);
+  const minSyncMs = ctx.random.between(100, 300);
+  node.disk.latency = { ...node.disk.latency, syncMs: [minSyncMs, 2 * minSyncMs], slowChance: 0 };
+  ctx.schedule(ctx.random.between(3_000, 8_000), () => node.disk.heal());
 }
 
-/** One entry of a node that runs: only the scrub reads it again (invariant X7). */
-export function damageUnread(f: FaultContext): void {
-  const node = f.random.pick(f.voters());
+/** Corrupts one entry of a running node, which only the scrub will read again (invariant X7). */
+export function damageUnreadEntry(ctx: FaultContext): void {
+  const node = ctx.random.pick(ctx.getVoters());
   const { base } = node.view;
-  if (f.committed() <= base) return;
-  const index = base + 1 + f.random.below(f.committed() - base);
-  if (!f.atlas.mayLoseEntry(node, index)) return;
-  f.note(`entry ${index} damaged`, node);
-  damageEntry(f, node, index);
+  if (ctx.getCommitIndex() <= base) return;
+  const index = base + 1 + ctx.random.below(ctx.getCommitIndex() - base);
+  if (!ctx.atlas.canLoseEntry(node, index)) return;
+  ctx.record(`entry ${index} damaged`, node);
+  damageEntry(ctx, node, index);
 }
 
-export function damageEntry(f: FaultContext, node: SimNode, index: number): void {
-  f.atlas.holes.add(`${node.id} ${index}`);
+export function damageEntry(ctx: FaultContext, node: SimNode, index: number): void {
+  ctx.atlas.holes.add(`${node.id} ${index}`);
   node.disk.flipBit('log', { gte: entryKey(asIndex(index)), lt: entryKey(asIndex(index + 1)) });
 }
 
 /**
- * One copy; the other one must do. Where it was damaged before and not written since, there is no other one: then the copy stays.
+ * Corrupts one copy of the hard state; the other copy must suffice. If earlier damage has left no other copy, the slot
+ * is restored.
  */
-export function damageHardState(f: FaultContext): void {
-  const node = anyNode(f);
-  hurt(f, 'copy of the hard state damaged', node, () => {
+export function damageHardState(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  damageIfAllowed(ctx, 'copy of the hard state damaged', node, () => {
     const counter = node.view.hardStateCounter;
-    const wasHurt = node.disk.isDamaged('hard-state');
-    const slot = f.random.below(hardStateSlots.slotCount);
-    const before = node.disk.readSlot('hard-state', slot, hardStateSlots.slotBytes);
-    loseSlot(f, node, slot);
-    if (before !== null && wasHurt && node.view.hardStateCounter !== counter)
-      node.disk.overwriteSlot('hard-state', slot, before);
+    const wasDamaged = node.disk.isDamaged('hard-state');
+    const slot = ctx.random.below(hardStateSlots.slotCount);
+    const original = node.disk.readSlot('hard-state', slot, hardStateSlots.slotBytes);
+    destroySlot(ctx, node, slot);
+    if (original !== null && wasDamaged && node.view.hardStateCounter !== counter)
+      node.disk.overwriteSlot('hard-state', slot, original);
   });
 }
 
-/** Not one bit: most of a slot is padding. */
-function loseSlot({ random }: FaultContext, node: SimNode, slot: number): void {
+/** Overwrites the whole slot: a single flipped bit would usually hit padding. */
+function destroySlot({ random }: FaultContext, node: SimNode, slot: number): void {
   const { slotBytes } = hardStateSlots;
   node.disk.overwriteSlot('hard-state', slot, random.pick([new Uint8Array(slotBytes), random.bytes(slotBytes)]));
 }
 
-/** An index that does not belong to its log is never used (invariant X2). */
-export function damageIndex(f: FaultContext): void {
-  const node = anyNode(f);
-  const [what, damage] = f.random.pick<[string, () => void]>([
+/** An index that does not match its log must never be used (invariant X2). */
+export function damageIndex(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['index cut', () => node.disk.cutLog('index')],
     ['batch of the index vanished', () => node.disk.dropBatch('index')],
     ['bit of the index flipped', () => node.disk.flipBit('index')],
@@ -129,74 +136,79 @@ export function damageIndex(f: FaultContext): void {
     ['index refuses to open', () => node.disk.failOpen('index')],
     ['index lost', () => node.disk.loseStore('index')],
   ]);
-  // The index promises nothing: any number of nodes may lose theirs.
-  damageWhileDown(f, what, node, damage);
+  // The index can be rebuilt, so any number of nodes may lose theirs.
+  damageWhileDown(ctx, description, node, damage);
 }
 
-/** Kills a node, damages its disk, and starts it again. */
-export function damageWhileDown(f: FaultContext, what: string, node: SimNode, damage: () => void): void {
-  f.note(what, node);
-  node.crash(f.random.chance(0.5) ? 'power' : 'process');
+/** Crashes a node, damages its disk and restarts it, without consulting the fault atlas. */
+export function damageWhileDown(ctx: FaultContext, description: string, node: SimNode, damage: () => void): void {
+  ctx.record(description, node);
+  node.crash(ctx.random.chance(0.5) ? 'power' : 'process');
   damage();
-  f.later(f.random.between(20, 1_500), () => f.start(node));
+  ctx.schedule(ctx.random.between(20, 1_500), () => ctx.startNode(node));
 }
 
-export function loseLog(f: FaultContext): void {
-  const node = anyNode(f);
-  hurt(f, 'log lost', node, () => node.disk.loseStore('log'));
+export function loseLog(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  damageIfAllowed(ctx, 'log lost', node, () => node.disk.loseStore('log'));
 }
 
-/** The disk is a new incarnation, no voter: it takes the place of the old one as a learner first (rules A3, B2). */
-export function loseHardState(f: FaultContext): void {
-  const node = anyNode(f);
-  hurt(f, 'hard state lost', node, () => {
-    f.atlas.lose(node);
-    if (f.random.chance(0.5)) node.disk.slotFiles.delete('hard-state');
-    else for (let slot = 0; slot < hardStateSlots.slotCount; slot += 1) loseSlot(f, node, slot);
+/**
+ * The disk becomes a new incarnation, which is not a voter. It must join as a learner to replace the old one (rules A3,
+ * B2).
+ */
+export function loseHardState(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  damageIfAllowed(ctx, 'hard state lost', node, () => {
+    ctx.atlas.markVoterLost(node);
+    if (ctx.random.chance(0.5)) node.disk.slotFiles.delete('hard-state');
+    else for (let slot = 0; slot < hardStateSlots.slotCount; slot += 1) destroySlot(ctx, node, slot);
   });
 }
 
 /**
- * All copies are older than what peers heard of, and those remember it: nobody talks to it, and it stops (rule A3). What
- * they remember does not outlive their process, so nothing else happens until it was told.
+ * Rolls every copy of the hard state back behind the counter that the peers have seen. They must reject the node, and
+ * it must stop (rule A3). Peers keep the counter only in memory, so other faults are suppressed until the node has been
+ * rejected.
  */
-export function rollHardStateBack(f: FaultContext): void {
-  const node = anyNode(f);
-  const others = f.voters().filter((other) => other !== node);
+export function rollBackHardState(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  const others = ctx.getVoters().filter((other) => other !== node);
   if (
-    !f.voters().includes(node) ||
+    !ctx.getVoters().includes(node) ||
     !others.every(({ store, disk }) => store?.ready === true && disk.writeErrors.size === 0)
   )
     return;
-  const heard = f.counterHeard(node);
-  // A disk that was replaced meanwhile has nothing of what they heard of. Of a young one, nothing would be left.
-  if (heard < 4 || node.view.hardStateCounter < heard || !f.atlas.mayHurt([node])) return;
+  const observedCounter = ctx.getObservedCounter(node);
+  // A disk that has since been replaced does not have the state that the peers saw, and a young one would have nothing
+  // left.
+  if (observedCounter < 4 || node.view.hardStateCounter < observedCounter || !ctx.atlas.canDamage([node])) return;
   node.crash('process');
-  node.disk.revertSlotWrites('hard-state', Math.max(1, node.view.hardStateCounter - heard + 1));
-  if (node.view.hardStateCounter >= heard) {
-    // A write that was in flight stands in the other generation: what the peers know of is still there.
-    f.start(node);
+  node.disk.revertSlotWrites('hard-state', Math.max(1, node.view.hardStateCounter - observedCounter + 1));
+  if (node.view.hardStateCounter >= observedCounter) {
+    // A write that was in flight survives in the other generation, so the state that the peers saw is still on disk.
+    ctx.startNode(node);
     return;
   }
-  f.note('hard state rolled back', node);
-  f.quiet(rollBackMs);
+  ctx.record('hard state rolled back', node);
+  ctx.suppressFaults(rejectionTimeoutMs);
   for (const { boot } of others) boot?.process.armCrashPoint(Infinity, () => undefined);
-  f.atlas.damaged.add(node.id);
-  f.atlas.lost.add(node.id);
+  ctx.atlas.damaged.add(node.id);
+  ctx.atlas.lostVoters.add(node.id);
   node.start();
-  f.atlas.barred.add(node.id);
-  f.later(rollBackMs, () => {
+  ctx.atlas.banned.add(node.id);
+  ctx.schedule(rejectionTimeoutMs, () => {
     if (node.store?.cluster.replicaStatus?.leader != null)
-      f.broken(`W4: ${node.id} came back with less than it had promised, and is not refused`);
+      ctx.reportViolation(`W4: ${node.id} came back with less than it had promised, and is not refused`);
     node.crash('process');
   });
 }
 
-export function replaceDisk(f: FaultContext): void {
-  const node = anyNode(f);
-  hurt(f, 'disk replaced', node, () => {
-    f.atlas.lose(node);
-    f.ownLogLost(node);
+export function replaceDisk(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  damageIfAllowed(ctx, 'disk replaced', node, () => {
+    ctx.atlas.markVoterLost(node);
+    ctx.onLocalLogLost(node);
     node.disk.wipe();
   });
 }

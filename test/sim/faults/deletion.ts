@@ -1,4 +1,7 @@
-/** What can bring a deleted trace back to a disk. Chance alone hardly ever puts these steps in the right order. */
+/**
+ * Scripted faults that could bring a deleted trace back onto a disk. Random faults almost never occur in the required
+ * order.
+ */
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
 import { decodeEntry, encodeEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
@@ -6,82 +9,90 @@ import type { DeletionClients } from '../deletion-clients.ts';
 import type { EntryOnDisk } from '../disk-view.ts';
 import { toByteKey } from '../platform/ordered-bytes.ts';
 import { type SimNode, verifiedTailBytes } from '../sim-node.ts';
-import { type FaultContext, leaderOf } from './context.ts';
+import { type FaultContext, findLeader } from './context.ts';
 import { damageEntry } from './damage.ts';
-import { cleanStop } from './process.ts';
+import { stopCleanly } from './process.ts';
 
-/** For a deletion, the next look of the cleaner, a start and a repair. */
-const behindMs = 4_000;
+/** Long enough for a deletion, the purger's next poll, a restart and a repair. */
+const lagMs = 4_000;
 const pollIntervalMs = 100;
-const looksMax = 25;
+const maxPolls = 25;
 
 /**
- * One follower does not hear of a deletion. Another one cleans its blocks, loses them, and may get them back from the first (rule A4). The
- * first one also takes more spans of these traces.
+ * Cuts one follower off from a deletion. Another follower purges its blocks, loses them, and may then repair them from
+ * the lagging follower (rule A4). The lagging follower also receives more spans of the deleted traces.
  */
-export function deleteWithOneBehind(f: FaultContext, deletions: DeletionClients): void {
-  const leader = leaderOf(f);
-  const [behind, node] = f.random.shuffle(f.voters().filter((one) => one !== leader && one.store?.ready === true));
-  if (f.isQuiet() || leader === undefined || behind === undefined || node === undefined) return;
-  // An open must not look there: a fault of the tail may end the log.
-  const newest = Math.min(f.committed() - 20, node.view.newestBelow(3 * verifiedTailBytes));
-  const old = entriesOf(node, newest).slice(-40);
-  const traceIds = deletions.lastingIn(old.map(({ payload }) => payload));
+export function deleteWithLaggingFollower(ctx: FaultContext, deletions: DeletionClients): void {
+  const leader = findLeader(ctx);
+  const [lagging, node] = ctx.random.shuffle(
+    ctx.getVoters().filter((voter) => voter !== leader && voter.store?.ready === true),
+  );
+  if (ctx.isSuppressed() || leader === undefined || lagging === undefined || node === undefined) return;
+  // Stay below the tail that is verified at startup: damage there may truncate the log.
+  const maxIndex = Math.min(ctx.getCommitIndex() - 20, node.view.findIndexBeforeTail(3 * verifiedTailBytes));
+  const oldEntries = listEntries(node, maxIndex).slice(-40);
+  const traceIds = deletions.lastingIn(oldEntries.map(({ payload }) => payload));
   if (traceIds.length === 0) return;
-  f.note('a deletion that does not reach', behind);
-  f.quiet(behindMs);
-  f.links.cut(leader.id, behind.id);
-  f.later(behindMs, () => f.links.heal());
-  f.later(behindMs - f.random.between(0, 500), () => deletions.sendAgain(behind.id, traceIds));
+  ctx.record('a deletion that does not reach', lagging);
+  ctx.suppressFaults(lagMs);
+  ctx.links.cut(leader.id, lagging.id);
+  ctx.schedule(lagMs, () => ctx.links.heal());
+  ctx.schedule(lagMs - ctx.random.between(0, 500), () => deletions.sendAgain(lagging.id, traceIds));
   deletions.deleteNow(leader.id, traceIds);
-  const loseRewritten = (): boolean => {
-    const rewritten = old.filter(({ index, payload }) => {
-      const now = node.view.entry(index);
-      return now !== null && now.payload.length < payload.length && f.atlas.mayLoseEntry(node, index);
+  const damageRewrittenEntries = (): boolean => {
+    const rewritten = oldEntries.filter(({ index, payload }) => {
+      const current = node.view.entry(index);
+      return current !== null && current.payload.length < payload.length && ctx.atlas.canLoseEntry(node, index);
     });
-    if (rewritten.length === 0 || !node.saysClean) return false;
-    f.note(`rewritten entries ${rewritten.map(({ index }) => index).join(' ')} damaged`, node);
-    for (const { index } of rewritten) damageEntry(f, node, index);
-    // Otherwise it repairs them from its memory.
+    if (rewritten.length === 0 || !node.reportsPurged) return false;
+    ctx.record(`rewritten entries ${rewritten.map(({ index }) => index).join(' ')} damaged`, node);
+    for (const { index } of rewritten) damageEntry(ctx, node, index);
+    // Without a restart, the node would repair the entries from memory.
     node.crash('process');
-    f.later(f.random.between(20, 200), () => f.start(node));
+    ctx.schedule(ctx.random.between(20, 200), () => ctx.startNode(node));
     return true;
   };
-  const look = (left: number): void => {
-    if (left > 0 && !loseRewritten()) f.later(pollIntervalMs, () => look(left - 1));
+  const poll = (remaining: number): void => {
+    if (remaining > 0 && !damageRewrittenEntries()) ctx.schedule(pollIntervalMs, () => poll(remaining - 1));
   };
-  look(looksMax);
+  poll(maxPolls);
 }
 
-/** A node stops before it has cleaned a block that came after the deletion. It flushes its index, so it does not apply the block again. */
-export function stopBeforeCleaning(f: FaultContext): void {
-  const node = f.random.pick(f.voters());
-  f.later(f.random.between(20, 200), () => {
-    if (!f.isQuiet() && !node.stopping) cleanStop(f, node);
+/**
+ * Stops a node before it has purged a block that was committed after the deletion. A clean stop flushes the index, so
+ * the node does not apply that block again.
+ */
+export function stopBeforePurge(ctx: FaultContext): void {
+  const node = ctx.random.pick(ctx.getVoters());
+  ctx.schedule(ctx.random.between(20, 200), () => {
+    if (!ctx.isSuppressed() && !node.isStopping) stopCleanly(ctx, node);
   });
 }
 
 /**
- * A rewritten entry of a node that runs has its former payload under the new mark, and the checksum of the record is right. So only the hash in
- * the mark shows the damage, and only the scrub looks at that (invariant X7).
+ * Puts the original payload back into a rewritten entry of a running node, under the new rewrite mark and with a valid
+ * record checksum. Only the hash in the mark reveals the damage, and only the scrub checks it (invariant X7).
  */
-export function mixUpPayload(f: FaultContext, original: (index: LogIndex) => Uint8Array | undefined): void {
-  const node = f.random.pick(f.voters());
-  const rewritten = entriesOf(node, f.committed()).filter(
-    ({ index, isRewritten }) => isRewritten && f.atlas.mayLoseEntry(node, index),
+export function restoreOriginalPayload(
+  ctx: FaultContext,
+  getOriginalPayload: (index: LogIndex) => Uint8Array | undefined,
+): void {
+  const node = ctx.random.pick(ctx.getVoters());
+  const rewritten = listEntries(node, ctx.getCommitIndex()).filter(
+    ({ index, isRewritten }) => isRewritten && ctx.atlas.canLoseEntry(node, index),
   );
   if (rewritten.length === 0) return;
-  const { index } = f.random.pick(rewritten);
+  const { index } = ctx.random.pick(rewritten);
   const [log, key] = [node.disk.keyValue('log'), toByteKey(entryKey(index))];
-  const [record, payload] = [log.contents.get(key), original(index)];
+  const [record, payload] = [log.contents.get(key), getOriginalPayload(index)];
   if (record === undefined || payload === undefined) return;
-  f.note(`entry ${index} has its former payload`, node);
-  f.atlas.holes.add(`${node.id} ${index}`);
+  ctx.record(`entry ${index} has its former payload`, node);
+  ctx.atlas.holes.add(`${node.id} ${index}`);
   log.corruptValue(key, encodeEntry({ ...decodeEntry(record, index), payload }));
 }
 
-/** The whole entries on the disk of `node`, up to `last`. */
-function entriesOf({ view }: SimNode, last: number): readonly EntryOnDisk[] {
+/** Returns the intact entries on the node's disk, up to `last`. */
+function listEntries({ view }: SimNode, last: number): readonly EntryOnDisk[] {
   const { base } = view;
   return Array.from({ length: Math.max(0, last - base) }, (_, n) => view.entry(asIndex(base + 1 + n)) ?? []).flat();
 }

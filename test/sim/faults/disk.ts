@@ -1,68 +1,68 @@
-/** Disks that are slow, hang, fail or are full, and lose nothing that they had taken. */
+/** Disk faults that lose no data: slowness, hangs, write errors and lack of space. */
 import type { SimNode } from '../sim-node.ts';
-import { anyNode, leaderOf, type FaultContext } from './context.ts';
+import { pickNode, findLeader, type FaultContext } from './context.ts';
 
-export function stall(f: FaultContext, node: SimNode, durationMs: number): void {
-  f.note(durationMs === Infinity ? 'disk hangs' : 'disk stalls', node);
-  node.disk.stall(f.scheduler.nowMs + durationMs);
-  if (durationMs === Infinity) f.later(f.random.between(5_000, 20_000), () => node.disk.heal());
+export function stallDisk(ctx: FaultContext, node: SimNode, durationMs: number): void {
+  ctx.record(durationMs === Infinity ? 'disk hangs' : 'disk stalls', node);
+  node.disk.stall(ctx.scheduler.nowMs + durationMs);
+  if (durationMs === Infinity) ctx.schedule(ctx.random.between(5_000, 20_000), () => node.disk.heal());
 }
 
-export function stallOrSlowDown(f: FaultContext): void {
-  const node = anyNode(f);
-  const durationMs = f.random.between(100, 2_500);
-  if (f.random.chance(0.4)) slowDisk(f);
-  else stall(f, node, durationMs);
+export function stallOrSlowDown(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  const durationMs = ctx.random.between(100, 2_500);
+  if (ctx.random.chance(0.4)) slowDownDisk(ctx);
+  else stallDisk(ctx, node, durationMs);
 }
 
-/** A write fails; the node must stop, never retry, and come back (rule A5). */
-export function failWrites(f: FaultContext): void {
-  const node = anyNode(f);
-  const store = f.random.pick(['log', 'hard-state', '*']);
-  f.note(`writes of ${store} fail`, node);
+/** After a failed write, the node must stop without retrying, and recover on restart (rule A5). */
+export function failWrites(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  const store = ctx.random.pick(['log', 'hard-state', '*']);
+  ctx.record(`writes of ${store} fail`, node);
   node.disk.fail(store, 'io');
-  f.later(f.random.between(100, 1_500), () => {
+  ctx.schedule(ctx.random.between(100, 1_500), () => {
     node.disk.heal();
-    f.start(node);
+    ctx.startNode(node);
   });
 }
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
 /**
- * What a foreign file leaves free: nothing, too little to open, room for a few blocks that a node must not take, or for all
- * that it may take while its clients are refused (rule A5).
+ * Amounts of free space to leave: none; too little to open a store; room for a few blocks that the node must not
+ * accept; or room to keep replicating while it rejects clients (rule A5).
  */
-const leftFree = [0, 8 * KiB, 31 * MiB, 33 * MiB, 60 * MiB];
+const freeSpaceLevels = [0, 8 * KiB, 31 * MiB, 33 * MiB, 60 * MiB];
 
-/** No write succeeds until there is space, but by the ballast; or a foreign file takes it, to the last byte or nearly. */
-export function fillDisk(f: FaultContext): void {
-  const node = f.random.chance(0.5) ? anyNode(f) : (leaderOf(f) ?? anyNode(f));
-  const freeBytes = f.random.pick([null, ...leftFree]);
-  f.note(freeBytes === null ? 'disk full' : `disk filled but for ${freeBytes} bytes`, node);
+/** Either fails every write with a full disk, or grows an external file until little or no space is free. */
+export function fillDisk(ctx: FaultContext): void {
+  const node = ctx.random.chance(0.5) ? pickNode(ctx) : (findLeader(ctx) ?? pickNode(ctx));
+  const freeBytes = ctx.random.pick([null, ...freeSpaceLevels]);
+  ctx.record(freeBytes === null ? 'disk full' : `disk filled but for ${freeBytes} bytes`, node);
   if (freeBytes === null) node.disk.fail('*', 'full');
   else node.disk.space.fillTo(freeBytes);
-  f.later(f.random.between(50, 1_000), () => f.start(node));
-  f.later(f.random.between(1_000, 10_000), () => {
+  ctx.schedule(ctx.random.between(50, 1_000), () => ctx.startNode(node));
+  ctx.schedule(ctx.random.between(1_000, 10_000), () => {
     node.disk.heal();
-    f.start(node);
+    ctx.startNode(node);
   });
 }
 
-/** It takes tens of times as long for each write, for long enough that its node must be noticed (rule G3). */
-function slowDisk(f: FaultContext): void {
-  const node = f.random.chance(0.7) ? (leaderOf(f) ?? anyNode(f)) : anyNode(f);
-  f.note('slow disk', node);
-  const lowestMs = f.random.between(40, 120);
-  // Steadily: a rare long one would take so long that its node is not well when all others are.
-  node.disk.latency = { ...node.disk.latency, syncMs: [lowestMs, 2 * lowestMs], slowChance: 0 };
-  f.later(f.random.between(10_000, 20_000), () => node.disk.heal());
+/** Makes every sync tens of times slower, for long enough that the cluster must react (rule G3). */
+function slowDownDisk(ctx: FaultContext): void {
+  const node = ctx.random.chance(0.7) ? (findLeader(ctx) ?? pickNode(ctx)) : pickNode(ctx);
+  ctx.record('slow disk', node);
+  const minSyncMs = ctx.random.between(40, 120);
+  // No outliers: at this latency, one would last so long that the node is still stalled after all faults have ended.
+  node.disk.latency = { ...node.disk.latency, syncMs: [minSyncMs, 2 * minSyncMs], slowChance: 0 };
+  ctx.schedule(ctx.random.between(10_000, 20_000), () => node.disk.heal());
 }
 
-/** It costs memory, not data: the node goes on (rule A5). */
-export function failIndex(f: FaultContext): void {
-  const node = anyNode(f);
-  f.note('index not writable', node);
-  node.disk.fail('index', f.random.pick(['io', 'full']));
-  f.later(f.random.between(500, 8_000), () => node.disk.heal());
+/** Failed index writes cost memory, not data, so the node keeps running (rule A5). */
+export function failIndexWrites(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  ctx.record('index not writable', node);
+  node.disk.fail('index', ctx.random.pick(['io', 'full']));
+  ctx.schedule(ctx.random.between(500, 8_000), () => node.disk.heal());
 }

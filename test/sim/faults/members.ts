@@ -1,72 +1,74 @@
-/** Operators who change the members while everything else goes wrong, as far as the fault atlas allows. */
+/** Membership changes that an operator requests during other faults, within the limits set by the fault atlas. */
 import { QuorateError } from '../../../src/common/errors.ts';
 import type { ConfigurationChange } from '../../../src/raft/configuration.ts';
 import { type Configuration, toNodeId, type ReplicaId, toReplicaId } from '../../../src/raft/types.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { FaultContext } from './context.ts';
 
-/** So long after its deadline may a request still be on its way to a leader. */
-const straySeconds = 10;
-const fewestVoters = 3;
+/** How long after its deadline a request may still be in flight to a leader. */
+const inFlightSeconds = 10;
+const minVoters = 3;
 
-/** A node that is no member comes in. */
-export function addMember(f: FaultContext): void {
-  const node = outsider(f);
-  if (node !== undefined) ask(f, `add ${node.id}`, node, null, adding(node, null));
+export function addMember(ctx: FaultContext): void {
+  const node = pickNonVoter(ctx);
+  if (node !== undefined) requestChange(ctx, `add ${node.id}`, node, null, createAddChange(node, null));
 }
 
-/** A node that is no member takes the place of a voter. */
-export function replaceMember(f: FaultContext): void {
-  const node = outsider(f);
-  const leaving = f.random.pick(f.voters());
+/** Replaces a voter with a node that is not a member. */
+export function replaceMember(ctx: FaultContext): void {
+  const node = pickNonVoter(ctx);
+  const leaving = ctx.random.pick(ctx.getVoters());
   if (node === undefined || node === leaving) return;
-  ask(f, `replace ${leaving.id} by ${node.id}`, node, leaving, adding(node, leaving));
+  requestChange(ctx, `replace ${leaving.id} by ${node.id}`, node, leaving, createAddChange(node, leaving));
 }
 
-export function removeMember(f: FaultContext): void {
-  const node = f.random.pick(f.voters());
-  if (f.voters().length <= fewestVoters) return;
-  ask(f, `remove ${node.id}`, node, null, (configuration) => {
-    const replica = voterOf(configuration, node);
+export function removeMember(ctx: FaultContext): void {
+  const node = ctx.random.pick(ctx.getVoters());
+  if (ctx.getVoters().length <= minVoters) return;
+  requestChange(ctx, `remove ${node.id}`, node, null, (configuration) => {
+    const replica = findVoter(configuration, node);
     return replica === undefined ? null : { kind: 'remove', replica };
   });
 }
 
-function outsider(f: FaultContext): SimNode | undefined {
-  const voters = f.voters();
-  const outside = f.nodes.filter((node) => !voters.includes(node) && !f.atlas.barred.has(node.id));
-  return outside[f.random.below(Math.max(1, outside.length))];
+function pickNonVoter(ctx: FaultContext): SimNode | undefined {
+  const voters = ctx.getVoters();
+  const candidates = ctx.nodes.filter((node) => !voters.includes(node) && !ctx.atlas.banned.has(node.id));
+  return candidates[ctx.random.below(Math.max(1, candidates.length))];
 }
 
-const voterOf = (configuration: Configuration, node: SimNode): ReplicaId | undefined =>
+const findVoter = (configuration: Configuration, node: SimNode): ReplicaId | undefined =>
   configuration.voters.find((voter) => toNodeId(voter) === node.id);
 
-function adding(node: SimNode, leaving: SimNode | null): (configuration: Configuration) => ConfigurationChange | null {
+function createAddChange(
+  node: SimNode,
+  leaving: SimNode | null,
+): (configuration: Configuration) => ConfigurationChange | null {
   return (configuration) => {
     const incarnation = node.view.hardState()?.incarnation;
-    const replaces = leaving === null ? null : voterOf(configuration, leaving);
+    const replaces = leaving === null ? null : findVoter(configuration, leaving);
     if (incarnation === undefined || replaces === undefined) return null;
     return { kind: 'add', replica: toReplicaId(node.id, incarnation), replaces, addresses: {} };
   };
 }
 
-function ask(
-  f: FaultContext,
-  what: string,
+function requestChange(
+  ctx: FaultContext,
+  description: string,
   node: SimNode,
   replaces: SimNode | null,
   change: (configuration: Configuration) => ConfigurationChange | null,
 ): void {
-  const through = f.random.pick(f.voters()).store;
-  if (through?.cluster.replicaStatus == null || !f.atlas.mayChange(change)) return;
-  f.note(what, node);
-  const asked = f.configurations.asking(change);
-  const over = (): void => void f.scheduler.after(1_000 * straySeconds, asked.over);
-  const kind = what.startsWith('remove') ? 'remove' : 'add';
-  through.cluster
+  const store = ctx.random.pick(ctx.getVoters()).store;
+  if (store?.cluster.replicaStatus == null || !ctx.atlas.canChangeMembership(change)) return;
+  ctx.record(description, node);
+  const request = ctx.configurations.beginRequest(change);
+  const finish = (): void => void ctx.scheduler.after(1_000 * inFlightSeconds, request.end);
+  const kind = description.startsWith('remove') ? 'remove' : 'add';
+  store.cluster
     .changeMembers({ kind, node: node.id, replaces: replaces?.id ?? null, expected: null })
-    .then(over, (error: unknown) => {
-      over();
-      if (!(error instanceof QuorateError)) f.broken(`L6: ${what} failed: ${String(error)}`);
+    .then(finish, (error: unknown) => {
+      finish();
+      if (!(error instanceof QuorateError)) ctx.reportViolation(`L6: ${description} failed: ${String(error)}`);
     });
 }

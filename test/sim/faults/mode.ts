@@ -1,69 +1,69 @@
-/** What only matters where a cluster is in mode AP at times: operators who switch, nodes that are left alone, damaged own logs. */
+/** Faults for clusters that use AP mode: mode switches, a node that starts alone, and damaged local logs. */
 import { toError, QuorateError } from '../../../src/common/errors.ts';
 import { localStores } from '../../../src/replication/ap/local-log.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { modes } from '../../../src/raft/types.ts';
-import { anyNode, type Fault, type FaultContext } from './context.ts';
+import { pickNode, type Fault, type FaultContext } from './context.ts';
 import { damageWhileDown } from './damage.ts';
 
 export const modeFaults: readonly Fault[] = [
-  { name: 'mode switch', weight: 8, bring: switchMode },
-  { name: 'left alone', weight: 4, bring: leaveAlone },
-  { name: 'own log damaged', weight: 2, bring: damageOwnLog },
-  { name: 'own index damaged', weight: 2, bring: damageOwnIndex },
+  { name: 'mode switch', weight: 8, inject: switchMode },
+  { name: 'left alone', weight: 4, inject: restartOneAlone },
+  { name: 'own log damaged', weight: 2, inject: damageLocalLog },
+  { name: 'own index damaged', weight: 2, inject: damageLocalIndex },
 ];
 
-/** The deadline, by a clock that runs a tenth too slow, and a little. */
+/** The request's deadline on a clock that runs 10% slow, plus a margin. */
 const timeoutMs = limits.writeDeadlineMs * 1.1 + 1_000;
 
-/** An operator asks any node for another mode, or for the one that is in force. */
-function switchMode(f: FaultContext): void {
-  const asked = anyNode(f);
-  const mode = f.random.pick(modes);
-  const { boot } = asked;
+/** An operator requests a random mode, possibly the current one, through any node. */
+function switchMode(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  const mode = ctx.random.pick(modes);
+  const { boot } = node;
   if (boot?.store == null) return;
   const { store, process } = boot;
-  const startMs = f.scheduler.nowMs;
-  const expected = f.random.chance(0.3) ? store.cluster.mode.epoch : null;
-  f.note(`asked for mode ${mode}`, asked);
-  const cancel = f.scheduler.after(timeoutMs, () => {
+  const startMs = ctx.scheduler.nowMs;
+  const expected = ctx.random.chance(0.3) ? store.cluster.mode.epoch : null;
+  ctx.record(`asked for mode ${mode}`, node);
+  const cancel = ctx.scheduler.after(timeoutMs, () => {
     if (process.hasRunSince(startMs))
-      f.broken(`L2: ${asked.id} ran all the time, was asked for mode ${mode} and did not answer`);
+      ctx.reportViolation(`L2: ${node.id} ran all the time, was asked for mode ${mode} and did not answer`);
   });
   store.cluster.changeMode({ mode, expected }).then(
     ({ epoch }) => {
       if (!process.alive) return;
       cancel();
-      f.note(`mode ${mode} in epoch ${epoch}`);
+      ctx.record(`mode ${mode} in epoch ${epoch}`);
     },
     (error: unknown) => {
       if (!process.alive) return;
       cancel();
       if (!(error instanceof QuorateError))
-        f.broken(`L6: ${asked.id} was asked for mode ${mode}: ${toError(error).stack}`);
+        ctx.reportViolation(`L6: ${node.id} was asked for mode ${mode}: ${toError(error).stack}`);
     },
   );
 }
 
-/** All lose power; one starts before the others, and must show what it acknowledged (rule H5). */
-function leaveAlone(f: FaultContext): void {
-  const node = anyNode(f);
-  f.note('all lose power, and one starts alone', node);
-  for (const other of f.nodes) {
+/** All nodes lose power. One restarts before the others, and must return the spans that it acknowledged (rule H5). */
+function restartOneAlone(ctx: FaultContext): void {
+  const node = pickNode(ctx);
+  ctx.record('all lose power, and one starts alone', node);
+  for (const other of ctx.nodes) {
     other.crash('power');
-    if (other !== node) f.later(f.random.between(1_500, 5_000), () => f.start(other));
+    if (other !== node) ctx.schedule(ctx.random.between(1_500, 5_000), () => ctx.startNode(other));
   }
-  f.later(f.random.between(20, 200), () => {
-    f.start(node);
-    f.later(f.random.between(50, 400), () => f.note('clients come back', node));
+  ctx.schedule(ctx.random.between(20, 200), () => {
+    ctx.startNode(node);
+    ctx.schedule(ctx.random.between(50, 400), () => ctx.record('clients come back', node));
   });
 }
 
-function damageOwnLog(f: FaultContext): void {
-  const node = anyNode(f);
+function damageLocalLog(ctx: FaultContext): void {
+  const node = pickNode(ctx);
   const { log } = localStores;
-  if (!node.disk.keyValues.has(log) || f.isQuiet()) return;
-  const [what, damage] = f.random.pick<[string, () => void]>([
+  if (!node.disk.keyValues.has(log) || ctx.isSuppressed()) return;
+  const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['own log cut', () => node.disk.cutLog(log)],
     ['batch of the own log vanished', () => node.disk.dropBatch(log)],
     ['bit of the own log flipped', () => node.disk.flipBit(log)],
@@ -71,22 +71,22 @@ function damageOwnLog(f: FaultContext): void {
     ['value of the own log garbled', () => node.disk.garble(log)],
     ['own log lost', () => node.disk.loseStore(log)],
   ]);
-  damageWhileDown(f, what, node, () => {
-    f.ownLogLost(node);
+  damageWhileDown(ctx, description, node, () => {
+    ctx.onLocalLogLost(node);
     damage();
   });
 }
 
-/** The index promises nothing: no span may be missing. */
-function damageOwnIndex(f: FaultContext): void {
-  const node = anyNode(f);
+/** The index can be rebuilt, so no span may be lost. */
+function damageLocalIndex(ctx: FaultContext): void {
+  const node = pickNode(ctx);
   const { index } = localStores;
   if (!node.disk.keyValues.has(index)) return;
-  const [what, damage] = f.random.pick<[string, () => void]>([
+  const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['own index cut', () => node.disk.cutLog(index)],
     ['bit of the own index flipped', () => node.disk.flipBit(index)],
     ['own index refuses to open', () => node.disk.failOpen(index)],
     ['own index lost', () => node.disk.loseStore(index)],
   ]);
-  damageWhileDown(f, what, node, damage);
+  damageWhileDown(ctx, description, node, damage);
 }

@@ -1,68 +1,68 @@
-/** Networks that lose, delay, alter, and let through one way or one kind only. */
+/** Network faults: partitions, one-way and per-channel cuts, loss, delay and corruption. */
 import type { NodeId } from '../../../src/raft/types.ts';
-import type { Cut } from '../links.ts';
+import type { CutKind } from '../links.ts';
 import type { SimLinks } from '../links.ts';
 import type { SimNode } from '../sim-node.ts';
-import { anyNode, leaderOf, type FaultContext } from './context.ts';
+import { pickNode, findLeader, type FaultContext } from './context.ts';
 
-function healLater(f: FaultContext): void {
-  f.later(f.random.between(200, 4_000), () => {
-    f.note('heal');
-    f.links.heal();
+function healLater(ctx: FaultContext): void {
+  ctx.schedule(ctx.random.between(200, 4_000), () => {
+    ctx.record('heal');
+    ctx.links.heal();
   });
 }
 
-export function cutOff(links: SimLinks, node: SimNode, nodes: readonly SimNode[]): void {
+export function disconnect(links: SimLinks, node: SimNode, nodes: readonly SimNode[]): void {
   for (const other of nodes) {
     links.cut(node.id, other.id);
     links.cut(other.id, node.id);
   }
 }
 
-export function isolate(f: FaultContext, node: SimNode): void {
-  f.note('isolate', node);
-  cutOff(f.links, node, f.nodes);
-  healLater(f);
+export function isolate(ctx: FaultContext, node: SimNode): void {
+  ctx.record('isolate', node);
+  disconnect(ctx.links, node, ctx.nodes);
+  healLater(ctx);
 }
 
-export function split(f: FaultContext): void {
-  const side = new Set(f.random.shuffle(f.nodes).slice(0, 1 + f.random.below(f.nodes.length - 1)));
-  f.note('split', ...side);
-  for (const left of f.nodes)
-    for (const right of f.nodes) if (side.has(left) !== side.has(right)) f.links.cut(left.id, right.id);
-  healLater(f);
+export function partition(ctx: FaultContext): void {
+  const side = new Set(ctx.random.shuffle(ctx.nodes).slice(0, 1 + ctx.random.below(ctx.nodes.length - 1)));
+  ctx.record('split', ...side);
+  for (const left of ctx.nodes)
+    for (const right of ctx.nodes) if (side.has(left) !== side.has(right)) ctx.links.cut(left.id, right.id);
+  healLater(ctx);
 }
 
-export function cutOneWay(f: FaultContext): void {
-  const [from, to] = f.random.shuffle(f.nodes);
+export function cutOneWay(ctx: FaultContext): void {
+  const [from, to] = ctx.random.shuffle(ctx.nodes);
   if (from === undefined || to === undefined) return;
-  f.note('one-way cut', from, to);
-  f.links.cut(from.id, to.id);
-  healLater(f);
+  ctx.record('one-way cut', from, to);
+  ctx.links.cut(from.id, to.id);
+  healLater(ctx);
 }
 
-export function cutAround(f: FaultContext, what: string, cut: Cut, direction: 'in' | 'out'): void {
-  const node = f.random.chance(0.5) ? anyNode(f) : (leaderOf(f) ?? anyNode(f));
-  f.note(what, node);
-  for (const other of f.nodes) {
+export function cutNodeLinks(ctx: FaultContext, description: string, cut: CutKind, direction: 'in' | 'out'): void {
+  const node = ctx.random.chance(0.5) ? pickNode(ctx) : (findLeader(ctx) ?? pickNode(ctx));
+  ctx.record(description, node);
+  for (const other of ctx.nodes) {
     const [from, to]: [NodeId, NodeId] = direction === 'out' ? [node.id, other.id] : [other.id, node.id];
-    f.links.cut(from, to, cut);
+    ctx.links.cut(from, to, cut);
   }
-  healLater(f);
+  healLater(ctx);
 }
 
-export function badNetwork(f: FaultContext): void {
-  f.note('bad network');
-  f.links.disturb({
-    lossPpm: f.random.below(300_000),
-    duplicatePpm: f.random.below(200_000),
-    delayMaxMs: f.random.between(2, 120),
+export function degradeNetwork(ctx: FaultContext): void {
+  ctx.record('bad network');
+  ctx.links.setFaults({
+    lossPpm: ctx.random.below(300_000),
+    duplicatePpm: ctx.random.below(200_000),
+    maxDelayMs: ctx.random.between(2, 120),
   });
-  f.later(f.random.between(500, 4_000), () => f.links.disturb({}));
+  ctx.schedule(ctx.random.between(500, 4_000), () => ctx.links.setFaults({}));
 }
 
-export function garble(f: FaultContext): void {
-  f.note('garbled bytes');
-  f.links.disturb({ garblePpm: 1_000 + f.random.below(60_000) });
-  f.later(f.random.between(500, 3_000), () => f.links.disturb({}));
+export function corruptMessages(ctx: FaultContext): void {
+  ctx.record('garbled bytes');
+  ctx.links.setFaults({ garblePpm: 1_000 + ctx.random.below(60_000) });
+  ctx.schedule(ctx.random.between(500, 3_000), () => ctx.links.setFaults({}));
 }

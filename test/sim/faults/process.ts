@@ -1,51 +1,53 @@
-/** Processes that die, at any effect or in between, that are stopped, or that pause. */
+/** Process faults: crashes (at a random time or at a side effect), clean stops and pauses. */
 import type { CrashKind } from '../platform/disk-io.ts';
 import type { SimNode } from '../sim-node.ts';
-import { anyNode, type FaultContext } from './context.ts';
+import { pickNode, type FaultContext } from './context.ts';
 
-/** `node` begins to found the cluster, or to join its founding, and dies in the middle. */
-export function crashWhileFounding(f: FaultContext, node: SimNode): void {
-  if (!f.random.chance(0.3)) return;
-  f.later(f.random.between(0, 12), () => crash(f, node, f.random.pick(['process', 'power'])));
+/** Crashes `node` just after it has started to bootstrap the cluster, or to join the bootstrap. */
+export function crashDuringBootstrap(ctx: FaultContext, node: SimNode): void {
+  if (!ctx.random.chance(0.3)) return;
+  ctx.schedule(ctx.random.between(0, 12), () => crash(ctx, node, ctx.random.pick(['process', 'power'])));
 }
 
-export function crash(f: FaultContext, node: SimNode, kind: CrashKind): void {
-  f.note(`${kind} crash`, node);
+export function crash(ctx: FaultContext, node: SimNode, kind: CrashKind): void {
+  ctx.record(`${kind} crash`, node);
   node.crash(kind);
-  f.later(f.random.between(20, f.random.chance(0.3) ? 5_000 : 800), () => f.start(node));
+  ctx.schedule(ctx.random.between(20, ctx.random.chance(0.3) ? 5_000 : 800), () => ctx.startNode(node));
 }
 
-/** Right before or right after a write, a message or an applied entry, a few of them from now. */
-export function crashAtEffect(f: FaultContext, node: SimNode): void {
-  const kind = f.random.pick(['process', 'power'] as const);
-  const restartMs = f.random.between(20, 800);
-  node.boot?.process.armCrashPoint(1 + f.random.below(60), (where) => {
-    f.note(`${kind} crash ${where}`, node);
+/**
+ * Crashes the node at one of its next few crash points: just before or after a write, a message or an applied entry.
+ */
+export function crashAtEffect(ctx: FaultContext, node: SimNode): void {
+  const kind = ctx.random.pick(['process', 'power'] as const);
+  const restartMs = ctx.random.between(20, 800);
+  node.boot?.process.armCrashPoint(1 + ctx.random.below(60), (location) => {
+    ctx.record(`${kind} crash ${location}`, node);
     node.crash(kind);
-    f.later(restartMs, () => f.start(node));
+    ctx.schedule(restartMs, () => ctx.startNode(node));
   });
 }
 
-/** SIGTERM; and SIGKILL, from an operator without patience. */
-export function cleanStop(f: FaultContext, node = anyNode(f)): void {
+/** Sends SIGTERM, followed by SIGKILL if the node does not stop in time. */
+export function stopCleanly(ctx: FaultContext, node = pickNode(ctx)): void {
   const { boot } = node;
   if (boot?.store == null) return;
-  f.note('stop', node);
-  const restartMs = f.random.between(20, 800);
-  let gone = false;
+  ctx.record('stop', node);
+  const restartMs = ctx.random.between(20, 800);
+  let hasStopped = false;
   void node.stop().then(() => {
-    gone = true;
-    f.later(restartMs, () => f.start(node));
+    hasStopped = true;
+    ctx.schedule(restartMs, () => ctx.startNode(node));
   });
-  f.later(f.random.between(50, 4_000), () => {
-    if (gone) return;
-    f.note('process crash while stopping', node);
+  ctx.schedule(ctx.random.between(50, 4_000), () => {
+    if (hasStopped) return;
+    ctx.record('process crash while stopping', node);
     if (node.boot === boot) node.crash('process');
-    f.later(restartMs, () => f.start(node));
+    ctx.schedule(restartMs, () => ctx.startNode(node));
   });
 }
 
-export function pause(f: FaultContext, node: SimNode): void {
-  f.note('pause', node);
-  node.boot?.process.pauseFor(f.random.between(100, 2_500));
+export function pause(ctx: FaultContext, node: SimNode): void {
+  ctx.record('pause', node);
+  node.boot?.process.pauseFor(ctx.random.between(100, 2_500));
 }
