@@ -1,6 +1,7 @@
 /**
- * Once traces are deleted, every way to read answers as a node that never had them. Here are two nodes: one with the spans of a shop,
- * and one that got others in the same blocks, and then deleted their traces. The routes come from reading-routes.ts.
+ * After a deletion, every read path responds like a node that never had the traces. The test compares two nodes. One
+ * has only the spans of a shop. The other received additional traces in the same blocks, and then deleted them. The
+ * requests come from read-route-fixtures.ts.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Deletion } from '../../../src/common/api-types.ts';
@@ -17,114 +18,127 @@ import { GrpcClient } from '../../support/grpc-client.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { OneNode } from '../one-node.ts';
 import {
-  ask,
-  askTool,
-  hexOf,
+  fetchText,
+  callTool,
+  toHexTraceId,
   hiddenService,
-  hiddenSpans,
+  encodeHiddenSpans,
   hiddenTraces,
-  longNamed,
-  ownSpans,
-  ownTraces,
-  pathOf,
-  readable,
-  send,
+  longServiceNameSpans,
+  encodeVisibleSpans,
+  visibleTraces,
+  buildPath,
+  requestsByRoute,
+  sendExport,
   sharedTraces,
-  spansOf,
-  tailed,
-  time,
-  together,
-  tools,
-  withoutPlace,
-  word,
-} from './reading-routes.ts';
+  encodeSpans,
+  readFirstTailEvent,
+  timeRange,
+  concatTraces,
+  argumentsByTool,
+  normalizeResponse,
+  marker,
+} from './read-route-fixtures.ts';
 
-const nobody = '';
-/** Reads hide the traces from the beginning. The node removes them from its disk later. */
-const cleaning = vi.spyOn(TracePurger.prototype, 'poll').mockReturnValue();
+const noToken = '';
+/** Pauses the purger. Reads must hide tombstoned traces immediately, before they are purged from disk. */
+const purgerMock = vi.spyOn(TracePurger.prototype, 'poll').mockReturnValue();
 
 async function deleteTraces(traces: readonly number[]): Promise<void> {
   const headers = { 'content-type': 'application/octet-stream' };
-  const body = Buffer.from(traces.map(hexOf).join(''), 'hex');
-  const answer = await fetch(`${cleared.url}/api/v1/deletions`, { method: 'POST', headers, body });
-  expect(answer.status, await answer.text()).toBe(200);
+  const body = Buffer.from(traces.map(toHexTraceId).join(''), 'hex');
+  const response = await fetch(`${nodeWithDeletions.url}/api/v1/deletions`, { method: 'POST', headers, body });
+  expect(response.status, await response.text()).toBe(200);
 }
 
-/** Deleted its other traces. */
-let cleared: OneNode;
-/** Never had others. */
-let shop: OneNode;
+let nodeWithDeletions: OneNode;
+/** Never received the deleted traces. */
+let referenceNode: OneNode;
 
 beforeAll(async () => {
-  [cleared, shop] = await Promise.all([OneNode.start({ lookupBlocksMax: 2 }), OneNode.start({ lookupBlocksMax: 2 })]);
-  for (const traces of [ownTraces, sharedTraces]) {
-    await send(shop, together(traces, ownSpans));
-    await send(cleared, Buffer.concat([together(hiddenTraces, hiddenSpans), together(traces, ownSpans)]));
+  [nodeWithDeletions, referenceNode] = await Promise.all([
+    OneNode.start({ lookupBlocksMax: 2 }),
+    OneNode.start({ lookupBlocksMax: 2 }),
+  ]);
+  for (const traces of [visibleTraces, sharedTraces]) {
+    await sendExport(referenceNode, concatTraces(traces, encodeVisibleSpans));
+    await sendExport(
+      nodeWithDeletions,
+      Buffer.concat([concatTraces(hiddenTraces, encodeHiddenSpans), concatTraces(traces, encodeVisibleSpans)]),
+    );
   }
-  await send(cleared, spansOf(`${hiddenService}-${'x'.repeat(130)}`, longNamed));
-  // What the node remembers of these answers must not be in later ones.
-  for (const [route, [question = '']] of Object.entries(readable)) await ask(cleared, pathOf(route, question), nobody);
-  expect((await ask(cleared, `/api/v1/traces?${time}`, nobody)).body).toContain(word);
+  await sendExport(nodeWithDeletions, encodeSpans(`${hiddenService}-${'x'.repeat(130)}`, longServiceNameSpans));
+  // Warm the caches: results that are cached now must not appear in responses after the deletion.
+  for (const [route, [request = '']] of Object.entries(requestsByRoute))
+    await fetchText(nodeWithDeletions, buildPath(route, request), noToken);
+  expect((await fetchText(nodeWithDeletions, `/api/v1/traces?${timeRange}`, noToken)).body).toContain(marker);
   await deleteTraces(hiddenTraces);
 });
-afterAll(() => Promise.all([cleared.stop(), shop.stop()]));
+afterAll(() => Promise.all([nodeWithDeletions.stop(), referenceNode.stop()]));
 
-describe.each(Object.entries(readable))('%s', (route, questions) => {
-  test('answers as if they had never been there', async () => {
-    for (const question of questions) {
-      const path = pathOf(route, question);
-      const answer = await ask(cleared, path, nobody);
-      if (!path.includes(word)) expect(JSON.stringify(answer), path).not.toContain(word);
-      expect(withoutPlace(answer), path).toEqual(withoutPlace(await ask(shop, path, nobody)));
+describe.each(Object.entries(requestsByRoute))('%s', (route, requests) => {
+  test('responds as if the deleted traces had never existed', async () => {
+    for (const request of requests) {
+      const path = buildPath(route, request);
+      const response = await fetchText(nodeWithDeletions, path, noToken);
+      if (!path.includes(marker)) expect(JSON.stringify(response), path).not.toContain(marker);
+      expect(normalizeResponse(response), path).toEqual(
+        normalizeResponse(await fetchText(referenceNode, path, noToken)),
+      );
     }
   });
 });
 
-test.each(['', 'error', `!{service:${hiddenService}}`])('a live tail of "%s" does not show them', async (text) => {
-  const query = `q=${encodeURIComponent(text)}`;
-  const shown = await tailed(cleared, query, nobody);
-  expect(shown).toBe(await tailed(shop, query, nobody));
-  expect(shown).not.toContain(word);
-});
+test.each(['', 'error', `!{service:${hiddenService}}`])(
+  'a live tail of "%s" omits the deleted traces',
+  async (text) => {
+    const query = `q=${encodeURIComponent(text)}`;
+    const event = await readFirstTailEvent(nodeWithDeletions, query, noToken);
+    expect(event).toBe(await readFirstTailEvent(referenceNode, query, noToken));
+    expect(event).not.toContain(marker);
+  },
+);
 
-test.each(Object.entries(tools))('the tool %s of an agent does not know them', async (name, questions) => {
-  for (const question of questions) {
-    const answer = await askTool(cleared, nobody, name, question);
-    if (!JSON.stringify(question).includes(word)) expect(answer).not.toContain(word);
-    expect(answer).toBe(await askTool(shop, nobody, name, question));
+test.each(Object.entries(argumentsByTool))('the MCP tool %s omits the deleted traces', async (name, requests) => {
+  for (const request of requests) {
+    const response = await callTool(nodeWithDeletions, noToken, name, request);
+    if (!JSON.stringify(request).includes(marker)) expect(response).not.toContain(marker);
+    expect(response).toBe(await callTool(referenceNode, noToken, name, request));
   }
 });
 
-test.each([...jaegerMethods.keys()])('%s does not find them', async (path) => {
-  const found = { query: { serviceName: '', searchDepth: 1_000 } };
-  const asked: Readonly<Record<string, readonly Uint8Array[]>> = {
+test.each([...jaegerMethods.keys()])('%s omits the deleted traces', async (path) => {
+  const searchRequest = { query: { serviceName: '', searchDepth: 1_000 } };
+  const messagesByMethod: Readonly<Record<string, readonly Uint8Array[]>> = {
     GetOperations: [writeObject(jaegerRequests.operations, { service: hiddenService })],
-    GetTrace: [...hiddenTraces, ...ownTraces].map((id) =>
-      writeObject(jaegerRequests.queryTrace, { traceId: hexOf(id) }),
+    GetTrace: [...hiddenTraces, ...visibleTraces].map((id) =>
+      writeObject(jaegerRequests.queryTrace, { traceId: toHexTraceId(id) }),
     ),
     GetTraces: [
-      writeObject(jaegerRequests.storageTraces, { query: hiddenTraces.map((id) => ({ traceId: hexOf(id) })) }),
+      writeObject(jaegerRequests.storageTraces, { query: hiddenTraces.map((id) => ({ traceId: toHexTraceId(id) })) }),
     ],
   };
   const search = writeObject(
     path.includes('storage') ? jaegerRequests.storageSearch : jaegerRequests.querySearch,
-    found,
+    searchRequest,
   );
-  const messages = asked[path.split('/').at(-1) ?? ''] ?? [path.includes('Find') ? search : new Uint8Array(0)];
-  const answersOf = async (node: OneNode): Promise<string> => {
+  const messages = messagesByMethod[path.split('/').at(-1) ?? ''] ?? [
+    path.includes('Find') ? search : new Uint8Array(0),
+  ];
+  const callMethod = async (node: OneNode): Promise<string> => {
     const client = new GrpcClient(node.grpcAddress);
-    const all = await Promise.all(messages.map((message) => client.all(path, message)));
+    const results = await Promise.all(messages.map((message) => client.all(path, message)));
     client.close();
-    return all.map((one) => `${one.code} ${Buffer.concat(one.messages).toString('latin1')}`).join('\n');
+    return results.map((result) => `${result.code} ${Buffer.concat(result.messages).toString('latin1')}`).join('\n');
   };
-  const answer = await answersOf(cleared);
-  expect(answer).not.toContain(word);
-  expect(answer).toBe(await answersOf(shop));
+  const response = await callMethod(nodeWithDeletions);
+  expect(response).not.toContain(marker);
+  expect(response).toBe(await callMethod(referenceNode));
 });
 
-test('a copy of the log, for backups and Parquet files, lacks them', async () => {
-  const { body } = await fetch(`${cleared.url}/api/v1/log`);
-  if (body === null) throw new Error('an answer without a body');
+test('the log stream for backups and Parquet files omits the deleted traces', async () => {
+  const { body } = await fetch(`${nodeWithDeletions.url}/api/v1/log`);
+  if (body === null) throw new Error('the response has no body');
   const { entries } = await readSegment(body);
   const texts: string[] = [];
   for await (const entry of entries) {
@@ -136,46 +150,59 @@ test('a copy of the log, for backups and Parquet files, lacks them', async () =>
     );
   }
   expect(texts.join('')).toContain('GET /cart');
-  expect(texts.join('')).not.toContain(word);
+  expect(texts.join('')).not.toContain(marker);
 });
 
-test('answers stay the same once the spans are gone from the disk', async () => {
-  cleaning.mockRestore();
-  await eventually('a clean disk', async () => {
-    const answer = await fetch(`${cleared.url}/api/v1/deletions/1`);
-    const { nodes } = (await answer.json()) as Deletion;
+test('responses are unchanged after the spans are purged from disk', async () => {
+  purgerMock.mockRestore();
+  await eventually('the purge to finish', async () => {
+    const response = await fetch(`${nodeWithDeletions.url}/api/v1/deletions/1`);
+    const { nodes } = (await response.json()) as Deletion;
     return nodes.every(({ state }) => state === 'clean');
   });
-  for (const [route, questions] of Object.entries(readable)) {
-    const question = questions.find((one) => !one.includes(word));
-    if (question === undefined) continue;
-    const path = pathOf(route, question);
-    expect(withoutPlace(await ask(cleared, path, nobody)), path).toEqual(withoutPlace(await ask(shop, path, nobody)));
+  for (const [route, requests] of Object.entries(requestsByRoute)) {
+    const request = requests.find((candidate) => !candidate.includes(marker));
+    if (request === undefined) continue;
+    const path = buildPath(route, request);
+    expect(normalizeResponse(await fetchText(nodeWithDeletions, path, noToken)), path).toEqual(
+      normalizeResponse(await fetchText(referenceNode, path, noToken)),
+    );
   }
 });
 
-describe('spans of a deleted trace that come again', () => {
-  const again = Buffer.concat([hiddenSpans(hiddenTraces[0] ?? 0), ownSpans(ownTraces[0] ?? 0)]);
-  const message = `span 0: trace ${hexOf(hiddenTraces[0] ?? 0)} was deleted, so its spans are not stored any more`;
+describe('resent spans of a deleted trace', () => {
+  const resentExport = Buffer.concat([
+    encodeHiddenSpans(hiddenTraces[0] ?? 0),
+    encodeVisibleSpans(visibleTraces[0] ?? 0),
+  ]);
+  const message = `span 0: trace ${toHexTraceId(hiddenTraces[0] ?? 0)} was deleted, so its spans are not stored any more`;
 
-  test('are refused in a partial success, over HTTP and gRPC', async () => {
+  test('are rejected through a partial success, over HTTP and gRPC', async () => {
     const headers = { 'content-type': 'application/x-protobuf' };
-    const answer = await fetch(`${cleared.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(again) });
-    expect(answer.status).toBe(200);
-    const partial = { rejectedSpans: 2, message };
-    expect(readExportResponse(new Uint8Array(await answer.arrayBuffer()))).toEqual(partial);
-    const client = new GrpcClient(cleared.grpcAddress);
-    const { code, body } = await client.export(again);
+    const response = await fetch(`${nodeWithDeletions.url}/v1/traces`, {
+      method: 'POST',
+      headers,
+      body: new Uint8Array(resentExport),
+    });
+    expect(response.status).toBe(200);
+    const partialSuccess = { rejectedSpans: 2, message };
+    expect(readExportResponse(new Uint8Array(await response.arrayBuffer()))).toEqual(partialSuccess);
+    const client = new GrpcClient(nodeWithDeletions.grpcAddress);
+    const { code, body } = await client.export(resentExport);
     client.close();
     expect(code).toBe(0);
-    expect(readExportResponse(body)).toEqual(partial);
-    expect(await cleared.metric('quorate_otlp_spans_rejected_total{reason="deleted"}')).toBe(4);
+    expect(readExportResponse(body)).toEqual(partialSuccess);
+    expect(await nodeWithDeletions.metric('quorate_otlp_spans_rejected_total{reason="deleted"}')).toBe(4);
   });
 
-  test('are refused in the form of Zipkin', async () => {
-    const spans = [hiddenTraces[0], 77].map((trace = 0) => ({ traceId: hexOf(trace), id: 'ab'.repeat(8), name: word }));
+  test('are rejected by the Zipkin endpoint', async () => {
+    const spans = [hiddenTraces[0], 77].map((trace = 0) => ({
+      traceId: toHexTraceId(trace),
+      id: 'ab'.repeat(8),
+      name: marker,
+    }));
     const body = JSON.stringify(spans);
-    const answer = await fetch(`${cleared.url}/zipkin/api/v2/spans`, { method: 'POST', body });
-    expect([answer.status, await answer.text()]).toEqual([202, `1 of 2 spans were not stored: ${message}\n`]);
+    const response = await fetch(`${nodeWithDeletions.url}/zipkin/api/v2/spans`, { method: 'POST', body });
+    expect([response.status, await response.text()]).toEqual([202, `1 of 2 spans were not stored: ${message}\n`]);
   });
 });

@@ -6,6 +6,6 @@ test.each([
   ['é'.repeat(100), 'é'.repeat(61)],
   [`a${'😀'.repeat(40)}`, `a${'😀'.repeat(30)}`],
   ['x'.repeat(130), 'x'.repeat(123)],
-])('the reason of a close has at most 123 bytes, and no half characters: %s', (text, expected) => {
+])('truncates a close reason to 123 bytes at a character boundary: %s', (text, expected) => {
   expect(truncateCloseReason(text)).toBe(expected);
 });

@@ -1,4 +1,7 @@
-/** A node whose log was trimmed, over HTTP: answers say what of a trace has expired (rule D3), and operators what was trimmed. */
+/**
+ * HTTP responses of a node whose log has been trimmed. Lookups report that part of a trace has expired (rule D3), and
+ * the status and metrics report what was trimmed.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
@@ -10,32 +13,32 @@ const random = new SeededRandom(13);
 const protobuf = 'application/x-protobuf';
 
 let node: OneNode;
-/** Of four blocks, the first of which has expired; of one that has; of one that has not. */
-let cut: string;
-let gone: string;
-let whole: string;
+/** This trace spans four blocks, of which the first has expired. */
+let partlyExpiredId: string;
+let expiredId: string;
+let intactId: string;
 let trimmed: { index: number; timeMs: number };
 
 async function store(traceId?: string): Promise<string> {
   const { traceId: id, body } = createSmallExport(random, { spans: 1, ...(traceId === undefined ? {} : { traceId }) });
-  const answer = await fetch(`${node.url}/v1/traces`, {
+  const response = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': protobuf },
     body: new Uint8Array(body),
   });
-  expect(answer.status).toBe(200);
+  expect(response.status).toBe(200);
   return id;
 }
 
 beforeAll(async () => {
   node = await OneNode.start({ lookupBlocksMax: 2 });
-  gone = await store();
-  cut = await store();
+  expiredId = await store();
+  partlyExpiredId = await store();
   const { appliedIndex: index } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as {
     appliedIndex: number;
   };
-  for (let n = 0; n < 3; n += 1) await store(cut);
-  whole = await store();
+  for (let n = 0; n < 3; n += 1) await store(partlyExpiredId);
+  intactId = await store();
   await node.stopAndKeepData();
   trimmed = { index, timeMs: await trimLog(node.data, index) };
   node = await OneNode.start({ lookupBlocksMax: 2 }, node.data);
@@ -43,43 +46,46 @@ beforeAll(async () => {
 afterAll(async () => node.stop());
 
 async function get(path: string): Promise<{ status: number; spans: number; partial: string | null; next: string }> {
-  const answer = await fetch(node.url + path, { headers: { accept: protobuf } });
-  const body = new Uint8Array(await answer.arrayBuffer());
+  const response = await fetch(node.url + path, { headers: { accept: protobuf } });
+  const body = new Uint8Array(await response.arrayBuffer());
   return {
-    status: answer.status,
-    spans: answer.status === 200 ? readTrace(body).length : 0,
-    partial: answer.headers.get('quorate-partial'),
-    next: /^<([^>]+)>/.exec(answer.headers.get('link') ?? '')?.[1] ?? '',
+    status: response.status,
+    spans: response.status === 200 ? readTrace(body).length : 0,
+    partial: response.headers.get('quorate-partial'),
+    next: /^<([^>]+)>/.exec(response.headers.get('link') ?? '')?.[1] ?? '',
   };
 }
 
-test('a trace of which blocks expired is answered with the rest: one header, two words where it is a page, too', async () => {
-  const first = await get(`/api/v1/traces/${cut}`);
+test('returns the rest of a partly expired trace, and marks the first page as both paged and expired', async () => {
+  const first = await get(`/api/v1/traces/${partlyExpiredId}`);
   expect(first).toMatchObject({ status: 200, spans: 2, partial: 'page, expired' });
   expect(await get(first.next)).toMatchObject({ status: 200, spans: 1, partial: null, next: '' });
-  // Of whoever had a page up to there nothing else has expired.
-  expect(await get(`/api/v1/traces/${cut}?after=${trimmed.index}`)).toMatchObject({ spans: 2, partial: 'page' });
+  // A client that has already read up to the trim point has missed nothing.
+  expect(await get(`/api/v1/traces/${partlyExpiredId}?after=${trimmed.index}`)).toMatchObject({
+    spans: 2,
+    partial: 'page',
+  });
 });
 
-test('the last page says it alone', async () => {
-  const path = `/api/v1/traces/${cut}?after=${trimmed.index - 1}`;
+test('marks only the page whose range includes expired blocks', async () => {
+  const path = `/api/v1/traces/${partlyExpiredId}?after=${trimmed.index - 1}`;
   const { next } = await get(path);
   expect(await get(path)).toMatchObject({ partial: 'page, expired' });
   expect(await get(next)).toMatchObject({ partial: null });
-  expect(await get(`/api/v1/traces/${gone}?after=1`)).toMatchObject({ status: 200, spans: 0, partial: 'expired' });
+  expect(await get(`/api/v1/traces/${expiredId}?after=1`)).toMatchObject({ status: 200, spans: 0, partial: 'expired' });
 });
 
-test('one of which nothing is left is unknown, and one of which nothing expired is whole', async () => {
-  expect(await get(`/api/v1/traces/${gone}`)).toMatchObject({ status: 404, partial: null });
-  expect(await get(`/api/v1/traces/${whole}`)).toMatchObject({ status: 200, spans: 1, partial: null });
+test('returns 404 for a fully expired trace, and an unmarked response for an intact one', async () => {
+  expect(await get(`/api/v1/traces/${expiredId}`)).toMatchObject({ status: 404, partial: null });
+  expect(await get(`/api/v1/traces/${intactId}`)).toMatchObject({ status: 200, spans: 1, partial: null });
 });
 
 async function expectMetrics(expected: Readonly<Record<string, number>>): Promise<void> {
-  const page = await (await fetch(`${node.url}/metrics`)).text();
-  for (const [series, value] of Object.entries(expected)) expect(page).toContain(`\nquorate_${series} ${value}\n`);
+  const metrics = await (await fetch(`${node.url}/metrics`)).text();
+  for (const [series, value] of Object.entries(expected)) expect(metrics).toContain(`\nquorate_${series} ${value}\n`);
 }
 
-test('operators are told what is kept, what has expired, and of the clock', async () => {
+test('reports the retention settings, the trim point and the clock alarm', async () => {
   expect(await (await fetch(`${node.url}/api/v1/cluster`)).json()).toMatchObject({
     retention: { ageMs: null, bytes: null, trimmedTo: trimmed.index, trimmedToMs: trimmed.timeMs },
     clockAlarm: null,
@@ -93,7 +99,7 @@ test('operators are told what is kept, what has expired, and of the clock', asyn
   });
 });
 
-test('what a node is told to keep is in its status and metrics', async () => {
+test('reports configured retention limits in the status and the metrics', async () => {
   await node.stopAndKeepData();
   node = await OneNode.start({ lookupBlocksMax: 2 }, node.data, undefined, { ageMs: 604_800_000, bytes: 50e9 });
   const { retention } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { retention: object };

@@ -1,4 +1,4 @@
-/** Searches that are answered line by line, and clients that leave. */
+/** Cleanup of a streaming NDJSON search when its client disconnects. */
 import Fastify from 'fastify';
 import { once } from 'node:events';
 import { get } from 'node:http';
@@ -12,12 +12,12 @@ import type { TraceStream } from '../../../src/service/searches.ts';
 import type { QueryService, TraceReads } from '../../../src/service/trace-store.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
-test('a search ends if its client leaves before the first trace is found', async () => {
+test('ends the search if the client disconnects before the first trace is sent', async () => {
   const server = Fastify({ forceCloseConnections: true });
   onTestFinished(() => server.close());
   let hasEnded = false;
-  let hasLeft: Promise<unknown> = Promise.resolve();
-  const found = (async function* (): TraceStream {
+  let disconnected: Promise<unknown> = Promise.resolve();
+  const results = (async function* (): TraceStream {
     try {
       yield { traceId: '1', rankNs: 1n, startNs: 1n, durationNs: 1n, root: null, spans: 1, errors: 0, services: [] };
       return { next: null, searchedToNs: null, isTruncated: false, hasExpired: false };
@@ -28,16 +28,16 @@ test('a search ends if its client leaves before the first trace is found', async
   const freshness = { applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
   const searches = {
     stream: async () => {
-      // The search holds its turn from the first step on.
-      await found.next();
+      // The search holds its concurrency slot from the first iteration onward.
+      await results.next();
       client.destroy();
-      await hasLeft;
-      return { results: found, ...freshness };
+      await disconnected;
+      return { results, ...freshness };
     },
   };
   server.addHook('onRequest', async (request, reply) => {
     request.principal = allowAllAuthorizer.authorize(request.raw, 'read');
-    hasLeft = once(reply.raw, 'close');
+    disconnected = once(reply.raw, 'close');
   });
   const reads = { searches } as unknown as TraceReads;
   const store = { id: asNodeId('n1'), ready: true, getScopedReads: () => reads } as unknown as QueryService;

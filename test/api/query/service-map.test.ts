@@ -1,11 +1,11 @@
-/** The service map against a plain list of the calls that were sent. */
+/** Compares the service map with a plain list of the calls that were exported. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
 const minuteMs = 60_000;
-/** In the last hour that is over. */
+/** The start of the last complete hour. */
 const fromMs = 60 * minuteMs * Math.floor(Date.now() / minuteMs / 60 - 1);
 const toMs = fromMs + 50 * minuteMs;
 const range = `from=${fromMs}000000&to=${toMs}000000`;
@@ -13,78 +13,85 @@ const range = `from=${fromMs}000000&to=${toMs}000000`;
 interface Call {
   readonly from: string;
   readonly address: string;
-  /** Has a span below the call. */
-  readonly by?: string;
+  /** The service that records a server span under the call, if any. */
+  readonly callee?: string;
   readonly system?: string;
 }
 
-const kinds: readonly Call[] = [
-  { from: 'web', address: 'accounts.svc', by: 'accounts' },
-  { from: 'web', address: 'accounts', by: 'accounts' },
-  { from: 'accounts', address: 'ledger.bank.svc', by: 'ledger' },
+const callKinds: readonly Call[] = [
+  { from: 'web', address: 'accounts.svc', callee: 'accounts' },
+  { from: 'web', address: 'accounts', callee: 'accounts' },
+  { from: 'accounts', address: 'ledger.bank.svc', callee: 'ledger' },
   { from: 'ledger', address: 'ledger-db', system: 'postgresql' },
   { from: 'accounts', address: 'push.example' },
-  { from: 'accounts', address: 'localhost', by: 'cards' },
+  { from: 'accounts', address: 'localhost', callee: 'cards' },
   { from: 'cards', address: 'localhost' },
-  { from: 'web', address: 'proxy.svc', by: 'cards' },
-  { from: 'web', address: 'proxy.svc', by: 'loans' },
+  { from: 'web', address: 'proxy.svc', callee: 'cards' },
+  { from: 'web', address: 'proxy.svc', callee: 'loans' },
 ];
 
 const random = new SeededRandom(35);
 const calls = Array.from({ length: 600 }, () => ({
-  ...random.pick(kinds),
+  ...random.pick(callKinds),
   isFailed: random.below(7) === 0,
   startMs: fromMs + random.below(49 * minuteMs),
 }));
-/** Calls that `accounts` served for others. */
-const fromBrowsers = 12;
+/** The number of calls to `accounts` from uninstrumented clients. */
+const browserCalls = 12;
 
-const idOf = (number: number, length: number): string => number.toString(16).padStart(length, '0');
+const makeId = (number: number, length: number): string => number.toString(16).padStart(length, '0');
 const attribute = (key: string, stringValue: string): object => ({ key, value: { stringValue } });
-const spanOf = (service: string, span: object): object => ({
+const wrapSpan = (service: string, span: object): object => ({
   resource: { attributes: [attribute('service.name', service)] },
   scopeSpans: [{ spans: [span] }],
 });
 
-function spansOf({ from, address, by, system, isFailed, startMs }: (typeof calls)[number], at: number): object[] {
+function createCallSpans(
+  { from, address, callee, system, isFailed, startMs }: (typeof calls)[number],
+  index: number,
+): object[] {
   const common = {
-    traceId: idOf(at + 1, 32),
+    traceId: makeId(index + 1, 32),
     startTimeUnixNano: `${startMs}000000`,
-    endTimeUnixNano: `${startMs + 1 + (at % 90)}000000`,
+    endTimeUnixNano: `${startMs + 1 + (index % 90)}000000`,
     ...(isFailed ? { status: { code: 2 } } : {}),
   };
   const attributes = [
     attribute('server.address', address),
     ...(system === undefined ? [] : [attribute('db.system.name', system)]),
   ];
-  const [call, served] = [idOf(2 * at + 1, 16), idOf(2 * at + 2, 16)];
+  const [call, serverSpanId] = [makeId(2 * index + 1, 16), makeId(2 * index + 2, 16)];
   return [
-    spanOf(from, { ...common, spanId: call, name: 'GET', kind: 3, attributes }),
-    ...(by === undefined ? [] : [spanOf(by, { ...common, spanId: served, parentSpanId: call, name: '/', kind: 2 })]),
+    wrapSpan(from, { ...common, spanId: call, name: 'GET', kind: 3, attributes }),
+    ...(callee === undefined
+      ? []
+      : [wrapSpan(callee, { ...common, spanId: serverSpanId, parentSpanId: call, name: '/', kind: 2 })]),
   ];
 }
 
 let node: OneNode;
 
-const json = async <Body>(path: string): Promise<Body> => {
-  const answer = await fetch(node.url + path);
-  const text = await answer.text();
-  expect(answer.status, text).toBe(200);
+const fetchJson = async <Body>(path: string): Promise<Body> => {
+  const response = await fetch(node.url + path);
+  const text = await response.text();
+  expect(response.status, text).toBe(200);
   return JSON.parse(text) as Body;
 };
-const mapOf = (more = ''): Promise<{ readonly nodes: readonly MapNode[]; readonly edges: readonly MapEdge[] }> =>
-  json(`/api/v1/map?${range}${more}`);
+const fetchMap = (
+  extraQuery = '',
+): Promise<{ readonly nodes: readonly MapNode[]; readonly edges: readonly MapEdge[] }> =>
+  fetchJson(`/api/v1/map?${range}${extraQuery}`);
 
 beforeAll(async () => {
   node = await OneNode.start();
-  const browsers = Array.from({ length: fromBrowsers }, (_, at) =>
-    spanOf('accounts', {
-      ...{ traceId: idOf(9_000 + at, 32), spanId: idOf(9_000 + at, 16), name: '/', kind: 2 },
-      startTimeUnixNano: `${fromMs + at}000000`,
-      endTimeUnixNano: `${fromMs + at}000000`,
+  const browsers = Array.from({ length: browserCalls }, (_, index) =>
+    wrapSpan('accounts', {
+      ...{ traceId: makeId(9_000 + index, 32), spanId: makeId(9_000 + index, 16), name: '/', kind: 2 },
+      startTimeUnixNano: `${fromMs + index}000000`,
+      endTimeUnixNano: `${fromMs + index}000000`,
     }),
   );
-  const resourceSpans = [...calls.flatMap(spansOf), ...browsers];
+  const resourceSpans = [...calls.flatMap(createCallSpans), ...browsers];
   const headers = { 'content-type': 'application/json' };
   const body = JSON.stringify({ resourceSpans });
   const { status } = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body });
@@ -92,21 +99,27 @@ beforeAll(async () => {
 });
 afterAll(() => node.stop());
 
-/** The node that calls to an address lead to. */
-function placeOf({ from, address, by }: Call): string {
-  if (address === 'proxy.svc' || by === undefined) return address === 'localhost' ? `localhost of ${from}` : address;
-  return by;
+/** Returns the name of the map node that the call's edge points to. */
+function getTargetNode({ from, address, callee }: Call): string {
+  if (address === 'proxy.svc' || callee === undefined)
+    return address === 'localhost' ? `localhost of ${from}` : address;
+  return callee;
 }
 
-test('has all calls, by the service or the address that they went to', async () => {
-  const { nodes, edges } = await mapOf();
+test('counts every call, by the service or address that it went to', async () => {
+  const { nodes, edges } = await fetchMap();
   const exact = edges.filter(({ about }) => about !== true);
-  const due = Map.groupBy(calls, (call) => `${call.from} > ${placeOf(call)}`);
+  const expected = Map.groupBy(calls, (call) => `${call.from} > ${getTargetNode(call)}`);
   expect(new Map(exact.map(({ from, to, calls: count, errors }) => [`${from} > ${to}`, [count, errors]]))).toEqual(
-    new Map([...due].map(([name, all]) => [name, [all.length, all.filter(({ isFailed }) => isFailed).length]])),
+    new Map(
+      [...expected].map(([name, edgeCalls]) => [
+        name,
+        [edgeCalls.length, edgeCalls.filter(({ isFailed }) => isFailed).length],
+      ]),
+    ),
   );
-  const kindOf = new Map(nodes.map(({ name, kind, system }) => [name, system ?? kind]));
-  expect(Object.fromEntries(kindOf)).toEqual({
+  const kindByNode = new Map(nodes.map(({ name, kind, system }) => [name, system ?? kind]));
+  expect(Object.fromEntries(kindByNode)).toEqual({
     ...{ web: 'service', accounts: 'service', ledger: 'service', cards: 'service', loans: 'service' },
     ...{
       'ledger-db': 'postgresql',
@@ -115,49 +128,51 @@ test('has all calls, by the service or the address that they went to', async () 
       'proxy.svc': 'outside',
     },
   });
-  expect(nodes.find(({ name }) => name === 'accounts')?.otherCalls).toBe(fromBrowsers);
+  expect(nodes.find(({ name }) => name === 'accounts')?.otherCalls).toBe(browserCalls);
   expect(nodes.find(({ name }) => name === 'ledger')?.otherCalls).toBeUndefined();
 });
 
-test('the query of a line finds exactly its spans', async () => {
-  const { edges } = await mapOf();
+test('the query of an edge matches exactly its spans', async () => {
+  const { edges } = await fetchMap();
   const exact = edges.filter(({ about }) => about !== true);
   for (const { query = '', calls: count, errors } of exact)
-    for (const [q, due] of [
+    for (const [q, expected] of [
       [query, count],
       [`${query} error`, errors],
     ] as const) {
       const path = `/api/v1/traces/histogram?${range}&q=${encodeURIComponent(q)}`;
-      const { counts } = await json<{ readonly counts: readonly number[] }>(path);
-      expect([q, counts.reduce((sum, one) => sum + one, 0)]).toEqual([q, due]);
+      const { counts } = await fetchJson<{ readonly counts: readonly number[] }>(path);
+      expect([q, counts.reduce((sum, stepCount) => sum + stepCount, 0)]).toEqual([q, expected]);
     }
   expect(exact.map(({ query }) => query)).toContain('service:accounts to:ledger.bank.svc');
 });
 
-test('is the same after each reload', async () => {
-  const first = await mapOf();
-  for (let reload = 0; reload < 20; reload += 1) expect(await mapOf()).toEqual(first);
+test('returns the same map on every request', async () => {
+  const first = await fetchMap();
+  for (let reload = 0; reload < 20; reload += 1) expect(await fetchMap()).toEqual(first);
 });
 
-describe('other readers', () => {
-  test('around one service', async () => {
-    const { nodes } = await mapOf('&at=ledger');
+describe('related queries', () => {
+  test('restricts the map to the neighbors of one service', async () => {
+    const { nodes } = await fetchMap('&at=ledger');
     expect(nodes.map(({ name }) => name).toSorted()).toEqual(['accounts', 'ledger', 'ledger-db']);
   });
 
-  test('Jaeger and Zipkin get the services', async () => {
-    const { data } = await json<{ readonly data: readonly object[] }>(
+  test('the Jaeger and Zipkin dependencies include only services', async () => {
+    const { data } = await fetchJson<{ readonly data: readonly object[] }>(
       `/jaeger/api/dependencies?endTs=${toMs}&lookback=${toMs - fromMs}`,
     );
-    const callCount = calls.filter(({ by }) => by === 'ledger').length;
+    const callCount = calls.filter(({ callee }) => callee === 'ledger').length;
     expect(data).toContainEqual({ parent: 'accounts', child: 'ledger', callCount });
     expect(JSON.stringify(data)).not.toContain('push.example');
-    const found = await json<readonly object[]>(`/zipkin/api/v2/dependencies?endTs=${toMs}&lookback=${toMs - fromMs}`);
-    expect(found).toContainEqual(expect.objectContaining({ parent: 'accounts', child: 'ledger', callCount }));
+    const links = await fetchJson<readonly object[]>(
+      `/zipkin/api/v2/dependencies?endTs=${toMs}&lookback=${toMs - fromMs}`,
+    );
+    expect(links).toContainEqual(expect.objectContaining({ parent: 'accounts', child: 'ledger', callCount }));
   });
 
-  test('versions of a service, by the minute', async () => {
-    const { series } = await json<{ readonly series: readonly { readonly name: string }[] }>(
+  test('groups calls without a service version under the empty name', async () => {
+    const { series } = await fetchJson<{ readonly series: readonly { readonly name: string }[] }>(
       `/api/v1/services/web/red?by=version&${range}`,
     );
     expect(series.map(({ name }) => name)).toEqual(['']);

@@ -1,4 +1,4 @@
-/** Answers that hold all spans of a trace: each span once, and only some large traces at a time. */
+/** Reading all spans of a trace: each span appears once, and only a few large traces are held in memory at a time. */
 import { expect, test } from 'vitest';
 import { SpanReaderFactory } from '../../../src/api/query/span-reader.ts';
 import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
@@ -13,14 +13,19 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const clock = new ManualClock();
 const readers = new SpanReaderFactory({ clock, executor: { run: async (job) => runSync(job) } });
 
-/** A trace with one of these turns on each page. */
-async function traceOf(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
+/** Opens a fake trace that consists of the given pages. */
+async function openTrace(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
   const reads: Pick<TraceReads, 'read'> = {
-    async read(_id, _asked, { after = null } = {}) {
-      const at = after?.index ?? 0;
+    async read(_id, _consistency, { after = null } = {}) {
+      const pageIndex = after?.index ?? 0;
       return {
-        ...{ trace: Uint8Array.from(pages[at] ?? []), base: asIndex(0), expired: false, release: () => undefined },
-        next: at + 1 < pages.length ? { origin: null, index: asIndex(at + 1) } : null,
+        ...{
+          trace: Uint8Array.from(pages[pageIndex] ?? []),
+          base: asIndex(0),
+          expired: false,
+          release: () => undefined,
+        },
+        next: pageIndex + 1 < pages.length ? { origin: null, index: asIndex(pageIndex + 1) } : null,
         ...{ mode: 'cp', consistency: 'linearizable', applied: asIndex(1), undrainedMembers: [] },
       };
     },
@@ -28,7 +33,7 @@ async function traceOf(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
   return (await FullTraceReader.open(reads, '00', null)) as FullTraceReader;
 }
 
-const turnsOf = (document?: string): Uint8Array[] =>
+const encodeTurns = (document?: string): Uint8Array[] =>
   new ConversationGenerator('semconv', new SeededRandom(1), {
     startMs: 1_798_000_000_000,
     ...(document === undefined ? {} : { document }),
@@ -36,25 +41,25 @@ const turnsOf = (document?: string): Uint8Array[] =>
     .all()
     .map(({ body }) => decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
 
-test('a span that is on two pages counts once', async () => {
-  const [first = new Uint8Array(0), second = new Uint8Array(0)] = turnsOf();
-  const once = await readers.open().read(await traceOf([first, second]));
-  const twice = await readers.open().read(await traceOf([first, second, first]));
+test('returns a span that appears on two pages only once', async () => {
+  const [first = new Uint8Array(0), second = new Uint8Array(0)] = encodeTurns();
+  const once = await readers.open().read(await openTrace([first, second]));
+  const twice = await readers.open().read(await openTrace([first, second, first]));
   expect(twice.spans.map(({ spanId }) => spanId)).toEqual(once.spans.map(({ spanId }) => spanId));
   expect(twice.isTruncated).toBe(false);
 });
 
-test('a third answer with a large trace waits, and one with a small trace does not', async () => {
-  const [large = new Uint8Array(0), , , small = new Uint8Array(0)] = turnsOf('x'.repeat(600_000));
-  const [one, other, third] = [readers.open(), readers.open(), readers.open()];
-  await one.read(await traceOf([large]));
-  await other.read(await traceOf([large]));
+test('a third reader of a large trace waits, but a reader of a small trace does not', async () => {
+  const [large = new Uint8Array(0), , , small = new Uint8Array(0)] = encodeTurns('x'.repeat(600_000));
+  const [first, second, third] = [readers.open(), readers.open(), readers.open()];
+  await first.read(await openTrace([large]));
+  await second.read(await openTrace([large]));
   let isRead = false;
-  const reading = third.read(await traceOf([large])).then(() => (isRead = true));
-  expect((await readers.open().read(await traceOf([small]))).spans).not.toEqual([]);
+  const reading = third.read(await openTrace([large])).then(() => (isRead = true));
+  expect((await readers.open().read(await openTrace([small]))).spans).not.toEqual([]);
   expect(isRead).toBe(false);
-  one.release();
+  first.release();
   await reading;
-  other.release();
+  second.release();
   third.release();
 });

@@ -10,30 +10,33 @@ import {
 import { timeSeries } from '../../../src/api/v1/fields.ts';
 import { bindParameters } from '../../../src/api/v1/route.ts';
 
-const now = Date.parse('2026-12-21T13:52:30Z');
-const ns = (text: string): bigint => BigInt(Date.parse(text)) * 1_000_000n;
-const minute = 60_000;
+const nowMs = Date.parse('2026-12-21T13:52:30Z');
+const parseNs = (text: string): bigint => BigInt(Date.parse(text)) * 1_000_000n;
+const minuteMs = 60_000;
 
-describe('a range of time', () => {
-  test('is the last hour, and a minute for clocks that are ahead', () => {
-    expect(parseRange({}, now)).toEqual({ fromNs: ns('2026-12-21T12:52:30Z'), toNs: ns('2026-12-21T13:53:30Z') });
+describe('a time range', () => {
+  test('defaults to the last hour, plus a minute for clock skew', () => {
+    expect(parseRange({}, nowMs)).toEqual({
+      fromNs: parseNs('2026-12-21T12:52:30Z'),
+      toNs: parseNs('2026-12-21T13:53:30Z'),
+    });
   });
 
-  test('is the hour before `to` if that is in the past', () => {
-    expect(parseRange({ to: '2026-12-01T10:00:00Z' }, now).fromNs).toBe(ns('2026-12-01T09:00:00Z'));
+  test('defaults to the hour before `to` if that is in the past', () => {
+    expect(parseRange({ to: '2026-12-01T10:00:00Z' }, nowMs).fromNs).toBe(parseNs('2026-12-01T09:00:00Z'));
   });
 
-  test('is as `from` and `last:` in the query both say', () => {
+  test("starts at the later of `from` and the query's `last:`", () => {
     const from = '2026-12-21T12:00:00Z';
-    expect(parseRange({ from }, now, 30 * minute).fromNs).toBe(ns('2026-12-21T13:22:30Z'));
-    expect(parseRange({ from }, now, 300 * minute).fromNs).toBe(ns(from));
+    expect(parseRange({ from }, nowMs, 30 * minuteMs).fromNs).toBe(parseNs('2026-12-21T13:22:30Z'));
+    expect(parseRange({ from }, nowMs, 300 * minuteMs).fromNs).toBe(parseNs(from));
   });
 
   test.each([
-    ['2026-12-21T13:00:00Z', ns('2026-12-21T13:00:00Z')],
-    ['2026-12-21T13:00:00.000000001Z', ns('2026-12-21T13:00:00Z') + 1n],
-    ['2026-12-21T13:00:00.5+02:00', ns('2026-12-21T11:00:00.500Z')],
-    ['2026-12-21T13:00:00 02:00', ns('2026-12-21T11:00:00Z')],
+    ['2026-12-21T13:00:00Z', parseNs('2026-12-21T13:00:00Z')],
+    ['2026-12-21T13:00:00.000000001Z', parseNs('2026-12-21T13:00:00Z') + 1n],
+    ['2026-12-21T13:00:00.5+02:00', parseNs('2026-12-21T11:00:00.500Z')],
+    ['2026-12-21T13:00:00 02:00', parseNs('2026-12-21T11:00:00Z')],
     ['1798552320000000001', 1_798_552_320_000_000_001n],
     ['0', 0n],
     ['1798552320', 1_798_552_320_000_000_000n],
@@ -42,19 +45,19 @@ describe('a range of time', () => {
     ['1798552320000.5', 1_798_552_320_000_500_000n],
     ['1798552320000001', 1_798_552_320_000_001_000n],
     ['1.79855232e+18', 1_798_552_320_000_000_000n],
-    ['2026-12-21', ns('2026-12-21T00:00:00Z')],
-    ['2026-12-21T13:00', ns('2026-12-21T13:00:00Z')],
-    ['2026-12-21 13:00:07.5', ns('2026-12-21T13:00:07.500Z')],
-    ['2026-12-21 13:00:07.123 UTC', ns('2026-12-21T13:00:07.123Z')],
-    ['2026-12-21T13:00:00+0900', ns('2026-12-21T04:00:00Z')],
-    ['2026-12-21T00:30:00+01:00', ns('2026-12-20T23:30:00Z')],
+    ['2026-12-21', parseNs('2026-12-21T00:00:00Z')],
+    ['2026-12-21T13:00', parseNs('2026-12-21T13:00:00Z')],
+    ['2026-12-21 13:00:07.5', parseNs('2026-12-21T13:00:07.500Z')],
+    ['2026-12-21 13:00:07.123 UTC', parseNs('2026-12-21T13:00:07.123Z')],
+    ['2026-12-21T13:00:00+0900', parseNs('2026-12-21T04:00:00Z')],
+    ['2026-12-21T00:30:00+01:00', parseNs('2026-12-20T23:30:00Z')],
     ['0001-01-01T00:00:00Z', 0n],
-    ['now-2h', ns('2026-12-21T11:52:30Z')],
-    ['now-2h/m', ns('2026-12-21T11:52:00Z')],
-    ['now-7d/h', ns('2026-12-14T13:00:00Z')],
-    ['', ns('2026-12-21T12:52:30Z')],
-  ])('begins at %s', (from, fromNs) => {
-    expect(parseRange({ from, to: '2027-01-01T00:00:00Z' }, now).fromNs).toBe(fromNs);
+    ['now-2h', parseNs('2026-12-21T11:52:30Z')],
+    ['now-2h/m', parseNs('2026-12-21T11:52:00Z')],
+    ['now-7d/h', parseNs('2026-12-14T13:00:00Z')],
+    ['', parseNs('2026-12-21T12:52:30Z')],
+  ])('starts at from=%s', (from, fromNs) => {
+    expect(parseRange({ from, to: '2027-01-01T00:00:00Z' }, nowMs).fromNs).toBe(fromNs);
   });
 
   test.each([
@@ -64,67 +67,67 @@ describe('a range of time', () => {
     [{ from: '12345678' }, 'for example 2026-12-21T13:52:00Z, 1798552320 or'],
     [{ from: ['0', '0'] }, 'from ["0","0"] is not a time'],
     [{ from: '2026-12-21T13:00:00Z', to: '2026-12-21T13:00:00Z' }, 'from must be earlier than to'],
-  ])('is refused: %j', (query, message) => {
-    expect(() => parseRange(query, now)).toThrow(message);
+  ])('rejects %j', (query, message) => {
+    expect(() => parseRange(query, nowMs)).toThrow(message);
   });
 });
 
 describe('a step', () => {
-  const hour = parseRange({}, now);
-  const year = parseRange({ from: '2026-01-01T00:00:00Z', to: '2027-01-01T00:00:00Z' }, now);
+  const hour = parseRange({}, nowMs);
+  const year = parseRange({ from: '2026-01-01T00:00:00Z', to: '2027-01-01T00:00:00Z' }, nowMs);
 
-  test('is a minute for an hour, and a whole number of minutes for all other ranges', () => {
-    expect(parseStep(undefined, hour)).toBe(minute);
-    expect(parseStep('1000', hour)).toBe(minute);
-    expect(parseStep('60001', hour)).toBe(2 * minute);
-    expect(parseStep('2m', hour)).toBe(2 * minute);
+  test('defaults to a minute for a one-hour range, and is rounded up to whole minutes', () => {
+    expect(parseStep(undefined, hour)).toBe(minuteMs);
+    expect(parseStep('1000', hour)).toBe(minuteMs);
+    expect(parseStep('60001', hour)).toBe(2 * minuteMs);
+    expect(parseStep('2m', hour)).toBe(2 * minuteMs);
   });
 
-  test('is so long that an answer has not too many steps', () => {
+  test('is lengthened to stay within the maximum number of steps', () => {
     const stepMs = parseStep('60000', year);
-    expect(stepMs % minute).toBe(0);
+    expect(stepMs % minuteMs).toBe(0);
     expect((365 * 86_400_000) / stepMs).toBeLessThanOrEqual(maxSteps - 1);
   });
 
-  test.each(['0', '-1', '1x', '', '0.5ms'])('%j is refused', (step) => {
+  test.each(['0', '-1', '1x', '', '0.5ms'])('rejects %j', (step) => {
     expect(() => parseStep(step, hour)).toThrow('is not a length of time');
   });
 });
 
 describe('steps', () => {
   const parseSteps = (query: Record<string, string>, range: RequestedRange) =>
-    resolveSteps(bindParameters(timeSeries, query, now), range);
-  const fromNs = ns('2026-12-14T13:52:30Z') + 7n;
-  const week = { fromNs, toNs: ns('2026-12-21T13:52:30Z') + 7n };
+    resolveSteps(bindParameters(timeSeries, query, nowMs), range);
+  const fromNs = parseNs('2026-12-14T13:52:30Z') + 7n;
+  const week = { fromNs, toNs: parseNs('2026-12-21T13:52:30Z') + 7n };
 
-  test('of a long time begin on whole hours, unless a client gives their length', () => {
+  test('of a long range are aligned to hours, unless the client sets the step length', () => {
     expect(parseSteps({}, week)).toMatchObject({
       fromMs: Date.parse('2026-12-14T13:00Z'),
-      stepMs: 180 * minute,
+      stepMs: 180 * minuteMs,
       time: week,
     });
-    const given = { fromMs: Date.parse('2026-12-14T13:52Z'), stepMs: 180 * minute, time: week };
-    expect(parseSteps({ step: '3h' }, week)).toMatchObject(given);
+    const expected = { fromMs: Date.parse('2026-12-14T13:52Z'), stepMs: 180 * minuteMs, time: week };
+    expect(parseSteps({ step: '3h' }, week)).toMatchObject(expected);
   });
 
-  test('of a short time are whole minutes', () => {
+  test('of a short range are aligned to minutes', () => {
     const day = { fromNs, toNs: fromNs + 86_400_000_000_000n };
     expect(parseSteps({}, day)).toMatchObject({
       fromMs: Date.parse('2026-12-14T13:52Z'),
-      stepMs: 24 * minute,
+      stepMs: 24 * minuteMs,
       time: day,
     });
   });
 
-  test('can begin before the time, by less than one of them', () => {
-    const asked = (stepsFrom: string): unknown => parseSteps({ step: '3h', stepsFrom }, week);
-    expect(asked('2026-12-14T13:00Z')).toEqual(parseSteps({}, week));
-    for (const wrong of ['2026-12-14T10:52:30Z', '2026-12-14T13:53Z'])
-      expect(() => asked(wrong)).toThrow('stepsFrom must be before from');
+  test('can start less than one step before the range', () => {
+    const parseWithOrigin = (stepsFrom: string): unknown => parseSteps({ step: '3h', stepsFrom }, week);
+    expect(parseWithOrigin('2026-12-14T13:00Z')).toEqual(parseSteps({}, week));
+    for (const invalid of ['2026-12-14T10:52:30Z', '2026-12-14T13:53Z'])
+      expect(() => parseWithOrigin(invalid)).toThrow('stepsFrom must be before from');
   });
 });
 
-test('durations are nanoseconds, or have a unit', () => {
+test('parses a duration in nanoseconds or with a unit', () => {
   expect([parseDuration('200000000', 'over'), parseDuration('1.5s', 'upTo')]).toEqual([200_000_000n, 1_500_000_000n]);
   expect(() => parseDuration('long', 'over')).toThrow('over must be a duration, for example 200ms');
 });

@@ -13,20 +13,20 @@ beforeAll(async () => {
 });
 afterAll(() => cells.stop());
 
-/** `path`: the names from the root down to the span. The times are in ms. */
-type Row = readonly [path: string, values: Values, from?: number, to?: number];
+/** `path` is "PARENT/SPAN", or just "SPAN" for a root. */
+type Row = readonly [path: string, values: Values, startMs?: number, endMs?: number];
 
 const baseMs = Date.now() - 60_000;
-const build = (trace: string, rows: readonly Row[]): JsonSpan[] =>
-  rows.map(([path, values, from = 0, to = 100]) => {
+const buildSpans = (trace: string, rows: readonly Row[]): JsonSpan[] =>
+  rows.map(([path, values, startMs = 0, endMs = 100]) => {
     const [id = '', parent] = path.split('/').toReversed();
     return {
       trace,
       id,
       name: id.replace(/\d$/, ''),
       ...(parent !== undefined && { parent }),
-      startNs: toNs(baseMs + from),
-      endNs: toNs(baseMs + to),
+      startNs: toNs(baseMs + startMs),
+      endNs: toNs(baseMs + endMs),
       values,
     };
   });
@@ -36,19 +36,19 @@ const tokens = (read: number, written = 10): Values => ({
   'gen_ai.usage.output_tokens': written,
 });
 const model = { 'gen_ai.request.model': 'opal-4' };
-const chat = (more: Values = {}): Values => ({ 'gen_ai.operation.name': 'chat', ...model, ...more });
-const agent = (more: Values = {}): Values => ({
+const chat = (extra: Values = {}): Values => ({ 'gen_ai.operation.name': 'chat', ...model, ...extra });
+const agent = (extra: Values = {}): Values => ({
   'gen_ai.operation.name': 'invoke_agent',
   'gen_ai.agent.name': 'desk',
-  ...more,
+  ...extra,
 });
 const tool = { 'gen_ai.operation.name': 'execute_tool', 'gen_ai.tool.name': 'ask' };
-const response = (id: string): Values => ({ 'gen_ai.response.id': id });
+const responseId = (id: string): Values => ({ 'gen_ai.response.id': id });
 
-const getUsage = async (from: string, q: string, by = 'model'): Promise<readonly ModelUsage[]> =>
-  (await getJson<UsageResponse>(`${from}/api/v1/usage`, { q, by })).usage;
+const getUsage = async (baseUrl: string, q: string, by = 'model'): Promise<readonly ModelUsage[]> =>
+  (await getJson<UsageResponse>(`${baseUrl}/api/v1/usage`, { q, by })).usage;
 const sum = (usage: readonly ModelUsage[], name: 'calls' | 'read' | 'cached'): number =>
-  usage.reduce((total, one) => total + one[name], 0);
+  usage.reduce((total, entry) => total + entry[name], 0);
 
 test.for<[string, readonly Row[], calls: number, read: number]>([
   [
@@ -104,8 +104,8 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
     'siblings with one response ID',
     [
       ['r', {}],
-      ['r/x', chat({ ...tokens(200), ...response('m1') })],
-      ['r/y', chat({ ...tokens(190), ...response('m1') }), 1, 101],
+      ['r/x', chat({ ...tokens(200), ...responseId('m1') })],
+      ['r/y', chat({ ...tokens(190), ...responseId('m1') }), 1, 101],
     ],
     1,
     200,
@@ -134,8 +134,8 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
     'equal parallel calls with different IDs',
     [
       ['r', {}],
-      ['r/x', chat({ ...tokens(200), ...response('m2') })],
-      ['r/y', chat({ ...tokens(200), ...response('m3') })],
+      ['r/x', chat({ ...tokens(200), ...responseId('m2') })],
+      ['r/y', chat({ ...tokens(200), ...responseId('m3') })],
     ],
     2,
     400,
@@ -144,8 +144,8 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
     'a repeated ID in consecutive calls',
     [
       ['r', {}],
-      ['r/x', chat({ ...tokens(200), ...response('m4') }), 0, 40],
-      ['r/y', chat({ ...tokens(200), ...response('m4') }), 50, 90],
+      ['r/x', chat({ ...tokens(200), ...responseId('m4') }), 0, 40],
+      ['r/y', chat({ ...tokens(200), ...responseId('m4') }), 50, 90],
     ],
     2,
     400,
@@ -207,12 +207,12 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
     500,
   ],
   ['a call without an operation name', [['c', { ...model, ...tokens(500) }]], 1, 500],
-])('%s', async ([trace, rows, calls, read]) => {
-  await sendSpans(url, build(trace, rows));
+])('counts calls and tokens once for %s', async ([trace, rows, calls, read]) => {
+  await sendSpans(url, buildSpans(trace, rows));
   const q = `trace:${deriveTraceId(trace)}`;
-  for (const from of [url, cells.url])
+  for (const baseUrl of [url, cells.url])
     for (const by of ['model', 'agent']) {
-      const usage = await getUsage(from, q, by);
+      const usage = await getUsage(baseUrl, q, by);
       expect([sum(usage, 'calls'), sum(usage, 'read')]).toEqual([calls, read]);
     }
   const [turn] = (await getJson<TurnsResponse>(`${url}/api/v1/turns`, { q })).turns;
@@ -238,14 +238,14 @@ test.for<[Values, read: number, cached: number]>([
   [{ 'gen_ai.usage.cache_read_input_tokens': 900, 'gen_ai.usage.total_tokens': 1_010 }, 1_000, 900],
 ])('1,000 input tokens with %j are %i, of which %i are cached', async ([values, read, cached]) => {
   const trace = JSON.stringify(values);
-  await sendSpans(url, build(trace, [['c', chat({ ...tokens(1_000), ...values })]]));
+  await sendSpans(url, buildSpans(trace, [['c', chat({ ...tokens(1_000), ...values })]]));
   expect(await getUsage(url, `trace:${deriveTraceId(trace)}`)).toMatchObject([{ read, cached }]);
 });
 
 test('a filter that matches only the agent does not count its total again', async () => {
   await sendSpans(
     url,
-    build('filter', [
+    buildSpans('filter', [
       ['a', agent({ ...tokens(200), layer: 'agent' })],
       ['a/c', chat(tokens(200))],
     ]),
@@ -256,14 +256,14 @@ test('a filter that matches only the agent does not count its total again', asyn
 test('a call that two instrumentations put into two traces counts once', async () => {
   const output = { 'output.value': '{"id": "chatcmpl-0123456789"}', split: 'yes' };
   await sendSpans(url, [
-    ...build('one', [['x', chat({ ...tokens(200), ...output })]]),
-    ...build('two', [['y', chat({ ...tokens(200), ...output })]]),
+    ...buildSpans('one', [['x', chat({ ...tokens(200), ...output })]]),
+    ...buildSpans('two', [['y', chat({ ...tokens(200), ...output })]]),
   ]);
   expect(await getUsage(url, 'split=yes')).toMatchObject([{ calls: 1, read: 200 }]);
 });
 
 test('an agent total in one cell does not repeat the calls in another', async () => {
-  const spans = build('cells', [
+  const spans = buildSpans('cells', [
     ['a', agent(tokens(500, 20))],
     ['a/c1', chat(tokens(200))],
     ['a/c2', chat(tokens(300))],
@@ -273,14 +273,14 @@ test('an agent total in one cell does not repeat the calls in another', async ()
   expect(await getUsage(cells.url, `trace:${deriveTraceId('cells')}`)).toMatchObject([{ calls: 2, read: 500 }]);
 });
 
-test('a call belongs to the nearest agent above it, or to the only one of its trace', async () => {
-  const other = agent({ 'gen_ai.agent.name': 'refunds', 'user.id': 'ada' });
+test('attributes a call to its nearest ancestor agent, or to the only one in its trace', async () => {
+  const refundAgent = agent({ 'gen_ai.agent.name': 'refunds', 'user.id': 'ada' });
   await sendSpans(
     url,
-    build('owners', [
+    buildSpans('owners', [
       ['r', {}],
       ['r/a', agent()],
-      ['a/b', other],
+      ['a/b', refundAgent],
       ['b/step', {}],
       ['step/c1', chat(tokens(300))],
       ['a/c2', chat(tokens(200))],
@@ -300,14 +300,14 @@ test.for<[Values, number]>([
   [{ 'llm.usage.total_tokens': 1_900 }, 100],
 ])('100 output tokens with %j are billed as %i', async ([values, written]) => {
   const trace = JSON.stringify(values);
-  await sendSpans(url, build(trace, [['c', chat({ ...tokens(1_000, 100), ...values })]]));
+  await sendSpans(url, buildSpans(trace, [['c', chat({ ...tokens(1_000, 100), ...values })]]));
   expect(await getUsage(url, `trace:${deriveTraceId(trace)}`)).toMatchObject([{ read: 1_000, written }]);
 });
 
 test('a streamed call without token counts is unpriced, not free', async () => {
   await sendSpans(
     url,
-    build('stream', [
+    buildSpans('stream', [
       ['r', {}],
       ['r/c1', chat({ ...tokens(200), 'gen_ai.usage.cost': 0.5 })],
       ['r/c2', chat()],

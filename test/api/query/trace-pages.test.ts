@@ -1,4 +1,4 @@
-/** Large traces over HTTP: pages and what they say of one another, streamed JSON, clients that go away (rule D4). */
+/** Large traces over HTTP: pagination and its links, streamed JSON, and clients that disconnect (rule D4). */
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { gunzipSync, zstdDecompressSync } from 'node:zlib';
@@ -16,18 +16,18 @@ import { OneNode, shopOrigin } from '../one-node.ts';
 
 const random = new SeededRandom(12);
 const protobuf = 'application/x-protobuf';
-const blocksMax = 40;
+const maxBlocks = 40;
 
 let node: OneNode;
 let url: string;
 
 beforeAll(async () => {
-  node = await OneNode.start({ lookupBlocksMax: blocksMax });
+  node = await OneNode.start({ lookupBlocksMax: maxBlocks });
   ({ url } = node);
 });
 afterAll(async () => node.stop());
 
-/** Stores a trace in so many exports, each a block of its own: they are sent one after the other. */
+/** Stores one trace in `exports` sequential exports, so that each becomes a separate block. */
 async function store(exports: number, spans: number): Promise<{ traceId: string; bodies: Uint8Array[] }> {
   const { traceId } = createSmallExport(random, { spans: 1 });
   const bodies: Uint8Array[] = [];
@@ -35,54 +35,54 @@ async function store(exports: number, spans: number): Promise<{ traceId: string;
     const { body } = createSmallExport(random, { spans, traceId });
     bodies.push(body);
     const headers = { 'content-type': protobuf };
-    const answer = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
-    expect(answer.status).toBe(200);
+    const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
+    expect(response.status).toBe(200);
   }
   return { traceId, bodies };
 }
 
-const nextOf = (answer: Response): string | undefined =>
-  /^<([^>]+)>; rel="next"$/.exec(answer.headers.get('link') ?? '')?.[1];
+const getNextLink = (response: Response): string | undefined =>
+  /^<([^>]+)>; rel="next"$/.exec(response.headers.get('link') ?? '')?.[1];
 
 describe('pages', () => {
   let traceId: string;
-  let whole: Uint8Array;
+  let fullTrace: Uint8Array;
   beforeAll(async () => {
-    const stored = await store(2 * blocksMax + 5, 2);
+    const stored = await store(2 * maxBlocks + 5, 2);
     traceId = stored.traceId;
-    whole = mergeTraceSync(stored.bodies, Buffer.from(traceId, 'hex'));
+    fullTrace = mergeTraceSync(stored.bodies, Buffer.from(traceId, 'hex'));
   });
 
   test.each([
     ['', ''],
     ['?consistency=stale', '&consistency=stale'],
     ['?consistency=linearizable', '&consistency=linearizable'],
-  ])('each but the last says where the next one is, and keeps "%s"', async (query, kept) => {
+  ])('every page but the last links to the next one, preserving the query "%s"', async (query, preserved) => {
     const pages: Uint8Array[] = [];
     const partial: (string | null)[] = [];
     for (let path: string | undefined = `/api/v1/traces/${traceId}${query}`; path !== undefined;) {
-      const answer: Response = await fetch(url + path, { headers: { accept: protobuf } });
-      expect(answer.status).toBe(200);
-      expect(answer.headers.get('quorate-consistency')).toBe(query.includes('stale') ? 'stale' : 'linearizable');
-      pages.push(new Uint8Array(await answer.arrayBuffer()));
-      partial.push(answer.headers.get('quorate-partial'));
-      path = nextOf(answer);
-      expect(answer.headers.has('link')).toBe(path !== undefined);
-      if (path !== undefined) expect(path).toMatch(new RegExp(`^/api/v1/traces/${traceId}\\?after=\\d+${kept}$`));
+      const response: Response = await fetch(url + path, { headers: { accept: protobuf } });
+      expect(response.status).toBe(200);
+      expect(response.headers.get('quorate-consistency')).toBe(query.includes('stale') ? 'stale' : 'linearizable');
+      pages.push(new Uint8Array(await response.arrayBuffer()));
+      partial.push(response.headers.get('quorate-partial'));
+      path = getNextLink(response);
+      expect(response.headers.has('link')).toBe(path !== undefined);
+      if (path !== undefined) expect(path).toMatch(new RegExp(`^/api/v1/traces/${traceId}\\?after=\\d+${preserved}$`));
     }
     expect(partial).toEqual(['page', 'page', null]);
-    expect(pages.map((page) => readTrace(page).length)).toEqual([2 * blocksMax, 2 * blocksMax, 10]);
-    expect(Buffer.compare(mergeTraceSync(pages, Buffer.from(traceId, 'hex')), whole)).toBe(0);
+    expect(pages.map((page) => readTrace(page).length)).toEqual([2 * maxBlocks, 2 * maxBlocks, 10]);
+    expect(Buffer.compare(mergeTraceSync(pages, Buffer.from(traceId, 'hex')), fullTrace)).toBe(0);
   });
 
-  test('JSON comes in the same pages', async () => {
-    const answer = await fetch(`${url}/api/v1/traces/${traceId}`);
-    expect(answer.headers.get('quorate-partial')).toBe('page');
+  test('JSON has the same page boundaries as protobuf', async () => {
+    const response = await fetch(`${url}/api/v1/traces/${traceId}`);
+    expect(response.headers.get('quorate-partial')).toBe('page');
     const page = await fetch(`${url}/api/v1/traces/${traceId}`, { headers: { accept: protobuf } });
-    expect(await answer.text()).toBe(tracesToJson(new Uint8Array(await page.arrayBuffer())));
+    expect(await response.text()).toBe(tracesToJson(new Uint8Array(await page.arrayBuffer())));
   });
 
-  test('behind the last block: 200 and nothing, in both encodings', async () => {
+  test('returns an empty 200 response after the last block, in both encodings', async () => {
     const path = `${url}/api/v1/traces/${traceId}?after=9007199254740991`;
     const json = await fetch(path);
     expect([json.status, await json.text(), json.headers.has('quorate-partial')]).toEqual([200, '{}', false]);
@@ -91,11 +91,11 @@ describe('pages', () => {
   });
 
   test.each(['', '0', '-1', '1.5', '1e3', '9007199254740992', '99999999999999999', 'x', '7&after=8'])(
-    'after=%s is no end of a page: 400',
+    'returns 400 for the invalid cursor after=%s',
     async (after) => {
-      const answer = await fetch(`${url}/api/v1/traces/${traceId}?after=${after}`);
-      expect(answer.status).toBe(400);
-      expect(await answer.json()).toEqual({
+      const response = await fetch(`${url}/api/v1/traces/${traceId}?after=${after}`);
+      expect(response.status).toBe(400);
+      expect(await response.json()).toEqual({
         error: {
           code: 'bad-request',
           message: expect.stringContaining('take it from the Link header of the page before'),
@@ -107,30 +107,30 @@ describe('pages', () => {
 
 describe('a large trace', () => {
   let traceId: string;
-  let whole: Uint8Array;
+  let fullTrace: Uint8Array;
   beforeAll(async () => {
-    const stored = await store(blocksMax, 2_500);
+    const stored = await store(maxBlocks, 2_500);
     traceId = stored.traceId;
-    whole = mergeTraceSync(stored.bodies, Buffer.from(traceId, 'hex'));
-    expect(whole.length).toBeGreaterThan(4 * limits.largeLookupBytes);
+    fullTrace = mergeTraceSync(stored.bodies, Buffer.from(traceId, 'hex'));
+    expect(fullTrace.length).toBeGreaterThan(4 * limits.largeLookupBytes);
   });
 
-  /** A client that asks for the trace and takes only its beginning. */
-  async function begin(accept: string): Promise<IncomingMessage> {
+  /** Requests the trace, and stops reading after the first bytes. */
+  async function openStalledLookup(accept: string): Promise<IncomingMessage> {
     const request = get(`${url}/api/v1/traces/${traceId}`, { agent: false, headers: { accept } });
-    const [answer] = (await once(request, 'response')) as [IncomingMessage];
-    answer.on('error', () => undefined);
-    await once(answer, 'readable');
-    return answer;
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    response.on('error', () => undefined);
+    await once(response, 'readable');
+    return response;
   }
 
-  deepTest('streamed as JSON it is the same text', async () => {
-    const answer = await fetch(`${url}/api/v1/traces/${traceId}`);
-    expect([answer.headers.get('content-type'), answer.headers.has('content-length')]).toEqual([
+  deepTest('is streamed as the same JSON that tracesToJson produces', async () => {
+    const response = await fetch(`${url}/api/v1/traces/${traceId}`);
+    expect([response.headers.get('content-type'), response.headers.has('content-length')]).toEqual([
       'application/json',
       false,
     ]);
-    expect((await answer.text()) === tracesToJson(whole)).toBe(true);
+    expect((await response.text()) === tracesToJson(fullTrace)).toBe(true);
   });
 
   test.each(
@@ -141,37 +141,37 @@ describe('a large trace', () => {
       [protobuf, 'zstd, gzip', zstdDecompressSync],
       [protobuf, 'br, identity', (bytes: Buffer) => bytes],
     ] as const),
-  )('as %s for a client that takes "%s"', async (accept, coding, decompress) => {
+  )('is returned as %s with Accept-Encoding "%s"', async (accept, coding, decompress) => {
     const client = new HttpClient(url);
     const headers = { accept, 'accept-encoding': coding, origin: shopOrigin };
-    const answer = await client.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs: hangTimeoutMs });
+    const response = await client.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs: hangTimeoutMs });
     client.close();
-    expect(answer.headers.vary).toBe('origin, accept-encoding');
-    const expected = accept === protobuf ? whole : Buffer.from(tracesToJson(whole));
-    expect(Buffer.compare(decompress(answer.body), expected)).toBe(0);
-    expect(answer.headers['content-encoding'] === undefined).toBe(answer.body.length === expected.length);
+    expect(response.headers.vary).toBe('origin, accept-encoding');
+    const expected = accept === protobuf ? fullTrace : Buffer.from(tracesToJson(fullTrace));
+    expect(Buffer.compare(decompress(response.body), expected)).toBe(0);
+    expect(response.headers['content-encoding'] === undefined).toBe(response.body.length === expected.length);
   });
 
   test.each(sampleCases(2, [protobuf, 'application/json']))(
-    'clients that stop reading %s hold the places of large lookups until they go away',
+    'clients that stop reading %s hold the large-lookup permits until they disconnect',
     async (accept) => {
-      const idle: IncomingMessage[] = [];
-      for (let n = 0; n < limits.largeLookupsAtOnce; n += 1) idle.push(await begin(accept));
-      let third: number | null = null;
+      const stalled: IncomingMessage[] = [];
+      for (let n = 0; n < limits.largeLookupsAtOnce; n += 1) stalled.push(await openStalledLookup(accept));
+      let thirdStatus: number | null = null;
       const waiting = fetch(`${url}/api/v1/traces/${traceId}`, { headers: { accept: protobuf } }).then(
-        async (answer) => {
-          third = answer.status;
-          return Buffer.from(await answer.arrayBuffer());
+        async (response) => {
+          thirdStatus = response.status;
+          return Buffer.from(await response.arrayBuffer());
         },
       );
-      // A small one is answered meanwhile; a linearizable round later the third had every chance.
+      // Small lookups still succeed. Their linearizable round trips give the third large lookup ample time to proceed.
       const small = await store(1, 1);
       for (let n = 0; n < 20; n += 1) {
         expect((await fetch(`${url}/api/v1/traces/${small.traceId}`)).status).toBe(200);
       }
-      expect(third).toBeNull();
-      for (const answer of idle) answer.destroy();
-      expect((await waiting).equals(whole)).toBe(true);
+      expect(thirdStatus).toBeNull();
+      for (const response of stalled) response.destroy();
+      expect((await waiting).equals(fullTrace)).toBe(true);
     },
   );
 });

@@ -1,4 +1,4 @@
-/** Events through a WebSocket. A request for one is a request like any other until the node accepts it. */
+/** Events over a WebSocket. An upgrade request is handled like any other request until the node accepts it. */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -25,45 +25,45 @@ async function store(trace: number): Promise<string> {
 const connect = (path: string, options: ClientOptions = {}): WebSocket =>
   new WebSocket(node.url.replace('http', 'ws') + path, options);
 
-interface Told {
+interface CommitEvent {
   readonly id: string;
   readonly data: { readonly traceIds: readonly string[] };
 }
-async function told(socket: WebSocket): Promise<Told> {
+async function receiveEvent(socket: WebSocket): Promise<CommitEvent> {
   const [message] = (await once(socket, 'message')) as [Buffer];
-  return JSON.parse(message.toString()) as Told;
+  return JSON.parse(message.toString()) as CommitEvent;
 }
 
-/** The HTTP status of the answer instead of a WebSocket. */
-async function refused(path: string, options?: ClientOptions): Promise<number | undefined> {
+/** Returns the HTTP status with which the node responds instead of upgrading. */
+async function getNonUpgradeStatus(path: string, options?: ClientOptions): Promise<number | undefined> {
   const socket = connect(path, options);
-  const [, answer] = (await once(socket, 'unexpected-response')) as [unknown, { readonly statusCode?: number }];
+  const [, response] = (await once(socket, 'unexpected-response')) as [unknown, { readonly statusCode?: number }];
   socket.on('error', () => undefined).terminate();
-  return answer.statusCode;
+  return response.statusCode;
 }
 
-test('each event is a message, and a client goes on after the last one that it has', async () => {
+test("sends each event as a message, and resumes after the client's last event", async () => {
   const first = await store(1);
   const socket = connect('/api/v1/events?after=0');
-  const event = await told(socket);
+  const event = await receiveEvent(socket);
   expect(event.data.traceIds).toEqual([first]);
   socket.close();
   const second = await store(2);
-  const again = connect(`/api/v1/events?after=${event.id}`);
-  expect((await told(again)).data.traceIds).toEqual([second]);
+  const resumed = connect(`/api/v1/events?after=${event.id}`);
+  expect((await receiveEvent(resumed)).data.traceIds).toEqual([second]);
   const third = store(3);
-  expect((await told(again)).data.traceIds).toEqual([await third]);
-  again.close();
+  expect((await receiveEvent(resumed)).data.traceIds).toEqual([await third]);
+  resumed.close();
 });
 
-test('what has no WebSocket answers as ever', async () => {
-  expect(await refused('/api/v1/events?after=no-place')).toBe(400);
-  expect(await refused('/api/v1/services')).toBe(200);
-  expect(await refused('/api/v1/nothing')).toBe(404);
+test('responds with plain HTTP to an invalid request, or on a route without WebSocket support', async () => {
+  expect(await getNonUpgradeStatus('/api/v1/events?after=no-place')).toBe(400);
+  expect(await getNonUpgradeStatus('/api/v1/services')).toBe(200);
+  expect(await getNonUpgradeStatus('/api/v1/nothing')).toBe(404);
 });
 
-test('a foreign page gets none, and this node and named origins may', async () => {
-  expect(await refused('/api/v1/events', { origin: 'https://elsewhere.example' })).toBe(403);
+test("accepts only the node's own origin and allowed origins", async () => {
+  expect(await getNonUpgradeStatus('/api/v1/events', { origin: 'https://elsewhere.example' })).toBe(403);
   for (const origin of [node.url, shopOrigin]) {
     const socket = connect('/api/v1/events', { origin });
     await once(socket, 'open');
@@ -71,19 +71,19 @@ test('a foreign page gets none, and this node and named origins may', async () =
   }
 });
 
-test('a client that offers to change to HTTP/2 gets its answer', async () => {
+test('ignores an h2c upgrade offer, and responds over HTTP/1.1', async () => {
   const headers = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': '' };
-  const [answer] = (await once(request(`${node.url}/readyz`, { headers }).end(), 'response')) as [
+  const [response] = (await once(request(`${node.url}/readyz`, { headers }).end(), 'response')) as [
     { readonly statusCode: number; resume(): void },
   ];
-  answer.resume();
-  expect(answer.statusCode).toBe(200);
+  response.resume();
+  expect(response.statusCode).toBe(200);
 });
 
-test('a node that stops says so', async () => {
-  const other = await OneNode.start();
-  const socket = new WebSocket(`${other.url.replace('http', 'ws')}/api/v1/events`);
+test('closes WebSockets with code 1001 on shutdown', async () => {
+  const stoppingNode = await OneNode.start();
+  const socket = new WebSocket(`${stoppingNode.url.replace('http', 'ws')}/api/v1/events`);
   await once(socket, 'open');
-  const [[code]] = await Promise.all([once(socket, 'close') as Promise<[number]>, other.stop()]);
+  const [[code]] = await Promise.all([once(socket, 'close') as Promise<[number]>, stoppingNode.stop()]);
   expect(code).toBe(1001);
 });

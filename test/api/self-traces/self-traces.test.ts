@@ -1,4 +1,7 @@
-/** `--self-traces`: requests become spans in the trace of the caller, lead to their lines in the log, and stay few. */
+/**
+ * `--self-traces`: requests become spans in the caller's trace, log lines carry their IDs, and the span rate is
+ * limited.
+ */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
@@ -25,7 +28,7 @@ import { OneNode } from '../one-node.ts';
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 const callerId = '00f067aa0ba902b7';
 
-test('a lookup is a span in the trace of its caller, and the audit and the error have its ids', async () => {
+test("records a lookup as a span in the caller's trace, and puts its IDs in the error, the exemplar and the audit log", async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-self-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const audit = join(directory, 'audit.log');
@@ -33,16 +36,16 @@ test('a lookup is a span in the trace of its caller, and the audit and the error
   onTestFinished(async () => node.stop());
   const lookUp = async (id: string, flags: string): Promise<{ status: number; text: string }> => {
     const headers = { traceparent: `00-${traceId}-${callerId}-${flags}` };
-    const answer = await fetch(`${node.url}/api/v1/traces/${id}`, { headers });
-    return { status: answer.status, text: await answer.text() };
+    const response = await fetch(`${node.url}/api/v1/traces/${id}`, { headers });
+    return { status: response.status, text: await response.text() };
   };
   const missing = await lookUp('1'.repeat(32), '01');
   expect(missing.status).toBe(404);
   expect(JSON.parse(missing.text)).toMatchObject({ error: { code: 'not-found', traceId } });
-  // These lookups say that they are not recorded, so they add no spans.
+  // These lookups are flagged as not sampled, so they add no spans.
   const { text } = await eventually('the span', async () => {
-    const found = await lookUp(traceId, '00');
-    return found.status === 200 && found;
+    const lookup = await lookUp(traceId, '00');
+    return lookup.status === 200 && lookup;
   });
   const { resourceSpans } = JSON.parse(text) as { resourceSpans: { scopeSpans: { spans: object[] }[] }[] };
   const spans = resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap((scope) => scope.spans));
@@ -52,66 +55,68 @@ test('a lookup is a span in the trace of its caller, and the audit and the error
   const { spanId } = spans[0] as { spanId: string };
   const scrape = async (accept: string): Promise<string> =>
     (await fetch(`${node.url}/metrics`, { headers: { accept } })).text();
-  const open = await scrape('application/openmetrics-text;version=1.0.0');
-  expect(open).toMatch(
+  const openMetrics = await scrape('application/openmetrics-text;version=1.0.0');
+  expect(openMetrics).toMatch(
     new RegExp(`^http_server_request_.*404.* # {trace_id="${traceId}",span_id="${spanId}"} \\d`, 'm'),
   );
-  expect(open).toMatch(/^# TYPE quorate_limits_met counter\n(.|\n)*\n# EOF\n$/m);
-  expect(open).not.toContain('\n\n');
-  expect(open.match(/^# TYPE http_server_request_duration_seconds /gm)).toHaveLength(1);
-  // Counters keep their names for others.
+  expect(openMetrics).toMatch(/^# TYPE quorate_limits_met counter\n(.|\n)*\n# EOF\n$/m);
+  expect(openMetrics).not.toContain('\n\n');
+  expect(openMetrics.match(/^# TYPE http_server_request_duration_seconds /gm)).toHaveLength(1);
+  // In the Prometheus text format, counters keep their `_total` suffix.
   expect(await scrape('*/*')).toContain('\n# TYPE quorate_limits_met_total counter\n');
   const ids = `"trace_id":"${traceId}","span_id":"${spanId}"`;
   await eventually('the line', async () => readFileSync(audit, 'utf8').includes(ids));
 });
 
-test('only slow exports become spans, at most ten a second, in one write', () => {
+test('records only slow exports, at most ten per second, and writes them in one batch', () => {
   const written: number[] = [];
-  const due: (() => void)[] = [];
+  const timers: (() => void)[] = [];
   const clock: Clock = {
     nowMs: () => 1_000,
     monotonicMs: () => 0,
-    after: (_, fire) => (due.push(fire), () => undefined),
+    after: (_, fire) => (timers.push(fire), () => undefined),
   };
   const write = async (request: Uint8Array): Promise<never> => {
     written.push(walkExportSync(request, limits).spanCount);
     throw new Error('there is no majority');
   };
   const traces = new SelfTraces({ clock, meters: new Meters(), id: asNodeId('n1'), write });
-  const exported = (durationMs: number): void =>
+  const recordExport = (durationMs: number): void =>
     traces.traceExport({}, { name: 'POST /v1/traces', durationMs, attributes: {}, failed: false });
-  exported(limits.slowExportMs - 1);
-  expect(due).toEqual([]);
-  for (let count = 0; count < 30; count += 1) exported(limits.slowExportMs);
-  for (const fire of due.splice(0)) fire();
-  exported(limits.slowExportMs);
-  for (const fire of due.splice(0)) fire();
+  recordExport(limits.slowExportMs - 1);
+  expect(timers).toEqual([]);
+  for (let count = 0; count < 30; count += 1) recordExport(limits.slowExportMs);
+  for (const fire of timers.splice(0)) fire();
+  recordExport(limits.slowExportMs);
+  for (const fire of timers.splice(0)) fire();
   expect(written).toEqual([limits.selfSpansPerSecondMax, 1]);
 });
 
-test('what a request writes to the log has its ids, and so have no other lines', async () => {
+test('adds trace IDs only to the log lines that a request writes', async () => {
   const lines: string[] = [];
-  const note = (fields: object, message: string): void =>
-    void lines.push(JSON.stringify({ sentence: message, ...getTraceLogFields(), ...fields }));
-  const logger = { debug: note, info: note, warn: note, error: note };
+  const record = (fields: object, message: string): void =>
+    void lines.push(JSON.stringify({ message, ...getTraceLogFields(), ...fields }));
+  const logger = { debug: record, info: record, warn: record, error: record };
   const node = await OneNode.start({ selfTraces: 'self' }, undefined, logger);
   onTestFinished(async () => node.stop());
   const headers = { 'content-type': 'application/json', traceparent: `00-${traceId}-${callerId}-01` };
   await fetch(`${node.url}/api/v1/cluster/mode`, { method: 'POST', headers, body: '{"mode":"ap"}' });
-  const [ofRequest, others] = [true, false].map((has) => lines.filter((line) => line.includes(traceId) === has));
-  expect(ofRequest).toEqual(
+  const [requestLines, otherLines] = [true, false].map((hasTraceId) =>
+    lines.filter((line) => line.includes(traceId) === hasTraceId),
+  );
+  expect(requestLines).toEqual(
     expect.arrayContaining([expect.stringContaining('an operator switches the mode of the cluster')]),
   );
-  expect(others).toEqual(expect.arrayContaining([expect.stringContaining('this node has started')]));
+  expect(otherLines).toEqual(expect.arrayContaining([expect.stringContaining('this node has started')]));
 });
 
-test('a new leader makes a span of the time without one, and of nobody else', () => {
-  const due: (() => void)[] = [];
+test('a new leader records a span for the leaderless interval, but only for its own terms', () => {
+  const timers: (() => void)[] = [];
   let nowMs = 0;
   const clock: Clock = {
     nowMs: () => nowMs,
     monotonicMs: () => nowMs,
-    after: (_, fire) => (due.push(fire), () => undefined),
+    after: (_, fire) => (timers.push(fire), () => undefined),
   };
   const [n1, n2] = [asNodeId('n1'), asNodeId('n2')];
   const leaders = [
@@ -120,18 +125,18 @@ test('a new leader makes a span of the time without one, and of nobody else', ()
     { atMs: 20_000, term: 4, leader: n1, before: n2, gapMs: 400, why: null },
     { atMs: 30_000, term: 5, leader: n1, before: n2, gapMs: 30, why: 'stopping' },
   ];
-  const seen = (): typeof leaders => leaders.filter(({ atMs }) => atMs <= nowMs);
+  const listLeadersSoFar = (): typeof leaders => leaders.filter(({ atMs }) => atMs <= nowMs);
   const cluster = {
     get replicaStatus() {
-      return { term: seen().at(-1)?.term ?? 0 };
+      return { term: listLeadersSoFar().at(-1)?.term ?? 0 };
     },
     get history() {
-      return { leaders: seen() };
+      return { leaders: listLeadersSoFar() };
     },
   } as unknown as ClusterAdmin;
   const spans: object[] = [];
   traceLeaders({ id: n1, clock, cluster, traces: { add: (span) => void spans.push(span) } });
-  for (; nowMs < 40_000; nowMs += 1_000) for (const fire of due.splice(0)) fire();
+  for (; nowMs < 40_000; nowMs += 1_000) for (const fire of timers.splice(0)) fire();
   expect(spans).toMatchObject([
     {
       name: 'election',
@@ -143,33 +148,37 @@ test('a new leader makes a span of the time without one, and of nobody else', ()
   ]);
 });
 
-test('spans go to another receiver, which makes no spans of that', async () => {
-  const asked: IncomingMessage[] = [];
-  const receiver = createServer((request, response) => void (asked.push(request), response.end()));
+test('sends spans to an external receiver, marked so that the receiver does not trace the export', async () => {
+  const requests: IncomingMessage[] = [];
+  const receiver = createServer((request, response) => void (requests.push(request), response.end()));
   onTestFinished(() => void receiver.close());
   await once(receiver.listen(0, '127.0.0.1'), 'listening');
   const { port } = receiver.address() as AddressInfo;
   const { body } = createSmallExport(new SeededRandom(3), { spans: 1 });
   await createSpanSender(`http://127.0.0.1:${port}`, silentLogger)(body);
-  const [{ method, url, headers } = {}] = asked;
+  const [{ method, url, headers } = {}] = requests;
   expect([method, url, headers?.['content-length']]).toEqual(['POST', '/v1/traces', String(body.length)]);
-  const due: (() => void)[] = [];
-  const clock: Clock = { nowMs: () => 0, monotonicMs: () => 0, after: (_, fire) => (due.push(fire), () => undefined) };
+  const timers: (() => void)[] = [];
+  const clock: Clock = {
+    nowMs: () => 0,
+    monotonicMs: () => 0,
+    after: (_, fire) => (timers.push(fire), () => undefined),
+  };
   const traces = new SelfTraces({ clock, meters: new Meters(), id: asNodeId('n1'), write: async () => undefined });
   const slow = { name: 'POST /v1/traces', durationMs: limits.slowExportMs, attributes: {} };
   traces.traceExport(headers ?? {}, slow);
-  expect(due).toHaveLength(0);
+  expect(timers).toHaveLength(0);
   traces.traceExport({}, slow);
-  expect(due).toHaveLength(1);
+  expect(timers).toHaveLength(1);
 });
 
-test('a receiver that fails is named once', async () => {
+test('logs a failing receiver only once', async () => {
   const node = await OneNode.start();
   onTestFinished(async () => node.stop());
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
   const send = createSpanSender(`${node.url}/elsewhere`, logger);
-  for (let time = 0; time < 3; time += 1) await send(new Uint8Array(0));
+  for (let attempt = 0; attempt < 3; attempt += 1) await send(new Uint8Array(0));
   expect(warnings).toEqual([
     expect.stringContaining('/elsewhere does not take the spans of --self-traces (status 404)'),
   ]);

@@ -1,4 +1,4 @@
-/** `compare()` over so many spans that only some of each block are read. What they stand for must add up to all spans. */
+/** `compare()` over enough spans that each block is sampled. The scaled counts must add up to the true totals. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { OneNode } from '../one-node.ts';
@@ -11,7 +11,7 @@ const startMs = endSeconds * 1_000 - 20_000;
 let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
-  // The same spans each time, with new ids.
+  // Each batch has the same spans, with new IDs.
   const workload = new OtlpWorkload({ seed: 1, batches: 1, spansPerBatch, startMs });
   for (let batch = 0; batch < blocks; batch += 1) {
     const headers = { 'content-type': 'application/x-protobuf' };
@@ -21,53 +21,53 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-interface Body {
+interface RangeResponse {
   readonly series: readonly {
     readonly labels: readonly { readonly key: string; readonly value: { readonly stringValue?: string } }[];
     readonly samples: readonly { readonly value?: number }[];
   }[];
 }
 
-async function ask(
+async function queryRange(
   q: string,
 ): Promise<{ readonly partial: string | null; readonly counts: ReadonlyMap<string, number> }> {
   const range = { start: String(endSeconds - 3_600), end: String(endSeconds), step: '60s' };
-  const answer = await fetch(
+  const response = await fetch(
     `${node.url}/tempo/api/metrics/query_range?${new URLSearchParams({ q, ...range }).toString()}`,
   );
-  const text = await answer.text();
-  expect(answer.status, text.slice(0, 200)).toBe(200);
+  const text = await response.text();
+  expect(response.status, text.slice(0, 200)).toBe(200);
   const counts = new Map<string, number>();
-  for (const { labels, samples } of (JSON.parse(text) as Body).series) {
+  for (const { labels, samples } of (JSON.parse(text) as RangeResponse).series) {
     const name = labels.map(({ key, value }) => `${key}=${value.stringValue}`).join(' ');
     counts.set(
       name,
       samples.reduce((sum, { value = 0 }) => sum + value, 0),
     );
   }
-  return { partial: answer.headers.get('quorate-partial'), counts };
+  return { partial: response.headers.get('quorate-partial'), counts };
 }
 
-const count = async (filter: string): Promise<number> =>
-  (await ask(`{ ${filter} } | count_over_time()`)).counts.get('__name__=count_over_time') ?? 0;
-const time = (seconds: number): string => `${endSeconds - seconds}000000000`;
+const countSpans = async (filter: string): Promise<number> =>
+  (await queryRange(`{ ${filter} } | count_over_time()`)).counts.get('__name__=count_over_time') ?? 0;
+const formatNsAgo = (seconds: number): string => `${endSeconds - seconds}000000000`;
 
 test.each([
   ['kind = server', 'status = error', ''],
   ['true', 'duration > 50ms', ''],
-  // All spans are in this time, or none is.
-  ['nestedSetParent < 0', 'status = error', `, 10, ${time(60)}, ${time(-60)}`],
-  ['nestedSetParent < 0', 'status = error', `, 10, ${time(3_000)}, ${time(2_000)}`],
-])('{ %s } | compare({ %s }%s)', async (filter, selection, more) => {
-  const { partial, counts } = await ask(`{ ${filter} } | compare({ ${selection} }${more})`);
+  // The first time range contains all spans, and the second contains none.
+  ['nestedSetParent < 0', 'status = error', `, 10, ${formatNsAgo(60)}, ${formatNsAgo(-60)}`],
+  ['nestedSetParent < 0', 'status = error', `, 10, ${formatNsAgo(3_000)}, ${formatNsAgo(2_000)}`],
+])('{ %s } | compare({ %s }%s)', async (filter, selection, extraArguments) => {
+  const { partial, counts } = await queryRange(`{ ${filter} } | compare({ ${selection} }${extraArguments})`);
   expect(partial).toBe('sample');
-  const all = await count(filter);
-  const selected = more.includes(time(2_000)) ? 0 : await count(`${filter} && ${selection}`);
-  expect(all).toBeGreaterThan(selected);
+  const matching = await countSpans(filter);
+  const selected = extraArguments.includes(formatNsAgo(2_000)) ? 0 : await countSpans(`${filter} && ${selection}`);
+  expect(matching).toBeGreaterThan(selected);
   const total = (side: string): number => counts.get(`__meta_type=${side}_total name=nil`) ?? 0;
-  // Each sample is rounded.
+  // Each data point is rounded.
   expect(Math.abs(total('selection') - selected)).toBeLessThanOrEqual(2);
-  expect(Math.abs(total('baseline') - (all - selected))).toBeLessThanOrEqual(2);
+  expect(Math.abs(total('baseline') - (matching - selected))).toBeLessThanOrEqual(2);
   const kinds = [...counts].filter(([name]) => name.startsWith('__meta_type=baseline kind='));
-  expect(Math.abs(kinds.reduce((sum, [, spans]) => sum + spans, 0) - (all - selected))).toBeLessThanOrEqual(6);
+  expect(Math.abs(kinds.reduce((sum, [, spans]) => sum + spans, 0) - (matching - selected))).toBeLessThanOrEqual(6);
 });

@@ -34,7 +34,7 @@ function request(path: string, body?: object): Promise<Record<string, unknown>> 
   });
 }
 
-test('an archive is proven, inspected, taken over and stopped', async () => {
+test('the proof, verification, take-over and stop routes return valid responses', async () => {
   const { url } = await restart('first');
   const { traceId, body } = createSmallExport(new SeededRandom(1), { spans: 2 });
   const headers = { 'content-type': 'application/x-protobuf' };

@@ -14,7 +14,7 @@ import { OneNode } from '../one-node.ts';
 const declared: readonly Route[] = Object.values(routes);
 const declaredNames = declared.map(({ method, path }) => `${method} ${path}`).toSorted();
 
-/** Returns the /api/v1 routes of the server that `start` makes listen. */
+/** Calls `start`, and returns the /api/v1 routes that the started server has registered. */
 async function listRegisteredRoutes(start: () => Promise<{ stop(): Promise<void> }>): Promise<string[]> {
   let listening: string[] = [];
   const instrument = (message: unknown): void => {

@@ -1,4 +1,4 @@
-/** Random filters, asked in TraceQL and in the query language of Quorate: both must find the same traces. */
+/** Differential test: a random filter must find the same traces in TraceQL as in Quorate's query language. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
@@ -6,7 +6,7 @@ import { randomFilter } from '../../support/random-filter.ts';
 import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
-const filters = isDeep ? 2_000 : 100;
+const filterCount = isDeep ? 2_000 : 100;
 const blocks = 3;
 const spansPerBatch = 150;
 const startMs = Date.now() - 60_000;
@@ -28,13 +28,13 @@ interface Page {
   readonly next?: string | null;
 }
 
-/** Trace ids, from all pages. */
-async function found(path: string, query: string): Promise<string[]> {
+/** Returns the sorted trace IDs from all pages. */
+async function findTraceIds(path: string, query: string): Promise<string[]> {
   const ids: string[] = [];
   for (let after = ''; ;) {
-    const answer = await fetch(`${node.url}${path}?limit=1000&q=${encodeURIComponent(query)}${after}`);
-    const text = await answer.text();
-    expect(answer.status, `${query}: ${text.slice(0, 200)}`).toBe(200);
+    const response = await fetch(`${node.url}${path}?limit=1000&q=${encodeURIComponent(query)}${after}`);
+    const text = await response.text();
+    expect(response.status, `${query}: ${text.slice(0, 200)}`).toBe(200);
     const { traces, next = null } = JSON.parse(text) as Page;
     ids.push(...traces.map(({ traceID, traceId }) => (traceID ?? traceId ?? '').padStart(32, '0')));
     if (next === null) return ids.toSorted();
@@ -42,14 +42,14 @@ async function found(path: string, query: string): Promise<string[]> {
   }
 }
 
-test(`the same traces are found (SEED=${testSeed})`, async () => {
+test(`both languages find the same traces (SEED=${testSeed})`, async () => {
   const random = new SeededRandom(testSeed);
-  let withTraces = 0;
-  for (let number = 0; number < filters; number += 1) {
+  let nonEmptyResults = 0;
+  for (let iteration = 0; iteration < filterCount; iteration += 1) {
     const { traceql, native } = randomFilter(random);
-    const own = await found('/api/v1/traces', native);
-    expect(await found('/tempo/api/search', traceql), `${traceql}\n${native}`).toEqual(own);
-    if (own.length > 0) withTraces += 1;
+    const nativeIds = await findTraceIds('/api/v1/traces', native);
+    expect(await findTraceIds('/tempo/api/search', traceql), `${traceql}\n${native}`).toEqual(nativeIds);
+    if (nativeIds.length > 0) nonEmptyResults += 1;
   }
-  expect(withTraces).toBeGreaterThan(filters / 4);
+  expect(nonEmptyResults).toBeGreaterThan(filterCount / 4);
 });

@@ -1,4 +1,4 @@
-/** `GET /api/v1/events`, as clients use it. */
+/** `GET /api/v1/events` and `GET /api/v1/tail` on a real node. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
@@ -11,18 +11,18 @@ import { OneNode } from '../one-node.ts';
 let node: OneNode;
 const traceId = (trace: number): string => Buffer.alloc(16, trace).toString('hex');
 
-interface Made {
+interface SpanSpec {
   readonly trace: number;
   readonly failed?: boolean;
 }
 
-/** Each export becomes a block, because the next one waits for its acknowledgement. */
-async function store(spansOf: Readonly<Record<string, readonly Made[]>>): Promise<void> {
-  const resources = Object.entries(spansOf).map(([service, spans]) => {
-    const encoded = spans.map(({ trace, failed = false }, at) =>
+/** Waits for the acknowledgment, so each call produces a separate block. */
+async function store(spansByService: Readonly<Record<string, readonly SpanSpec[]>>): Promise<void> {
+  const resources = Object.entries(spansByService).map(([service, spans]) => {
+    const encoded = spans.map(({ trace, failed = false }, index) =>
       messageField(2, [
         bytesField(1, Buffer.alloc(16, trace)),
-        bytesField(2, Buffer.alloc(8, at + 1)),
+        bytesField(2, Buffer.alloc(8, index + 1)),
         fixed64Field(7, 1n),
         fixed64Field(8, 2n),
         ...(failed ? [messageField(15, [varintField(3, 2)])] : []),
@@ -44,24 +44,24 @@ interface Batch {
 }
 
 async function poll(path: string): Promise<Batch> {
-  const answer = await fetch(node.url + path);
-  const text = await answer.text();
-  expect([answer.status, answer.headers.get('content-type')], text).toEqual([
+  const response = await fetch(node.url + path);
+  const text = await response.text();
+  expect([response.status, response.headers.get('content-type')], text).toEqual([
     200,
     'application/cloudevents-batch+json; charset=utf-8',
   ]);
   return {
     events: JSON.parse(text) as CommitEvent[],
-    next: /<(.+)>/.exec(answer.headers.get('link') ?? '')?.[1] ?? '',
+    next: /<(.+)>/.exec(response.headers.get('link') ?? '')?.[1] ?? '',
   };
 }
 
-const summaries = (events: readonly CommitEvent[]): object[] =>
+const summarize = (events: readonly CommitEvent[]): object[] =>
   events.map(({ data: { spans, errors, services, traceIds } }) => ({ spans, errors, services, traceIds }));
 
-async function refusal(path: string): Promise<{ status: number; error: { message: string; oldest?: string } }> {
-  const answer = await fetch(node.url + path, { headers: { accept: 'text/event-stream' } });
-  return { status: answer.status, ...((await answer.json()) as { error: { message: string } }) };
+async function fetchError(path: string): Promise<{ status: number; error: { message: string; oldest?: string } }> {
+  const response = await fetch(node.url + path, { headers: { accept: 'text/event-stream' } });
+  return { status: response.status, ...((await response.json()) as { error: { message: string } }) };
 }
 
 beforeAll(async () => {
@@ -72,9 +72,9 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-test('every block is an event, as a batch of CloudEvents', async () => {
+test('returns one event per block, as a batch of CloudEvents', async () => {
   const { events } = await poll('/api/v1/events?after=0');
-  expect(summaries(events)).toEqual([
+  expect(summarize(events)).toEqual([
     { spans: 3, errors: 0, services: ['shop'], traceIds: [1, 2].map(traceId) },
     { spans: 3, errors: 1, services: ['shop', 'pay'], traceIds: [3, 4].map(traceId) },
     { spans: 1, errors: 0, services: ['pay'], traceIds: [traceId(5)] },
@@ -87,71 +87,71 @@ test('every block is an event, as a batch of CloudEvents', async () => {
   });
 });
 
-test('a filter leaves spans out, and blocks of which nothing is left', async () => {
-  const about = async (filter: string): Promise<object[]> =>
-    summaries((await poll(`/api/v1/events?after=0&${filter}`)).events);
+test('a filter omits non-matching spans, and blocks without a matching span', async () => {
+  const pollFiltered = async (filter: string): Promise<object[]> =>
+    summarize((await poll(`/api/v1/events?after=0&${filter}`)).events);
   const failed = { spans: 1, errors: 1, services: ['pay'], traceIds: [traceId(3)] };
-  expect(await about('errors=true')).toEqual([failed]);
-  expect(await about('service=pay')).toEqual([
+  expect(await pollFiltered('errors=true')).toEqual([failed]);
+  expect(await pollFiltered('service=pay')).toEqual([
     { spans: 2, errors: 1, services: ['pay'], traceIds: [3, 4].map(traceId) },
     { spans: 1, errors: 0, services: ['pay'], traceIds: [traceId(5)] },
   ]);
-  expect(await about('service=shop&service=pay&errors=true')).toEqual([failed]);
-  expect(await about('service=shop&errors=true')).toEqual([]);
+  expect(await pollFiltered('service=shop&service=pay&errors=true')).toEqual([failed]);
+  expect(await pollFiltered('service=shop&errors=true')).toEqual([]);
 });
 
-test('a poller goes on where it was, and waits for the next event', async () => {
+test('a long poll resumes from its position, and waits for the next matching event', async () => {
   const first = await poll('/api/v1/events?after=0&service=pay&timeout=30s');
-  const waiting = poll(first.next);
+  const pending = poll(first.next);
   await store({ shop: [{ trace: 6 }] });
   await store({ pay: [{ trace: 7 }] });
-  const second = await waiting;
+  const second = await pending;
   expect(second.events).toMatchObject([{ data: { traceIds: [traceId(7)] } }]);
   expect(second.next).toContain(second.events[0]?.id);
-  // Without a place, it begins now.
+  // Without a position, polling starts at the end of the log.
   expect((await poll('/api/v1/events')).events).toEqual([]);
 });
 
-test('a stream goes on after the id that the client names, also if it had no event yet', async () => {
-  const quiet = streamEvents(`${node.url}/api/v1/events`);
-  const { cursor } = (await quiet.next()).value as StreamMessage;
-  await quiet.return();
+test("a stream resumes after the client's last event ID, even if it has not received an event yet", async () => {
+  const idleStream = streamEvents(`${node.url}/api/v1/events`);
+  const { cursor } = (await idleStream.next()).value as StreamMessage;
+  await idleStream.return();
   await store({ shop: [{ trace: 8 }] });
   await store({ shop: [{ trace: 9 }] });
-  const heard: StreamMessage[] = [];
-  // A browser that connects again still has the parameter.
-  for await (const one of streamEvents(`${node.url}/api/v1/events?after=0`, { after: cursor })) {
-    heard.push(one);
-    if (one.event?.data.traceIds[0] === traceId(9)) break;
+  const received: StreamMessage[] = [];
+  // A reconnecting browser sends the original `after` parameter too, and Last-Event-ID must take precedence.
+  for await (const message of streamEvents(`${node.url}/api/v1/events?after=0`, { after: cursor })) {
+    received.push(message);
+    if (message.event?.data.traceIds[0] === traceId(9)) break;
   }
-  expect(heard.map(({ event }) => event?.data.traceIds)).toEqual([undefined, [traceId(8)], [traceId(9)]]);
+  expect(received.map(({ event }) => event?.data.traceIds)).toEqual([undefined, [traceId(8)], [traceId(9)]]);
 });
 
-/** What the tail says after some exports. */
-async function tailed(query: string, exports: () => Promise<void>, count = 1): Promise<object[]> {
+/** Opens a tail, calls `sendExports`, and returns the first `count` messages. */
+async function readTail(query: string, sendExports: () => Promise<void>, count = 1): Promise<object[]> {
   const { body } = await fetch(`${node.url}/api/v1/tail?q=${encodeURIComponent(query)}`);
-  if (body === null) throw new Error('an answer without a body');
+  if (body === null) throw new Error('the response has no body');
   const messages: object[] = [];
   for await (const { data } of readServerSentEvents(body)) {
-    if (data === null) await exports();
+    if (data === null) await sendExports();
     else messages.push(JSON.parse(data) as object);
     if (messages.length === count) break;
   }
   return messages;
 }
 
-test('a tail has the traces that match, as whole as they are', async () => {
+test('a tail reports matching traces, including their previously stored spans', async () => {
   await store({ shop: [{ trace: 20 }] });
-  const messages = await tailed('{service:shop} {service:pay error}', async () => {
+  const messages = await readTail('{service:shop} {service:pay error}', async () => {
     await store({ pay: [{ trace: 21, failed: true }] });
     await store({ pay: [{ trace: 20, failed: true }] });
   });
   expect(messages).toMatchObject([{ traces: [{ traceId: traceId(20), spans: 2, errors: 1 }], skipped: 0 }]);
 });
 
-test('a tail says how many traces it leaves out', async () => {
-  const many = Array.from({ length: limits.tailTracesMax + 7 }, (_, at) => ({ trace: 30 + at }));
-  const [message] = await tailed('service:till', () => store({ till: many, shop: [{ trace: 90 }] }));
+test('a tail reports how many traces it skipped', async () => {
+  const spans = Array.from({ length: limits.tailTracesMax + 7 }, (_, index) => ({ trace: 30 + index }));
+  const [message] = await readTail('service:till', () => store({ till: spans, shop: [{ trace: 90 }] }));
   expect(message).toMatchObject({ traces: { length: limits.tailTracesMax }, skipped: 7 });
 });
 
@@ -162,28 +162,28 @@ test.each([
   ['timeout=31s', 400, 'timeout must be at most 30s'],
   ['timeout=30', 400, 'timeout must be at most 30s'],
   ['after=00000000-1', 410, 'of another cluster'],
-])('%s is refused with %i: %s', async (query, status, why) => {
-  expect(await refusal(`/api/v1/events?${query}`)).toMatchObject({
+])('rejects %s with %i: %s', async (query, status, message) => {
+  expect(await fetchError(`/api/v1/events?${query}`)).toMatchObject({
     status,
-    error: { message: expect.stringContaining(why) },
+    error: { message: expect.stringContaining(message) },
   });
 });
 
-test('a node that stops ends its streams, and does not break them', async () => {
+test('closes streams cleanly on shutdown, and returns 410 for a position that has expired', async () => {
   const stream = streamEvents(`${node.url}/api/v1/events`);
   const { cursor } = (await stream.next()).value as StreamMessage;
   const ended = stream.next();
   await node.stopAndKeepData();
   expect(await ended).toEqual({ done: true, value: undefined });
 
-  // It comes back without the events up to there but one.
+  // Restart with all events but the last one trimmed.
   const index = Number(cursor.split('-')[1]) - 1;
   await trimLog(node.data, index);
   node = await OneNode.start({}, node.data);
-  const { status, error } = await refusal(`/api/v1/events?after=${cursor.replace(/\d+$/, String(index - 1))}`);
+  const { status, error } = await fetchError(`/api/v1/events?after=${cursor.replace(/\d+$/, String(index - 1))}`);
   expect(status).toBe(410);
   expect(error.message).toContain('have expired');
-  const left = await poll(`/api/v1/events?after=${error.oldest}`);
-  expect(left.events).toMatchObject([{ id: cursor }]);
-  expect(await poll('/api/v1/events?after=0')).toEqual(left);
+  const retained = await poll(`/api/v1/events?after=${error.oldest}`);
+  expect(retained.events).toMatchObject([{ id: cursor }]);
+  expect(await poll('/api/v1/events?after=0')).toEqual(retained);
 });

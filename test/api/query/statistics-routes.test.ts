@@ -1,4 +1,7 @@
-/** What a real node says of a small shop: its services, what they call, their attributes, and spans over time. */
+/**
+ * The statistics routes of a real node with a small shop: services, their dependencies, attributes, and spans over
+ * time.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute, spanKindCodes } from '../../support/shop-model.ts';
@@ -7,30 +10,30 @@ import { OneNode } from '../one-node.ts';
 const minuteMs = 60_000;
 const errorStatus = messageField(15, [varintField(3, 2)]);
 
-interface Made {
+interface SpanSpec {
   readonly id: number;
   readonly parent?: number;
   readonly name: string;
   readonly kind: number;
   readonly durationNs: bigint;
-  readonly more?: readonly Buffer[];
+  readonly extraFields?: readonly Buffer[];
 }
 
-const idOf = (id: number): Buffer => Buffer.alloc(8, id);
+const makeSpanId = (id: number): Buffer => Buffer.alloc(8, id);
 
-/** Spans of one service, all of one trace. */
-function exportOf(service: string, trace: number, spans: readonly Made[]): Buffer {
+/** Encodes spans that all belong to one service and one trace. */
+function encodeExport(service: string, trace: number, spans: readonly SpanSpec[]): Buffer {
   const startNs = BigInt(Date.now()) * 1_000_000n;
-  const encoded = spans.map(({ id, parent, name, kind, durationNs, more = [] }) =>
+  const encoded = spans.map(({ id, parent, name, kind, durationNs, extraFields = [] }) =>
     messageField(2, [
       bytesField(1, Buffer.alloc(16, trace)),
-      bytesField(2, idOf(id)),
-      ...(parent === undefined ? [] : [bytesField(4, idOf(parent))]),
+      bytesField(2, makeSpanId(id)),
+      ...(parent === undefined ? [] : [bytesField(4, makeSpanId(parent))]),
       bytesField(5, name),
       varintField(6, kind),
       fixed64Field(7, startNs),
       fixed64Field(8, startNs + durationNs),
-      ...more,
+      ...extraFields,
     ]),
   );
   const resource = messageField(1, [encodeAttribute(1, 'service.name', service), encodeAttribute(1, 'host.cpus', 8)]);
@@ -44,18 +47,18 @@ beforeAll(async () => {
   for (const trace of [1, 2, 3]) {
     const isFailed = trace === 3;
     const exports = [
-      exportOf('front/end', trace, [
+      encodeExport('front/end', trace, [
         { id: 1, name: 'GET /', kind: spanKindCodes.server, durationNs: 1_000_000n },
         { id: 2, parent: 1, name: 'pay', kind: spanKindCodes.client, durationNs: 900_000n },
       ]),
-      exportOf('payment', trace, [
+      encodeExport('payment', trace, [
         {
           id: 3,
           parent: 2,
           name: 'POST /charge',
           kind: spanKindCodes.server,
           durationNs: 800_000n,
-          more: [encodeAttribute(9, 'card', isFailed ? 'amex' : 'visa'), ...(isFailed ? [errorStatus] : [])],
+          extraFields: [encodeAttribute(9, 'card', isFailed ? 'amex' : 'visa'), ...(isFailed ? [errorStatus] : [])],
         },
         {
           id: 4,
@@ -63,25 +66,29 @@ beforeAll(async () => {
           name: 'SELECT',
           kind: spanKindCodes.client,
           durationNs: 3n,
-          more: [encodeAttribute(9, 'db.system', 'postgresql')],
+          extraFields: [encodeAttribute(9, 'db.system', 'postgresql')],
         },
       ]),
     ];
     for (const body of exports) {
-      const answer = await fetch(`${node.url}/v1/traces`, {
+      const response = await fetch(`${node.url}/v1/traces`, {
         method: 'POST',
         headers: { 'content-type': 'application/x-protobuf' },
         body: new Uint8Array(body),
       });
-      expect(answer.status).toBe(200);
+      expect(response.status).toBe(200);
     }
   }
 });
 afterAll(() => node.stop());
 
-async function ask(path: string): Promise<{ status: number; headers: Headers; body: Record<string, unknown> }> {
-  const answer = await fetch(`${node.url}/api/v1/${path}`);
-  return { status: answer.status, headers: answer.headers, body: (await answer.json()) as Record<string, unknown> };
+async function request(path: string): Promise<{ status: number; headers: Headers; body: Record<string, unknown> }> {
+  const response = await fetch(`${node.url}/api/v1/${path}`);
+  return {
+    status: response.status,
+    headers: response.headers,
+    body: (await response.json()) as Record<string, unknown>,
+  };
 }
 
 interface Series {
@@ -92,8 +99,8 @@ interface Series {
   readonly durations: readonly (readonly number[])[];
 }
 
-/** All steps as one. */
-function totals(series: unknown): object[] {
+/** Sums each series over all of its steps. */
+function sumSeries(series: unknown): object[] {
   const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
   return (series as Series[]).map(({ name, kind, calls, errors, durations }) => ({
     name,
@@ -105,30 +112,30 @@ function totals(series: unknown): object[] {
 }
 
 describe('services', () => {
-  test('have calls, errors and durations over the last hour, by the minute', async () => {
-    const { status, headers, body } = await ask('services');
+  test('have calls, errors and durations per minute for the last hour', async () => {
+    const { status, headers, body } = await request('services');
     expect(status).toBe(200);
     expect(headers.get('quorate-consistency')).toBe('linearizable');
     expect(headers.get('quorate-node')).toBe('n1');
     expect(body).toMatchObject({ stepMs: minuteMs, summarisedFrom: null });
     expect(Math.abs(Number(body['fromMs']) + 60 * minuteMs - Date.now())).toBeLessThan(2 * minuteMs);
-    expect(totals(body['series'])).toEqual([
+    expect(sumSeries(body['series'])).toEqual([
       { name: 'front/end', calls: 3, errors: 0, buckets: [20] },
       { name: 'payment', calls: 3, errors: 1, buckets: [20] },
     ]);
   });
 
-  test('have operations, each with the same figures', async () => {
-    const { body } = await ask('services/payment/red?by=operation&step=3600000');
+  test('have the same statistics for each operation', async () => {
+    const { body } = await request('services/payment/red?by=operation&step=3600000');
     expect(body).toMatchObject({ stepMs: 60 * minuteMs });
-    expect(totals(body['series'])).toEqual([
+    expect(sumSeries(body['series'])).toEqual([
       { name: 'POST /charge', kind: 'server', calls: 3, errors: 1, buckets: [20] },
       { name: 'SELECT', kind: 'client', calls: 3, errors: 0, buckets: [2] },
     ]);
-    expect(totals((await ask('services/payment/red?by=service')).body['series'])).toEqual([
+    expect(sumSeries((await request('services/payment/red?by=service')).body['series'])).toEqual([
       { name: 'payment', calls: 3, errors: 1, buckets: [20] },
     ]);
-    expect((await ask('services/front%2Fend/operations')).body).toMatchObject({
+    expect((await request('services/front%2Fend/operations')).body).toMatchObject({
       operations: [
         { name: 'GET /', kind: 'server' },
         { name: 'pay', kind: 'client' },
@@ -136,17 +143,17 @@ describe('services', () => {
     });
   });
 
-  test('that are not known, or had no calls in this time, are no error', async () => {
-    expect((await ask('services/nobody/red')).body).toMatchObject({ series: [] });
-    expect((await ask('services?to=2026-01-01T00:00:00Z')).body).toMatchObject({ series: [] });
+  test('have empty series if they are unknown or had no calls in the time range', async () => {
+    expect((await request('services/nobody/red')).body).toMatchObject({ series: [] });
+    expect((await request('services?to=2026-01-01T00:00:00Z')).body).toMatchObject({ series: [] });
   });
 
-  test('call one another, and databases', async () => {
-    const { body } = await ask('map');
+  test('appear on the map with the services and databases that they call', async () => {
+    const { body } = await request('map');
     expect(body).toMatchObject({ sample: { spans: 12, of: 12 }, firstMs: expect.closeTo(Date.now(), -6) });
-    expect((await ask('map?to=2026-01-01T00:00:00Z')).body).toMatchObject({ nodes: [], firstMs: null });
+    expect((await request('map?to=2026-01-01T00:00:00Z')).body).toMatchObject({ nodes: [], firstMs: null });
     expect(body['nodes']).toEqual([
-      // No service that sends spans calls it.
+      // Its callers are not instrumented.
       { name: 'front/end', kind: 'service', otherCalls: 3 },
       { name: 'payment', kind: 'service' },
       { name: 'postgresql', kind: 'database' },
@@ -155,7 +162,7 @@ describe('services', () => {
       { from: 'front/end', to: 'payment', calls: 3, errors: 1 },
       { from: 'payment', to: 'postgresql', calls: 3, errors: 0 },
     ]);
-    expect((await ask('map?at=postgresql&hops=1')).body).toMatchObject({
+    expect((await request('map?at=postgresql&hops=1')).body).toMatchObject({
       nodes: [{ name: 'payment' }, { name: 'postgresql' }],
     });
   });
@@ -163,11 +170,11 @@ describe('services', () => {
 
 describe('durations', () => {
   const minuteNs = 60_000_000_000n;
-  /** The middle of a minute, long ago, as after an outage. */
+  /** The middle of a minute 90 minutes ago, as for spans that arrive after an outage. */
   const startNs = ((BigInt(Date.now()) * 1_000_000n) / minuteNs - 90n) * minuteNs + minuteNs / 2n;
   beforeAll(async () => {
-    for (const [at, ms] of [300, 120].entries()) {
-      const span = { traceId: `${at + 1}`.repeat(32), spanId: '1'.repeat(16), name: 'run', kind: 2 };
+    for (const [index, ms] of [300, 120].entries()) {
+      const span = { traceId: `${index + 1}`.repeat(32), spanId: '1'.repeat(16), name: 'run', kind: 2 };
       const times = { startTimeUnixNano: String(startNs), endTimeUnixNano: String(startNs + BigInt(ms) * 1_000_000n) };
       const resource = { attributes: [{ key: 'service.name', value: { stringValue: `takes ${ms} ms` } }] };
       await fetch(`${node.url}/v1/traces`, {
@@ -181,12 +188,12 @@ describe('durations', () => {
   test('of a single call are exact', async () => {
     for (const ms of [300, 120]) {
       const longestNs = ms * 1e6;
-      const { body } = await ask(`services/takes%20${ms}%20ms/red?from=now-2h`);
+      const { body } = await request(`services/takes%20${ms}%20ms/red?from=now-2h`);
       expect(body).toMatchObject({ counted: 'all', series: [{ longestNs, p50Ns: longestNs, p95Ns: longestNs }] });
     }
   });
 
-  test('of late spans count when they started, to the nanosecond', async () => {
+  test('of late spans are counted by start time, with nanosecond precision', async () => {
     const q = 'operation:run';
     for (const [from, to, count] of [
       [startNs, startNs + 1n, 2],
@@ -195,19 +202,21 @@ describe('durations', () => {
       [startNs - minuteNs, startNs - 1n, 0],
       [startNs - minuteNs / 2n, startNs + minuteNs / 2n, 2],
     ] as const) {
-      const { body } = await ask(`traces/histogram?q=${q}&from=${from}&to=${to}`);
-      expect((body['counts'] as number[]).reduce((sum, one) => sum + one, 0)).toBe(count);
-      const services = (await ask(`services?from=${from}&to=${to}`)).body['series'] as { readonly calls: number[] }[];
-      expect(services.flatMap(({ calls }) => calls).reduce((sum, one) => sum + one, 0)).toBe(count);
-      const traces = (await ask(`traces?q=${q}&from=${from}&to=${to}`)).body['traces'] as object[];
+      const { body } = await request(`traces/histogram?q=${q}&from=${from}&to=${to}`);
+      expect((body['counts'] as number[]).reduce((sum, value) => sum + value, 0)).toBe(count);
+      const services = (await request(`services?from=${from}&to=${to}`)).body['series'] as {
+        readonly calls: number[];
+      }[];
+      expect(services.flatMap(({ calls }) => calls).reduce((sum, value) => sum + value, 0)).toBe(count);
+      const traces = (await request(`traces?q=${q}&from=${from}&to=${to}`)).body['traces'] as object[];
       expect(traces).toHaveLength(count);
     }
   });
 });
 
-test('attributes have names, types and values', async () => {
+test('lists attribute names, types and values', async () => {
   const time = expect.closeTo(Date.now(), -6);
-  expect((await ask('attributes')).body).toEqual({
+  expect((await request('attributes')).body).toEqual({
     attributes: [
       { name: 'card', types: ['text'] },
       { name: 'db.system', types: ['text'] },
@@ -216,18 +225,21 @@ test('attributes have names, types and values', async () => {
     ],
     summarisedFrom: null,
   });
-  expect((await ask('attributes?service=front%2Fend')).body).toMatchObject({
+  expect((await request('attributes?service=front%2Fend')).body).toMatchObject({
     attributes: [{ name: 'host.cpus' }, { name: 'service.name' }],
   });
-  expect((await ask('attributes/card/values')).body).toEqual({
+  expect((await request('attributes/card/values')).body).toEqual({
     values: [
       { value: 'visa', count: 2, firstMs: time, lastMs: time },
       { value: 'amex', count: 1, firstMs: time, lastMs: time },
     ],
     sample: { blocks: 3, of: 3 },
   });
-  expect((await ask('attributes/card/values?limit=1')).body).toMatchObject({ values: [{ value: 'visa' }], more: true });
-  expect((await ask('attributes/card/values?prefix=a&service=payment')).body).toMatchObject({
+  expect((await request('attributes/card/values?limit=1')).body).toMatchObject({
+    values: [{ value: 'visa' }],
+    more: true,
+  });
+  expect((await request('attributes/card/values?prefix=a&service=payment')).body).toMatchObject({
     values: [{ value: 'amex', count: 1 }],
   });
 });
@@ -239,8 +251,8 @@ test.each([
   ['pay', ['operation:pay', 'service:payment']],
   ['8', []],
   ['nobody', []],
-])('%j can mean %j in a query', async (text, conditions) => {
-  const { body } = await ask(`conditions?text=${encodeURIComponent(text)}`);
+])('the text %j suggests the conditions %j', async (text, conditions) => {
+  const { body } = await request(`conditions?text=${encodeURIComponent(text)}`);
   expect((body['conditions'] as { condition: string }[]).map(({ condition }) => condition)).toEqual(conditions);
 });
 
@@ -249,8 +261,8 @@ test.each([
   ['service:payment', 6, 1],
   ['card=visa', 2, 0],
   ['last:5m root', 3, 0],
-])('spans that match %j over time', async (q, spans, errors) => {
-  const { body } = await ask(`traces/histogram?q=${encodeURIComponent(q)}`);
+])('the histogram counts the spans and errors that match %j', async (q, spans, errors) => {
+  const { body } = await request(`traces/histogram?q=${encodeURIComponent(q)}`);
   const sum = (counts: unknown): number => (counts as number[]).reduce((total, count) => total + count, 0);
   expect([sum(body['counts']), sum(body['errors'])]).toEqual([spans, errors]);
   expect(body).toMatchObject({ stepMs: minuteMs, counted: 'all', searchedTo: null });
@@ -267,8 +279,8 @@ test.each([
   ['attributes/card/values?limit=0', 'limit must be a number from 1 to 1000'],
   ['map?hops=99', 'hops must be a number from 1 to 10'],
   ['traces/histogram?q=(', 'not closed'],
-])('%s is refused', async (path, message) => {
-  expect(await ask(path)).toMatchObject({
+])('rejects %s', async (path, message) => {
+  expect(await request(path)).toMatchObject({
     status: 400,
     body: { error: { code: 'bad-request', message: expect.stringContaining(message) } },
   });

@@ -1,4 +1,4 @@
-/** Lists, limits and timestamps at the sizes and in the forms that real deployments have. */
+/** Lists, limits and timestamps at the sizes and in the formats of real deployments. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, deriveTraceId } from '../../support/json-spans.ts';
@@ -7,8 +7,11 @@ let cells: FederatedCells;
 let url = '';
 const nowMs = Date.now();
 const dayMs = 86_400_000;
-const services = Array.from({ length: 1_200 }, (_, at) => `warehouse.eu-west-inventory-${String(at).padStart(4, '0')}`);
-const at = (ms: number): Pick<JsonSpan, 'startNs' | 'endNs'> => ({ startNs: toNs(ms), endNs: toNs(ms + 5) });
+const services = Array.from(
+  { length: 1_200 },
+  (_, index) => `warehouse.eu-west-inventory-${String(index).padStart(4, '0')}`,
+);
+const createTimes = (ms: number): Pick<JsonSpan, 'startNs' | 'endNs'> => ({ startNs: toNs(ms), endNs: toNs(ms + 5) });
 
 beforeAll(async () => {
   cells = await FederatedCells.start(1);
@@ -21,30 +24,36 @@ beforeAll(async () => {
     kind: 3,
     values: { 'peer.service': 'ledger' },
   };
-  await sendSpans(url, [{ ...call, ...at(nowMs - 400 * dayMs) }]);
-  // Blocks of many operations keep only some of their labels, so each export has few services.
-  for (let from = 0; from < services.length; from += 400)
+  await sendSpans(url, [{ ...call, ...createTimes(nowMs - 400 * dayMs) }]);
+  // A block with many operations keeps only some of their labels, so limit the number of services per export.
+  for (let start = 0; start < services.length; start += 400)
     await sendSpans(
       url,
       services
-        .slice(from, from + 400)
-        .map((service) => ({ trace: service, id: 'job', service, values: { tenant: service }, ...at(nowMs - 1_000) })),
+        .slice(start, start + 400)
+        .map((service) => ({
+          trace: service,
+          id: 'job',
+          service,
+          values: { tenant: service },
+          ...createTimes(nowMs - 1_000),
+        })),
     );
 });
 afterAll(() => cells.stop());
 
-async function get(from: string, path: string): Promise<{ readonly text: string; readonly partial: string | null }> {
-  const response = await fetch(from + path);
+async function get(baseUrl: string, path: string): Promise<{ readonly text: string; readonly partial: string | null }> {
+  const response = await fetch(baseUrl + path);
   const text = await response.text();
   expect(response.status, text).toBe(200);
   return { text, partial: response.headers.get('quorate-partial') };
 }
 
 test.for(['/jaeger/api/services', '/jaeger/api/v3/services', '/zipkin/api/v2/services'])(
-  '%s has 1,200 services, and one from last year',
+  '%s lists 1,200 services, and one from last year',
   async (path) => {
-    for (const from of [url, cells.url]) {
-      const { text, partial } = await get(from, path);
+    for (const baseUrl of [url, cells.url]) {
+      const { text, partial } = await get(baseUrl, path);
       expect([[...services, 'yearly'].filter((name) => !text.includes(`"${name}"`)), partial]).toEqual([[], null]);
     }
   },
@@ -58,19 +67,19 @@ test.for([
   ['/zipkin/api/v2/autocompleteKeys', 'peer.service'],
   ['/zipkin/api/v2/autocompleteValues?key=peer.service', 'ledger'],
 ] as const)('%s covers a span from last year', async ([path, item]) => {
-  for (const from of [url, cells.url])
-    expect(await get(from, path)).toEqual({ text: expect.stringContaining(`"${item}"`) as string, partial: null });
+  for (const baseUrl of [url, cells.url])
+    expect(await get(baseUrl, path)).toEqual({ text: expect.stringContaining(`"${item}"`) as string, partial: null });
 });
 
 test.for([
   '/zipkin/api/v2/autocompleteValues?key=tenant',
   '/tempo/api/v2/search/tag/resource.service.name/values?limit=100',
   '/tempo/api/search/tag/tenant/values?limit=100',
-])('%s says that it is incomplete', async (path) => {
-  for (const from of [url, cells.url]) expect((await get(from, path)).partial).toContain('limit');
+])('%s reports that its list is incomplete', async (path) => {
+  for (const baseUrl of [url, cells.url]) expect((await get(baseUrl, path)).partial).toContain('limit');
 });
 
-test('a peer that a sample misses is among the remote services', async () => {
+test('the remote services include peers that sampling would miss', async () => {
   for (let block = 0; block < 130; block += 1)
     await sendSpans(url, [
       {
@@ -79,7 +88,7 @@ test('a peer that a sample misses is among the remote services', async () => {
         service: 'busy',
         kind: 3,
         values: { 'peer.service': `peer-${block}` },
-        ...at(nowMs),
+        ...createTimes(nowMs),
       },
     ]);
   const { text, partial } = await get(url, '/zipkin/api/v2/remoteServices?serviceName=busy');
@@ -133,9 +142,9 @@ test('spans without a start time do not lengthen their trace', async () => {
   const trace = 'no start';
   await sendSpans(url, [
     { trace, id: 'no times', parent: 'root', startNs: 0n, endNs: 0n },
-    { trace, id: 'root', ...at(nowMs) },
+    { trace, id: 'root', ...createTimes(nowMs) },
     { trace, id: 'only an end', parent: 'root', startNs: 0n, endNs: toNs(nowMs + 3) },
   ]);
-  const found = await getJson(`${url}/api/v1/traces`, { q: `trace:${deriveTraceId(trace)}` });
-  expect(found).toMatchObject({ traces: [{ startNs: String(toNs(nowMs)), durationNs: String(toNs(5)) }] });
+  const result = await getJson(`${url}/api/v1/traces`, { q: `trace:${deriveTraceId(trace)}` });
+  expect(result).toMatchObject({ traces: [{ startNs: String(toNs(nowMs)), durationNs: String(toNs(5)) }] });
 });

@@ -1,23 +1,23 @@
-/** The HTTP server against clients that do not behave. */
+/** Connection handling: listen addresses, connection limits, and shutdown with misbehaving clients. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { describe, expect, test } from 'vitest';
-import { limitConnections, type Connections } from '../../src/api/http/connections.ts';
-import { Meters } from '../../src/api/metrics/meters.ts';
-import { readChunks } from '../../src/api/otlp/request-body.ts';
-import { realClock } from '../../src/platform/real/clock.ts';
+import { limitConnections, type Connections } from '../../../src/api/http/connections.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
+import { readChunks } from '../../../src/api/otlp/request-body.ts';
+import { realClock } from '../../../src/platform/real/clock.ts';
 
-async function everything(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
-  const all: Uint8Array[] = [];
-  for await (const chunk of chunks) all.push(chunk);
-  return all;
+async function collectChunks(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
+  const collected: Uint8Array[] = [];
+  for await (const chunk of chunks) collected.push(chunk);
+  return collected;
 }
 
-/** A server with one request on it whose body never ends. */
-async function withEndlessRequest(): Promise<{
+/** Starts a server with one request whose body never completes. */
+async function startWithStalledRequest(): Promise<{
   server: FastifyInstance;
   connections: Connections;
   reading: Promise<unknown>;
@@ -33,7 +33,7 @@ async function withEndlessRequest(): Promise<{
     method: 'POST',
     url: '/',
     handler: (request) => {
-      const body = everything(readChunks(request.raw));
+      const body = collectChunks(readChunks(request.raw));
       start({ body });
       return body;
     },
@@ -47,26 +47,28 @@ async function withEndlessRequest(): Promise<{
   return { server, connections, reading: body.catch((error: unknown) => error) };
 }
 
-test('a stop does not wait for ever for a body that never ends', async () => {
-  const { server, connections, reading } = await withEndlessRequest();
+test('shutdown does not wait indefinitely for a body that never completes', async () => {
+  const { server, connections, reading } = await startWithStalledRequest();
   await connections.close(() => server.close(), 50);
   expect(await reading).toMatchObject({ code: 'unavailable' });
 });
 
-test('a body that is cut off can be sent again', async () => {
+test('an aborted body results in a retryable error', async () => {
   const stream = new Readable({ read: () => undefined });
-  const body = everything(readChunks(stream));
+  const body = collectChunks(readChunks(stream));
   stream.destroy(new Error('aborted'));
   await expect(body).rejects.toMatchObject({ code: 'unavailable', message: expect.stringContaining('send it again') });
 });
 
-describe('where a server listens', () => {
-  const hasIpv6 = Object.values(networkInterfaces()).some((of) => of?.some(({ address }) => address === '::1'));
+describe('listening', () => {
+  const hasIpv6 = Object.values(networkInterfaces()).some((interfaces) =>
+    interfaces?.some(({ address }) => address === '::1'),
+  );
 
   test.each([
     ['localhost', hasIpv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1']],
     ['127.0.0.1', ['127.0.0.1']],
-  ])('at %s it is reached at %j, until it is closed', async (host, reached) => {
+  ])('on %s accepts connections at %j until it is closed', async (host, reachable) => {
     const server = createServer((socket) => socket.end('served'));
     const connections = limitConnections(server, {
       clock: realClock,
@@ -75,23 +77,25 @@ describe('where a server listens', () => {
       maxTotal: 9,
       meters: new Meters(),
     });
-    const address = await connections.listenAt({ host, port: 0 }, (one) => once(server.listen(one), 'listening'));
+    const address = await connections.listenAt({ host, port: 0 }, (bindAddress) =>
+      once(server.listen(bindAddress), 'listening'),
+    );
     expect(address).toEqual({ host, port: (server.address() as AddressInfo).port });
-    const answers = async (): Promise<string[]> => {
-      const served = ['127.0.0.1', '::1'].map(async (to) => {
-        const socket = connect(address.port, to);
-        const answer = await once(socket, 'data').catch(() => null);
+    const listReachable = async (): Promise<string[]> => {
+      const probes = ['127.0.0.1', '::1'].map(async (target) => {
+        const socket = connect(address.port, target);
+        const data = await once(socket, 'data').catch(() => null);
         socket.destroy();
-        return answer === null ? [] : [to];
+        return data === null ? [] : [target];
       });
-      return (await Promise.all(served)).flat();
+      return (await Promise.all(probes)).flat();
     };
-    expect(await answers()).toEqual(reached);
+    expect(await listReachable()).toEqual(reachable);
     await connections.close(async () => server.close());
-    expect(await answers()).toEqual([]);
+    expect(await listReachable()).toEqual([]);
   });
 
-  test('all addresses together hold no more connections than it may have', async () => {
+  test('enforces the total connection limit across all source addresses', async () => {
     const server = createServer((socket) => socket.write('served'));
     const meters = new Meters();
     const connections = limitConnections(server, {
@@ -101,8 +105,8 @@ describe('where a server listens', () => {
       maxTotal: 2,
       meters,
     });
-    const { host, port } = await connections.listenAt({ host: '127.0.0.1', port: 0 }, (one) =>
-      once(server.listen(one), 'listening'),
+    const { host, port } = await connections.listenAt({ host: '127.0.0.1', port: 0 }, (bindAddress) =>
+      once(server.listen(bindAddress), 'listening'),
     );
     const sockets = Array.from({ length: 2 }, () => connect(port, host));
     await Promise.all(sockets.map(async (socket) => once(socket, 'data')));
@@ -114,7 +118,7 @@ describe('where a server listens', () => {
     server.close();
   });
 
-  test.runIf(hasIpv6)('gRPC clients that leave ::1 leave no connection behind', async () => {
+  test.runIf(hasIpv6)('does not leak connections from gRPC clients that disconnect from ::1', async () => {
     const server = createServer((socket) => socket.resume());
     const connections = limitConnections(server, {
       clock: realClock,
@@ -123,18 +127,18 @@ describe('where a server listens', () => {
       maxTotal: 9,
       meters: new Meters(),
     });
-    const { port } = await connections.listenAt({ host: 'localhost', port: 0 }, (one) =>
-      once(server.listen(one), 'listening'),
+    const { port } = await connections.listenAt({ host: 'localhost', port: 0 }, (bindAddress) =>
+      once(server.listen(bindAddress), 'listening'),
     );
     const socket = connect(port, '::1').resume().end();
     await once(socket, 'end');
     await connections.close(async () => server.close());
   });
 
-  test.runIf(hasIpv6)('at localhost it does not begin while another program has the port at ::1', async () => {
-    const other = createServer().listen({ host: '::1', port: 0 });
-    await once(other, 'listening');
-    const { port } = other.address() as AddressInfo;
+  test.runIf(hasIpv6)('on localhost fails if another program holds the port on ::1', async () => {
+    const blocker = createServer().listen({ host: '::1', port: 0 });
+    await once(blocker, 'listening');
+    const { port } = blocker.address() as AddressInfo;
     const server = createServer();
     const connections = limitConnections(server, {
       clock: realClock,
@@ -143,9 +147,11 @@ describe('where a server listens', () => {
       maxTotal: 9,
       meters: new Meters(),
     });
-    const listening = connections.listenAt({ host: 'localhost', port }, (one) => once(server.listen(one), 'listening'));
+    const listening = connections.listenAt({ host: 'localhost', port }, (bindAddress) =>
+      once(server.listen(bindAddress), 'listening'),
+    );
     await expect(listening).rejects.toMatchObject({ code: 'EADDRINUSE' });
     server.close();
-    other.close();
+    blocker.close();
   });
 });

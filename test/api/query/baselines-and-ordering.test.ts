@@ -1,0 +1,167 @@
+/** Latency baselines (`GET /api/v1/usual`), and the order and columns of trace lists, on a real node. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { OneNode } from '../one-node.ts';
+
+const minuteNs = 60_000_000_000n;
+/** The middle of a minute five hours ago. */
+const middleNs = ((BigInt(Date.now()) * 1_000_000n) / minuteNs - 300n) * minuteNs + minuteNs / 2n;
+/** The durations of the orders, from 10 to 309 ms. */
+const durationsMs = Array.from({ length: 300 }, (_, index) => 10 + ((index * 7) % 300));
+
+let node: OneNode;
+beforeAll(async () => {
+  node = await OneNode.start();
+  const createSpan = (index: number, name: string, startNs: bigint, ms: number, parentSpanId?: string): object => ({
+    traceId: `${index + 1}`.padStart(32, '0'),
+    spanId: `${index + 1}`.padStart(16, parentSpanId === undefined ? '1' : '2'),
+    ...(parentSpanId === undefined ? {} : { parentSpanId }),
+    ...{ name, kind: parentSpanId === undefined ? 2 : 3 },
+    ...{ startTimeUnixNano: String(startNs), endTimeUnixNano: String(startNs + BigInt(ms) * 1_000_000n) },
+    attributes:
+      parentSpanId === undefined ? [] : [{ key: 'server.address', value: { stringValue: `bank${index % 2}` } }],
+  });
+  const spans = durationsMs.flatMap((ms, index) => {
+    const startNs = middleNs + BigInt((index % 50) - 25) * minuteNs;
+    const root = createSpan(index, 'Order', startNs, ms);
+    return [root, createSpan(index, 'POST', startNs, index % 2 === 0 ? 1 : 5, `${index + 1}`.padStart(16, '1'))];
+  });
+  // An hour later, there is one much slower order.
+  spans.push(
+    createSpan(900, 'Order', middleNs + 60n * minuteNs, 5_000),
+    createSpan(900, 'Pack', middleNs + 61n * minuteNs, 1, '901'.padStart(16, '1')),
+  );
+  const resource = { attributes: [{ key: 'service.name', value: { stringValue: 'shop' } }] };
+  const response = await fetch(`${node.url}/v1/traces`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans }] }] }),
+  });
+  expect(response.status).toBe(200);
+});
+afterAll(() => node.stop());
+
+async function fetchJson<Body>(path: string, parameters: Record<string, string>): Promise<Body> {
+  const response = await fetch(`${node.url}/api/v1/${path}?${new URLSearchParams(parameters).toString()}`);
+  return (await response.json()) as Body;
+}
+
+test("returns an operation's call count and latencies for the hour around a given time", async () => {
+  const calls = { service: 'shop', name: 'Order', kind: 'server', to: '' };
+  const baseline = await fetchJson<{ fromMs: number; toMs: number; operations: { p50Ns: number; p95Ns: number }[] }>(
+    'usual',
+    {
+      ...{ q: 'service:shop operation:Order', at: String(middleNs) },
+    },
+  );
+  expect(baseline).toMatchObject({ summarisedFrom: null, operations: [{ ...calls, calls: 300, longestNs: 309e6 }] });
+  expect(baseline.toMs - baseline.fromMs).toBe(3_600_000);
+  expect(baseline.operations).toHaveLength(1);
+  expect((baseline.operations[0]?.p50Ns ?? 0) / 159e6).toBeCloseTo(1.03, 1);
+  expect((baseline.operations[0]?.p95Ns ?? 0) / 294e6).toBeCloseTo(1.03, 1);
+  // The trace list and the trace view can also request an explicit time range.
+  const later = await fetchJson('usual', { q: 'root', from: String(middleNs + 59n * minuteNs), to: 'now' });
+  expect(later).toMatchObject({ operations: [{ ...calls, calls: 1, longestNs: 5e9, p50Ns: 5e9 }] });
+});
+
+test('separates calls with the same name by their server', async () => {
+  const { operations } = await fetchJson<{ operations: object[] }>('usual', { q: 'kind:client', at: String(middleNs) });
+  expect(operations).toHaveLength(2);
+  expect(operations).toEqual(
+    expect.arrayContaining([
+      expect.objectContaining({ name: 'POST', to: 'bank0', calls: 150, longestNs: 1e6 }),
+      expect.objectContaining({ name: 'POST', to: 'bank1', calls: 150, longestNs: 5e6 }),
+    ]),
+  );
+});
+
+test('order=longest sorts by duration, regardless of start time', async () => {
+  const time = { from: String(middleNs - 30n * minuteNs), to: String(middleNs + 30n * minuteNs) };
+  const listLongest = async (q: string, limit: number): Promise<number[]> => {
+    const parameters = { q, ...time, order: 'longest', limit: String(limit) };
+    const { traces } = await fetchJson<{ traces: { root: { durationNs: string } }[] }>('traces', parameters);
+    return traces.map(({ root }) => Number(root.durationNs) / 1e6);
+  };
+  const ordered = durationsMs.toSorted((a, b) => b - a);
+  expect(await listLongest('root', 20)).toEqual(ordered.slice(0, 20));
+  expect(await listLongest('root', 1_000)).toEqual(ordered);
+  // The index alone cannot determine which of the long traces match.
+  const short = durationsMs.filter((ms) => ms <= 50).toSorted((a, b) => b - a);
+  expect(await listLongest('root <=50ms', 10)).toEqual(short.slice(0, 10));
+});
+
+test('order=oldest sorts by start time, however many traces start in one minute', async () => {
+  const listOldest = async (q: string, limit: number, from = 0n): Promise<number[]> => {
+    const parameters = { q, from: String(from), order: 'oldest', limit: String(limit) };
+    const { traces } = await fetchJson<{ traces: { startNs: string }[] }>('traces', parameters);
+    return traces.map(({ startNs }) => Number((BigInt(startNs) - middleNs) / minuteNs));
+  };
+  // Six traces start in each of 50 minutes.
+  expect(await listOldest('root', 3)).toEqual([-25, -25, -25]);
+  expect(await listOldest('root', 20)).toEqual(
+    [-25, -24, -23].flatMap((minute) => Array<number>(6).fill(minute)).concat(-22, -22),
+  );
+  expect(await listOldest('root', 1, middleNs)).toEqual([0]);
+  expect(await listOldest('root >1s', 5)).toEqual([60]);
+  expect(await listOldest('', 1_000)).toHaveLength(301);
+  expect(await listOldest('service:nobody', 5)).toEqual([]);
+});
+
+test.each(['newest', 'longest', 'oldest'])('returns the requested columns with order=%s', async (order) => {
+  const columns = 'server.address,service,absent';
+  const { traces } = await fetchJson<{ traces: { columns: object; traceId: string }[] }>('traces', {
+    ...{ q: 'kind:client', order, columns, limit: '3' },
+  });
+  expect(traces).toHaveLength(3);
+  for (const { traceId, columns: values } of traces)
+    expect(values).toEqual({ service: ['shop'], 'server.address': [`bank${(Number(traceId) - 1) % 2}`] });
+});
+
+interface TraceList {
+  readonly traces: readonly {
+    readonly traceId: string;
+    readonly matches: number;
+    readonly matching: readonly object[];
+  }[];
+}
+
+test('lists the matching spans of each trace, with their own columns', async () => {
+  const parameters = { columns: 'server.address,absent', matching: '5', limit: '3' };
+  const { traces } = await fetchJson<TraceList>('traces', { q: 'operation:POST <=1ms', ...parameters });
+  expect(traces).toHaveLength(3);
+  for (const { traceId, matching, matches } of traces) {
+    expect(matches).toBe(1);
+    const spanId = String(Number(traceId)).padStart(16, '2');
+    const columns = { 'server.address': ['bank0'] };
+    expect(matching).toMatchObject([{ spanId, service: 'shop', name: 'POST', durationNs: '1000000', columns }]);
+  }
+});
+
+test('lists only the first matching spans in the sort order, but counts all of them', async () => {
+  const parameters = { order: 'longest', matching: '1', limit: '2', to: String(middleNs) };
+  const { traces } = await fetchJson<TraceList>('traces', parameters);
+  expect(traces).toMatchObject([
+    { matches: 2, matching: [{ name: 'Order' }] },
+    { matches: 2, matching: [{ name: 'Order' }] },
+  ]);
+});
+
+test.each(['newest', 'oldest', 'longest'])('spans outside the time range do not match with order=%s', async (order) => {
+  const parameters = { order, matching: '9', from: String(middleNs + 60n * minuteNs + 1n) };
+  expect(await fetchJson('traces', parameters)).toMatchObject({
+    traces: [{ spans: 2, matches: 1, matching: [{ name: 'Pack' }] }],
+  });
+});
+
+test.each([
+  ['usual', { at: 'noon' }, 'at "noon" is not a time'],
+  ['usual', { query: 'Order' }, 'has no parameter "query"'],
+  ['traces', { order: 'shortest' }, 'order must be newest, oldest or longest'],
+  ['traces', { order: 'longest', after: 'x' }, 'the longest traces are one page'],
+  ['traces', { order: 'oldest', after: 'x' }, 'the oldest traces are one page'],
+  ['traces', { columns: 'a,b,c,d,e,f,g,h,i' }, 'columns must be up to 8 attributes'],
+  ['traces', { matching: '0' }, 'matching must be a number of spans from 1 to 1000'],
+])('rejects %s with %j', async (path, parameters, message) => {
+  expect(await fetchJson(path, parameters)).toMatchObject({
+    error: { code: 'bad-request', message: expect.stringContaining(message) },
+  });
+});

@@ -1,0 +1,363 @@
+/**
+ * Fixtures for tests that hide spans from a reader: sample requests for every route that returns span data, the visible
+ * spans of a shop, and hidden spans that contain a marker in every string. test/api/query/service-restrictions.test.ts fails
+ * if a route is missing here.
+ */
+import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
+import { expect } from 'vitest';
+import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
+import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import { encodeAttribute, spanKindCodes } from '../../support/shop-model.ts';
+import type { OneNode } from '../one-node.ts';
+
+/** Appears in every string of the hidden spans, so that a leak can be detected in any response. */
+export const marker = 'xyzzy';
+export const hiddenService = `vault-${marker}`;
+export const tracesPerGroup = 6;
+const nowMs = Date.now();
+
+const listTraceNumbers = (first: number): number[] =>
+  Array.from({ length: tracesPerGroup }, (_, index) => first + index);
+export const visibleTraces = listTraceNumbers(1);
+export const sharedTraces = listTraceNumbers(11);
+export const hiddenTraces = listTraceNumbers(21);
+export const longTrace = 11;
+
+const makeId = (id: number, length = 8): Buffer => Buffer.alloc(length, id);
+export const toHexTraceId = (trace: number): string => makeId(trace, 16).toString('hex');
+
+export interface SpanSpec {
+  readonly trace: number;
+  readonly id: number;
+  readonly parent?: number;
+  readonly name: string;
+  readonly kind?: number;
+  readonly startedMsAgo: number;
+  readonly durationMs: number;
+  readonly extraFields?: readonly Encoded[];
+}
+
+export function encodeSpans(service: string, spans: readonly SpanSpec[]): Buffer {
+  const msToNs = (ms: number): bigint => BigInt(Math.round(ms)) * 1_000_000n;
+  const encoded = spans.map(
+    ({ trace, id, parent, name, kind = spanKindCodes.server, startedMsAgo, durationMs, extraFields = [] }) =>
+      messageField(2, [
+        bytesField(1, makeId(trace, 16)),
+        bytesField(2, makeId(id)),
+        ...(parent === undefined ? [] : [bytesField(4, makeId(parent))]),
+        bytesField(5, name),
+        varintField(6, kind),
+        fixed64Field(7, msToNs(nowMs - startedMsAgo)),
+        fixed64Field(8, msToNs(nowMs - startedMsAgo + durationMs)),
+        ...extraFields,
+      ]),
+  );
+  const scope = messageField(1, [bytesField(1, `scope of ${service}`)]);
+  const resource = messageField(1, [
+    encodeAttribute(1, 'service.name', service),
+    encodeAttribute(1, `host.${service}`, service),
+  ]);
+  return messageField(1, [resource, messageField(2, [scope, ...encoded])]);
+}
+
+const encodeErrorStatus = (message: string): Encoded => messageField(15, [bytesField(2, message), varintField(3, 2)]);
+
+/** All model calls belong to the same conversation. */
+const encodeModelCall = (model: string, tokens: number): Encoded[] => [
+  encodeAttribute(9, 'gen_ai.operation.name', 'chat'),
+  encodeAttribute(9, 'gen_ai.request.model', model),
+  encodeAttribute(9, 'gen_ai.conversation.id', 'c1'),
+  encodeAttribute(9, 'gen_ai.usage.input_tokens', tokens),
+];
+
+export const encodeVisibleSpans = (trace: number): Buffer =>
+  encodeSpans('shop', [
+    {
+      trace,
+      id: 1,
+      // In shared traces, the parent is a hidden span.
+      ...(sharedTraces.includes(trace) ? { parent: 9 } : {}),
+      name: 'GET /cart',
+      startedMsAgo: 60_000 * trace,
+      durationMs: trace,
+      extraFields: [
+        encodeAttribute(9, 'user', `ada${trace % 2}`),
+        ...encodeModelCall('opal-4', 7),
+        ...(trace % 3 === 0 ? [encodeErrorStatus('no cart')] : []),
+      ],
+    },
+    { trace, id: 2, parent: 1, name: 'read', kind: spanKindCodes.client, startedMsAgo: 60_000 * trace, durationMs: 1 },
+  ]);
+
+/**
+ * The hidden spans start earlier, last longer and fail, so a leak would change every statistic. One is the parent of a
+ * shop span, and the other is a child of one.
+ */
+export const encodeHiddenSpans = (trace: number): Buffer =>
+  encodeSpans(hiddenService, [
+    {
+      trace,
+      id: 9,
+      name: `POST /${marker}`,
+      startedMsAgo: 61_000 * trace,
+      durationMs: 70_000,
+      extraFields: [encodeErrorStatus(marker)],
+    },
+    {
+      trace,
+      id: 8,
+      parent: 2,
+      name: `open ${marker}`,
+      kind: spanKindCodes.client,
+      startedMsAgo: 50_000 * trace,
+      durationMs: 5_000,
+      extraFields: [
+        encodeAttribute(9, 'db.system', marker),
+        encodeAttribute(9, `key.${marker}`, marker),
+        encodeAttribute(9, 'user', marker),
+        encodeAttribute(9, 'peer.service', marker),
+        ...encodeModelCall(marker, 900),
+        messageField(11, [bytesField(2, marker), encodeAttribute(3, 'exception.message', marker)]),
+      ],
+    },
+  ]);
+
+export const longServiceNameSpans: readonly SpanSpec[] = [
+  { trace: 21, id: 7, name: `PUT /${marker}`, startedMsAgo: 61_000, durationMs: 70_000 },
+];
+
+export interface TextResponse {
+  readonly status: number;
+  readonly body: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+export async function fetchText(
+  node: OneNode,
+  path: string,
+  token: string,
+  accept = 'application/json',
+): Promise<TextResponse> {
+  const response = await fetch(node.url + path, { headers: { accept, authorization: `Bearer ${token}` } });
+  const { date: _, ...headers } = Object.fromEntries(response.headers);
+  return { status: response.status, headers, body: await response.text() };
+}
+
+/** Removes the ingest times and log positions, which differ between the two nodes that are compared. */
+export const normalizeResponse = ({ status, body, headers }: TextResponse): object => ({
+  status,
+  body: body
+    .replaceAll(/"(firstMs|lastMs)":\d+/g, '"$1":0')
+    .replaceAll(/"(next|id|source|time)":"[^"]+"/g, '"$1":"present"')
+    .replaceAll(/"index":\d+/g, '"index":0'),
+  link: headers['link']?.replace(/after=[\da-f-]+/, 'after='),
+  partial: headers['quorate-partial'],
+});
+
+export const timeRange = `from=${BigInt(nowMs - 3_600_000)}000000&to=${BigInt(nowMs + 3_600_000)}000000&step=86400000`;
+const [from, to] = [nowMs - 3_600_000, nowMs + 3_600_000].map((ms) => new Date(ms).toISOString());
+const jaegerRange = `query.startTimeMin=${from}&query.startTimeMax=${to}`;
+const tempoRange = `start=${Math.floor(nowMs / 1_000) - 3_600}&end=${Math.floor(nowMs / 1_000) + 60}`;
+const toQueryString = (text: string): string => `q=${encodeURIComponent(text)}&${timeRange}`;
+const queries = [
+  '',
+  'error',
+  'root',
+  '>1s',
+  'trace>10s',
+  '{service:shop} trace>10s',
+  `{service:${hiddenService}}`,
+  `{service:shop} {service:${hiddenService}}`,
+  `{service:shop} !{service:${hiddenService}}`,
+  `!{service:${hiddenService}}`,
+  `{service:shop -service:${hiddenService}} or {error >1s}`,
+  `key.${marker}=${marker}`,
+  `operation:"POST /${marker}"`,
+  `-user=${marker}`,
+  'user=ada1',
+  `text:${marker}`,
+].map(toQueryString);
+
+/** Sample requests for every route that requires the `read` role. New routes must be added here. */
+export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
+  'GET /api/v1/traces': queries.flatMap((query) => [
+    query,
+    `${query}&limit=1`,
+    `${query}&over=1000000000`,
+    `${query}&order=longest`,
+    `${query}&order=oldest&columns=user,service&matching=100&turns=true`,
+  ]),
+  'GET /api/v1/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /api/v1/events': ['', '&errors=true', '&service=shop', `&service=${hiddenService}`].map(
+    (filter) => `after=0${filter}`,
+  ),
+  'GET /api/v1/traces/histogram': queries,
+  'GET /api/v1/groups': ['service', 'operation', 'version', 'to', 'status', 'user'].flatMap((by) =>
+    queries.map((query) => `by=${by}&${query}`),
+  ),
+  'GET /api/v1/traces/differences': [
+    toQueryString('error'),
+    toQueryString('user=ada1'),
+    `${toQueryString('')}&over=2000000`,
+    toQueryString('trace>10s'),
+    `${toQueryString('service:shop')}&against=${encodeURIComponent(`service:${hiddenService}`)}`,
+    `${toQueryString('')}&slow=true`,
+    `${toQueryString('')}&failed=true`,
+  ],
+  'GET /api/v1/usual': queries,
+  'GET /api/v1/turns': [...queries, `after=1&${timeRange}`],
+  'GET /api/v1/usage': ['model', 'conversation', 'trace'].flatMap((by) =>
+    ['', 'error', '>1s', `model:${marker}`, `-text:${marker}`].map((text) => `by=${by}&${toQueryString(text)}`),
+  ),
+  'GET /api/v1/conditions': ['', marker, 'vault', 'ada', 's', 'POST'].map((text) => `text=${text}&${timeRange}`),
+  'GET /api/v1/services': [timeRange, `by=address&${timeRange}`],
+  'GET /api/v1/services/:service/red': ['shop', hiddenService].flatMap((name) => [
+    `${name}?by=service&${timeRange}`,
+    `${name}?${timeRange}`,
+  ]),
+  'GET /api/v1/services/:service/operations': ['shop', hiddenService].map((name) => `${name}?${timeRange}`),
+  'GET /api/v1/attributes': [timeRange, `service=shop&${timeRange}`, `service=${hiddenService}&${timeRange}`],
+  'GET /api/v1/attributes/:key/values': ['user', `key.${marker}`, 'service.name', 'db.system'].flatMap((key) => [
+    `${key}?${timeRange}`,
+    `${key}?service=${hiddenService}&${timeRange}`,
+  ]),
+  'GET /api/v1/map': [
+    timeRange,
+    `at=shop&${timeRange}`,
+    `at=${hiddenService}&${timeRange}`,
+    `addresses=false&${timeRange}`,
+  ],
+  'GET /tempo/api/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /tempo/api/v2/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /tempo/api/search': [
+    '{}',
+    '{ status = error }',
+    '{ traceDuration > 10s }',
+    `{ resource.service.name = "${hiddenService}" }`,
+    `{ resource.service.name != "${hiddenService}" }`,
+    `{ name = "POST /${marker}" } > { name = "GET /cart" }`,
+    `{ name = "POST /${marker}" } !> { name = "GET /cart" }`,
+    '{ nestedSetParent < 0 } | select(span.user, rootName, nestedSetRight)',
+    '{} | by(resource.service.name) | count() > 1',
+    '{ event.exception.message != nil }',
+  ].map((text) => `q=${encodeURIComponent(text)}&limit=100&spss=100`),
+  ...Object.fromEntries(
+    ['GET /tempo/api/metrics/query_range', 'GET /tempo/api/metrics/query'].map((route) => [
+      route,
+      [
+        '{} | rate()',
+        '{ nestedSetParent < 0 } | count_over_time() by (resource.service.name)',
+        '{} | max_over_time(duration) by (span.user)',
+        `{ name = "POST /${marker}" } > {} | rate()`,
+        '{} | compare({ status = error })',
+      ].flatMap((text) => {
+        const request = `q=${encodeURIComponent(text)}&${tempoRange}&step=600`;
+        // With `counts`, the node returns the raw counts that a gateway merges.
+        return text.includes('compare') ? request : [request, `${request}&counts=0`];
+      }),
+    ]),
+  ),
+  'GET /tempo/api/search/tags': ['', 'scope=span'],
+  'GET /tempo/api/v2/search/tags': ['', 'scope=event', `q=${encodeURIComponent('{ status = error }')}`],
+  'GET /tempo/api/search/tag/:tag/values': ['service.name', 'name', 'user', 'db.system'],
+  'GET /tempo/api/v2/search/tag/:tag/values': [
+    ...['resource.service.name', 'name', 'rootName', 'rootServiceName', 'statusMessage', 'nestedSetRight'],
+    ...['span.user', 'span.db.system', '.service.name', 'event:name', 'event.exception.message'],
+    `name?q=${encodeURIComponent(`{ resource.service.name = "${hiddenService}" }`)}`,
+  ],
+  'GET /jaeger/api/services': [''],
+  'GET /jaeger/api/services/*': ['shop/operations', `${hiddenService}/operations`],
+  'GET /jaeger/api/operations': ['service=shop', `service=${hiddenService}`],
+  'GET /jaeger/api/dependencies': [''],
+  ...Object.fromEntries(
+    ['calls', 'errors', 'latencies'].map((metric) => [
+      `GET /jaeger/api/metrics/${metric}`,
+      ['shop', hiddenService].map((name) => `service=${name}&groupByOperation=true&spanKind=server&quantile=0.5`),
+    ]),
+  ),
+  'GET /jaeger/api/traces': [
+    'service=shop',
+    'service=shop&tags={"error":"true"}',
+    `service=${hiddenService}`,
+    `service=shop&tags={"key.${marker}":"${marker}"}`,
+    `traceID=${toHexTraceId(visibleTraces[0] ?? 0)}&traceID=${toHexTraceId(sharedTraces[0] ?? 0)}&traceID=${toHexTraceId(hiddenTraces[0] ?? 0)}`,
+  ],
+  'GET /jaeger/api/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /jaeger/api/v3/services': [''],
+  'GET /jaeger/api/v3/operations': ['service=shop', `service=${hiddenService}`],
+  'GET /jaeger/api/v3/trace-summaries': ['', '&query.serviceName=shop', `&query.serviceName=${hiddenService}`].map(
+    (filter) => `${jaegerRange}${filter}`,
+  ),
+  'GET /jaeger/api/v3/traces': [jaegerRange],
+  'GET /jaeger/api/v3/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /zipkin/api/v2/services': [''],
+  'GET /zipkin/api/v2/spans': ['serviceName=shop', `serviceName=${hiddenService}`],
+  'GET /zipkin/api/v2/remoteServices': ['serviceName=shop', `serviceName=${hiddenService}`],
+  'GET /zipkin/api/v2/autocompleteKeys': [''],
+  'GET /zipkin/api/v2/autocompleteValues': ['key=user', `key=key.${marker}`, 'key=service.name'],
+  'GET /zipkin/api/v2/dependencies': [`endTs=${nowMs + 60_000}`],
+  'GET /zipkin/api/v2/trace/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /zipkin/api/v2/traceMany': [
+    `traceIds=${[...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId).join()}`,
+  ],
+  'GET /zipkin/api/v2/traces': [
+    '',
+    'annotationQuery=error',
+    'serviceName=shop&annotationQuery=user',
+    `serviceName=${hiddenService}`,
+    `annotationQuery=key.${marker}`,
+  ],
+};
+export const buildPath = (route: string, request: string): string => {
+  const [, path = ''] = route.split(' ');
+  const [parameter = '', ...query] = request.split('?');
+  return /[:*]/.test(path) ? `${path.replace(/:\w+|\*/, parameter)}?${query.join('?')}` : `${path}?${request}`;
+};
+
+const [visibleTrace = 0, sharedTrace = 0, hiddenTrace = 0] = [visibleTraces[0], sharedTraces[0], hiddenTraces[0]];
+/** Sample arguments for every MCP tool. */
+export const argumentsByTool: Readonly<Record<string, readonly object[]>> = {
+  list_services: [{}, { service: 'shop' }, { service: hiddenService }],
+  list_calls: [{}, { service: 'shop' }, { service: hiddenService }],
+  group_spans: ['service', 'operation', 'user', `key.${marker}`].map((by) => ({ query: '', by })),
+  list_attributes: [{}, { key: 'user' }, { key: `key.${marker}` }, { service: hiddenService }],
+  find_traces: ['error', '>1s', `service:${hiddenService}`].map((query) => ({ query, limit: 50 })),
+  explain_traces: [{ query: 'error' }, { query: 'user=ada1' }],
+  read_trace: [visibleTrace, sharedTrace, hiddenTrace].map((trace) => ({ traceId: toHexTraceId(trace) })),
+  read_conversation: [
+    ...[visibleTrace, sharedTrace].map((trace) => ({ traceId: toHexTraceId(trace) })),
+    { conversation: 'c1' },
+  ],
+  list_usage: [{}, { by: 'conversation' }, { query: 'conversation:c1' }, { query: `model:${marker}` }],
+  compare_traces: [{ traceId: toHexTraceId(visibleTrace), otherTraceId: toHexTraceId(sharedTrace) }],
+};
+
+/** Whether the route returns an empty trace, rather than 404, for an unknown trace ID. */
+export const hasEmptyTraces = (route: string): boolean => route.includes('/api/v2/traces/');
+export const sendExport = async (node: OneNode, body: Buffer): Promise<void> => {
+  const headers = { 'content-type': 'application/x-protobuf' };
+  const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
+  expect(response.status).toBe(200);
+};
+export const concatTraces = (ids: readonly number[], encode: (trace: number) => Buffer): Buffer =>
+  Buffer.concat(ids.map(encode));
+/** Returns the data of the first event that a live tail sends. */
+export const readFirstTailEvent = async (node: OneNode, query: string, token: string): Promise<string | null> => {
+  const headers = { authorization: `Bearer ${token}` };
+  const { body } = await fetch(`${node.url}/api/v1/tail?after=0&${query}`, { headers });
+  if (body === null) throw new Error('the response has no body');
+  for await (const { data } of readServerSentEvents(body))
+    if (data !== null) return data.includes('truncated') ? readFirstTailEvent(node, query, token) : data;
+  return null;
+};
+export const callTool = async (node: OneNode, token: string, name: string, args: object): Promise<string> => {
+  const headers = { authorization: `Bearer ${token}` };
+  const client = new Client({ name: 'test', version: '1' });
+  await client.connect(new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`), { requestInit: { headers } }));
+  expect((await client.listTools()).tools.map((tool) => tool.name).toSorted()).toEqual(
+    Object.keys(argumentsByTool).toSorted(),
+  );
+  const { content } = await client.callTool({ name, arguments: { ...args } });
+  await client.close();
+  return JSON.stringify(content).replaceAll(/after=[\w-]+/g, 'after=');
+};
