@@ -1,11 +1,11 @@
-/** Seeds derived from SEED, and how a campaign reports failures. */
+/** Runs seeds derived from SEED, and tests how a campaign reports failures. */
 import { availableParallelism } from 'node:os';
 import { expect, test } from 'vitest';
 import { deepTest, isDeep } from '../support/depth.ts';
 import { testSeed } from '../support/seeded-random.ts';
-import { bluntMarks, describeTotals, formatFailures, runCampaign } from './campaign.ts';
+import { findRareMarks, describeTotals, formatFailures, runCampaign } from './campaign.ts';
 import { plantedBugs } from './plants.ts';
-import { readPlantSeeds, replant } from './replant.ts';
+import { readPlantSeeds, runPlantedBug } from './run-planted-bug.ts';
 
 const seedCount = Number(process.env['SIM_SEEDS'] ?? (isDeep ? 150 : 4));
 
@@ -13,27 +13,31 @@ test(`${seedCount} seeds from ${testSeed} violate no invariant`, async () => {
   const totals = await runCampaign({
     from: testSeed,
     seeds: seedCount,
-    forMs: Infinity,
+    maxDurationMs: Infinity,
     jobs: isDeep ? availableParallelism() : 1,
-    progress: () => undefined,
-    fixed: {},
+    onProgress: () => undefined,
+    fixedOptions: {},
   });
   expect(totals.failures).toEqual([]);
   expect(totals.seeds).toBe(seedCount);
-  expect(bluntMarks(totals), describeTotals(totals, testSeed)).toEqual([]);
+  expect(findRareMarks(totals), describeTotals(totals, testSeed)).toEqual([]);
 }, 3_600_000);
 
-test('failures are grouped by invariant, the most frequent first', () => {
-  const failure = (seed: number, invariant: string) => ({ seed, invariant, message: `seed ${seed}\nlast events` });
-  const lines = formatFailures([failure(1, 'V4'), failure(9, 'L6'), failure(2, 'L6')]).split('\n');
+test('groups failures by invariant, the most frequent first', () => {
+  const createFailure = (seed: number, invariant: string) => ({
+    seed,
+    invariant,
+    message: `seed ${seed}\nlast events`,
+  });
+  const lines = formatFailures([createFailure(1, 'V4'), createFailure(9, 'L6'), createFailure(2, 'L6')]).split('\n');
   expect(lines).toEqual(['L6: 2 failed: 2, 9', '  seed 2', 'V4: 1 failed: 1', '  seed 1']);
 });
 
-deepTest('--keep-going runs the seeds after a failure, and still fails', async () => {
+deepTest('--keep-going runs the remaining seeds after a failure, and still fails', async () => {
   const bug = plantedBugs.find(({ id }) => id === 'ack-before-sync');
   if (bug === undefined) throw new Error('this bug is no longer planted');
   const from = String(readPlantSeeds()[bug.id]);
-  const { caught, output } = await replant(bug, {
+  const { caught, output } = await runPlantedBug(bug, {
     options: ['--from', from, '--seeds', '3', '--keep-going', '--jobs', '1'],
   });
   expect(caught, output).toBe(true);

@@ -15,20 +15,20 @@ import {
 
 export interface CampaignOptions {
   readonly from: number;
-  /** Seeds at most. */
+  /** Maximum number of seeds. */
   readonly seeds: number;
-  /** No seed is begun after this, ms from the start. */
-  readonly forMs: number;
-  /** Processes; 1 runs the seeds in this one. */
+  /** No seed is started after this much wall-clock time. */
+  readonly maxDurationMs: number;
+  /** Number of worker processes. With 1, seeds run in this process. */
   readonly jobs: number;
-  /** What is not drawn from the seed. */
-  readonly fixed: Pick<SimulationOptions, 'nodes' | 'modes' | 'faultMs'>;
-  /** No seed is started after a failure that this accepts. By default, every failure ends the campaign. */
-  readonly stopsAt?: (failure: SeedFailure) => boolean;
-  /** Aborted: no further seed is begun. */
-  readonly stop?: AbortSignal;
-  /** Told now and then how far it is. */
-  readonly progress: (totals: CampaignTotals) => void;
+  /** Options that are fixed rather than drawn from the seed. */
+  readonly fixedOptions: Pick<SimulationOptions, 'nodes' | 'modes' | 'faultMs'>;
+  /** Returns whether a failure ends the campaign. By default, every failure does. */
+  readonly shouldStop?: (failure: SeedFailure) => boolean;
+  /** Once aborted, no further seed is started. */
+  readonly signal?: AbortSignal;
+  /** Called after each seed. */
+  readonly onProgress: (totals: CampaignTotals) => void;
 }
 
 export interface SeedFailure {
@@ -38,7 +38,7 @@ export interface SeedFailure {
   readonly message: string;
 }
 
-/** What a worker tells of one seed. */
+/** The result of one seed, as sent by a worker. */
 export type SeedOutcome =
   | {
       readonly ok: true;
@@ -57,25 +57,25 @@ export interface CampaignTotals {
   acked: number;
   reads: number;
   wallMs: number;
-  /** Seeds that reached each mark. */
+  /** Number of seeds that reached each mark. */
   readonly marks: Map<CoverageMark, number>;
   readonly faults: Map<string, number>;
   readonly failures: SeedFailure[];
 }
 
-/** Share of seeds that must reach each mark, or the faults went blunt. */
-export const markShareMin = 0.05;
+/** Minimum fraction of seeds that must reach each coverage mark. */
+export const minMarkShare = 0.05;
 
-export async function runSeed(seed: number, fixed: CampaignOptions['fixed']): Promise<SeedOutcome> {
+export async function runSeed(seed: number, fixedOptions: CampaignOptions['fixedOptions']): Promise<SeedOutcome> {
   try {
-    return outcomeOf(await simulate({ seed, ...fixed }));
+    return toOutcome(await simulate({ seed, ...fixedOptions }));
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
     return { ok: false, seed, invariant: error.invariant, message: error.message };
   }
 }
 
-function outcomeOf({ seed, simulatedMs, acked, reads, marks, faults }: SimulationReport): SeedOutcome {
+function toOutcome({ seed, simulatedMs, acked, reads, marks, faults }: SimulationReport): SeedOutcome {
   return { ok: true, seed, simulatedMs, acked, reads, marks: [...marks], faults: [...faults] };
 }
 
@@ -91,27 +91,29 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignTot
     faults: new Map(),
     failures: [],
   };
-  let next = options.from;
-  const take = (): number | null => {
+  let nextSeed = options.from;
+  const takeSeed = (): number | null => {
     totals.wallMs = performance.now() - startMs;
-    const enough = next >= options.from + options.seeds || totals.wallMs >= options.forMs;
-    const over = enough || totals.failures.some(options.stopsAt ?? (() => true)) || options.stop?.aborted === true;
-    return over ? null : next++;
+    const isLimitReached = nextSeed >= options.from + options.seeds || totals.wallMs >= options.maxDurationMs;
+    const isDone =
+      isLimitReached || totals.failures.some(options.shouldStop ?? (() => true)) || options.signal?.aborted === true;
+    return isDone ? null : nextSeed++;
   };
-  const took = (outcome: SeedOutcome): void => {
-    add(totals, outcome);
+  const recordOutcome = (outcome: SeedOutcome): void => {
+    addOutcome(totals, outcome);
     totals.wallMs = performance.now() - startMs;
-    options.progress(totals);
+    options.onProgress(totals);
   };
   if (options.jobs === 1) {
-    for (let seed = take(); seed !== null; seed = take()) took(await runSeed(seed, options.fixed));
+    for (let seed = takeSeed(); seed !== null; seed = takeSeed())
+      recordOutcome(await runSeed(seed, options.fixedOptions));
   } else {
-    await Promise.all(Array.from({ length: options.jobs }, () => runWorker(options, take, took)));
+    await Promise.all(Array.from({ length: options.jobs }, () => runWorker(options, takeSeed, recordOutcome)));
   }
   return totals;
 }
 
-function add(totals: CampaignTotals, outcome: SeedOutcome): void {
+function addOutcome(totals: CampaignTotals, outcome: SeedOutcome): void {
   totals.seeds += 1;
   if (!outcome.ok) {
     totals.failures.push(outcome);
@@ -124,34 +126,34 @@ function add(totals: CampaignTotals, outcome: SeedOutcome): void {
   for (const [fault, count] of outcome.faults) totals.faults.set(fault, (totals.faults.get(fault) ?? 0) + count);
 }
 
-/** One process, which gets a seed at a time until there are none. */
+/** Forks a worker, and feeds it one seed at a time until none is left. */
 async function runWorker(
   options: CampaignOptions,
-  take: () => number | null,
-  took: (outcome: SeedOutcome) => void,
+  takeSeed: () => number | null,
+  recordOutcome: (outcome: SeedOutcome) => void,
 ): Promise<void> {
   const worker: ChildProcess = fork(join(import.meta.dirname, 'worker.ts'), [], {
-    env: { ...process.env, SIM_FIXED: JSON.stringify(options.fixed) },
+    env: { ...process.env, SIM_FIXED: JSON.stringify(options.fixedOptions) },
   });
-  const ended = once(worker, 'exit').then(([code]: unknown[]) => {
+  const exited = once(worker, 'exit').then(([code]: unknown[]) => {
     if (code !== 0) throw new Error(`a worker of the simulator ended with code ${String(code)}`);
   });
-  const give = (): void => {
-    const seed = take();
+  const sendNextSeed = (): void => {
+    const seed = takeSeed();
     if (seed === null) worker.disconnect();
     else worker.send(seed);
   };
   worker.on('message', (outcome: SeedOutcome) => {
-    took(outcome);
-    give();
+    recordOutcome(outcome);
+    sendNextSeed();
   });
-  give();
-  await ended;
+  sendNextSeed();
+  await exited;
 }
 
-/** Marks that too few seeds reached; only a few dozen seeds say something about that. */
-export function bluntMarks({ seeds, marks }: CampaignTotals): CoverageMark[] {
-  return seeds < 100 ? [] : coverageMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * markShareMin);
+/** Returns the marks that too few seeds reached. With fewer than 100 seeds, the sample is too small to judge. */
+export function findRareMarks({ seeds, marks }: CampaignTotals): CoverageMark[] {
+  return seeds < 100 ? [] : coverageMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * minMarkShare);
 }
 
 /** One paragraph per violated invariant, the most frequent first: its seeds, and the verdict of the lowest one. */
@@ -173,14 +175,15 @@ export function describeTotals(totals: CampaignTotals, from: number): string {
   const { seeds, simulatedMs, wallMs, acked, reads, marks, faults, failures } = totals;
   const verdict = failures.length === 0 ? 'no violation' : `${failures.length} failed`;
   const hours = simulatedMs / 3_600_000;
-  const share = (mark: CoverageMark): string => `${mark} ${((100 * (marks.get(mark) ?? 0)) / seeds).toFixed(0)} %`;
-  const brought = [...faults].toSorted(([, left], [, right]) => right - left);
-  const total = brought.reduce((sum, [, count]) => sum + count, 0);
+  const formatShare = (mark: CoverageMark): string =>
+    `${mark} ${((100 * (marks.get(mark) ?? 0)) / seeds).toFixed(0)} %`;
+  const injected = [...faults].toSorted(([, left], [, right]) => right - left);
+  const total = injected.reduce((sum, [, count]) => sum + count, 0);
   return [
     `${seeds} seeds from ${from}, ${hours.toFixed(2)} simulated hours in ${(wallMs / 1_000).toFixed(0)} s ` +
       `(${((1_000 * seeds) / wallMs).toFixed(2)} seeds/s), ${acked} writes acknowledged, ${reads} reads, ` +
       verdict,
-    `reached by: ${coverageMarks.map(share).join(', ')}`,
-    `${total} faults: ${brought.map(([name, count]) => `${name} ${count}`).join(', ')}`,
+    `reached by: ${coverageMarks.map(formatShare).join(', ')}`,
+    `${total} faults: ${injected.map(([name, count]) => `${name} ${count}`).join(', ')}`,
   ].join('\n');
 }

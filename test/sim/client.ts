@@ -1,7 +1,7 @@
 /** Options shared by all clients of a simulated cluster, including the callbacks through which they report results. */
 import type { TraceStore } from '../../src/service/trace-store.ts';
-import type { ApWitness } from './ap-witness.ts';
-import type { BrokenInvariant } from './invariants.ts';
+import type { ApChecker } from './ap-checker.ts';
+import type { ViolationMessage } from './invariants.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
 
@@ -9,7 +9,7 @@ export interface ClientOptions {
   readonly scheduler: SimScheduler;
   /** Returns the running nodes. A node may die right after a client has picked it. */
   readonly getTargets: () => readonly ClientTarget[];
-  readonly reportViolation: (message: BrokenInvariant) => void;
+  readonly reportViolation: (message: ViolationMessage) => void;
   /** Checks reads and writes in runs that use AP mode. If null, every read is linearizable. */
   readonly apObserver: ApObserver | null;
   /** Called when an operation has finished. */
@@ -17,7 +17,7 @@ export interface ClientOptions {
 }
 
 /** The methods of `ApChecker` that clients call. */
-export type ApObserver = Pick<ApWitness, 'acknowledged' | 'reads' | 'shown'>;
+export type ApObserver = Pick<ApChecker, 'onLocalAck' | 'beginRead' | 'checkRead'>;
 
 export interface ClientOperation {
   readonly client: string;

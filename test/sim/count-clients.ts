@@ -1,4 +1,4 @@
-/** Clients of a simulated cluster that send spans of many minutes, and ask any node how many there are (invariant Q6). */
+/** Simulated clients that send spans across several minutes, and query their counts on any node (invariant Q6). */
 import { byService } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
@@ -8,114 +8,118 @@ import {
   type CountedExport,
   countedServices,
   type CountedSpans,
-  type CountedTime,
+  type CountedRange,
 } from './counted-spans.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export interface CountClientsOptions extends ClientOptions {
   readonly random: SimRandom;
-  /** Waits for an answer as long as a client does; null if there is none, or if the node refused. */
-  readonly ask: <Answer>(target: ClientTarget, answer: Promise<Answer>) => Promise<Answer | null>;
+  /** Waits for a response until the client's timeout. Resolves to null on a timeout or a rejection. */
+  readonly awaitResponse: <Result>(target: ClientTarget, response: Promise<Result>) => Promise<Result | null>;
   readonly spans: CountedSpans;
-  /** Blocks are large enough for more names than they keep. */
+  /** True if a block can hold spans with more distinct names than its rollups keep. */
   readonly hasLargeBlocks: boolean;
 }
 
 export class CountClients {
   readonly #options: CountClientsOptions;
-  /** Exports without an answer, which clients send again. */
-  readonly #unanswered: CountedExport[] = [];
-  readonly counts = { answers: 0 };
+  /** Exports that got no response, and that clients will resend. */
+  readonly #pendingRetries: CountedExport[] = [];
+  readonly counts = { responses: 0 };
 
   constructor(options: CountClientsOptions) {
     this.#options = options;
   }
 
-  /** Whether a client should send or count now. It draws from a stream of its own, so reads and writes stay as they are. */
+  /**
+   * Whether a client should send or count now. Uses a separate random stream, so it does not affect reads and writes.
+   */
   get isDue(): boolean {
     return this.#options.random.below(3) === 0;
   }
 
-  async sendOrCount(name: string): Promise<void> {
+  async sendOrCount(client: string): Promise<void> {
     const { random, getTargets } = this.#options;
     const targets = getTargets();
     if (targets.length === 0) return;
     const target = random.pick(targets);
-    if (random.below(3) > 0) await this.#send(name, target);
-    else await this.#count(name, target, randomTime(random));
+    if (random.below(3) > 0) await this.#send(client, target);
+    else await this.#count(client, target, pickTimeRange(random));
   }
 
-  async #send(name: string, target: ClientTarget): Promise<void> {
-    const { random, ask, spans, reportViolation, recordOperation, scheduler, hasLargeBlocks } = this.#options;
-    const again = random.below(3) === 0 ? this.#unanswered.shift() : undefined;
-    const request = again ?? spans.export(random, hasLargeBlocks && random.below(8) === 0);
+  async #send(client: string, target: ClientTarget): Promise<void> {
+    const { random, awaitResponse, spans, reportViolation, recordOperation, scheduler, hasLargeBlocks } = this.#options;
+    const retry = random.below(3) === 0 ? this.#pendingRetries.shift() : undefined;
+    const request = retry ?? spans.createExport(random, hasLargeBlocks && random.below(8) === 0);
     const startMs = scheduler.nowMs;
-    spans.sending(request);
-    const answer = await ask(target, target.store.write(request.body));
-    if (answer === null) this.#unanswered.push(request);
-    else if (answer.mode === 'cp' && !spans.isCommitted(request))
+    spans.onSend(request);
+    const result = await awaitResponse(target, target.store.write(request.body));
+    if (result === null) this.#pendingRetries.push(request);
+    else if (result.mode === 'cp' && !spans.isCommitted(request))
       reportViolation(`R12: ${target.id} acknowledged ${request.spans} spans to count, which are not all committed`);
     recordOperation({
-      client: name,
+      client,
       node: target.id,
       action: 'write',
       startMs,
-      outcome: answer === null ? 'unknown' : 'ok',
+      outcome: result === null ? 'unknown' : 'ok',
     });
   }
 
-  /** What a node says when all is well, and no node has spans that others lack. Resolves with null if it refused. */
+  /** The final check, after all nodes have converged. Resolves to null if the node rejects a query. */
   async countAll(target: ClientTarget): Promise<true | null> {
     const { random } = this.#options;
-    for (const time of [allMinutes, randomTime(random), randomTime(random)])
+    for (const time of [allMinutes, pickTimeRange(random), pickTimeRange(random)])
       if ((await this.#count('at last', target, time)) === null) return null;
     return true;
   }
 
-  async #count(name: string, target: ClientTarget, time: CountedTime): Promise<true | null> {
-    const { ask, apObserver, random, spans, reportViolation, recordOperation, scheduler } = this.#options;
+  async #count(client: string, target: ClientTarget, time: CountedRange): Promise<true | null> {
+    const { awaitResponse, apObserver, random, spans, reportViolation, recordOperation, scheduler } = this.#options;
     const startMs = scheduler.nowMs;
-    const isLast = name === 'at last';
-    const asked = apObserver === null || (!isLast && random.below(4) === 0) ? 'linearizable' : null;
-    const before = { all: spans.asks(null), applied: spans.asks(target.store.cluster.replicaStatus?.applied ?? 0) };
-    const read = await ask(
+    const isFinalCheck = client === 'at last';
+    const consistency = apObserver === null || (!isFinalCheck && random.below(4) === 0) ? 'linearizable' : null;
+    const snapshots = {
+      all: spans.takeSnapshot(null),
+      applied: spans.takeSnapshot(target.store.cluster.replicaStatus?.applied ?? 0),
+    };
+    const response = await awaitResponse(
       target,
-      target.store.statistics.callRates(asked, createStepsWithin(time, minuteMs), byService),
+      target.store.statistics.callRates(consistency, createStepsWithin(time, minuteMs), byService),
     );
-    const isWhole = read !== null && read.result.summarisedFrom === null;
-    recordOperation({ client: name, node: target.id, action: 'count', startMs, outcome: isWhole ? 'ok' : 'refused' });
-    if (!isWhole) return null;
-    this.counts.answers += 1;
-    const { fromMs, series } = read.result;
-    const isStale = read.consistency === 'stale';
-    const bounds = spans.boundsOf(isStale ? before.applied : before.all, time, isStale && !isLast);
+    const isComplete = response !== null && response.result.summarisedFrom === null;
+    recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });
+    if (!isComplete) return null;
+    this.counts.responses += 1;
+    const { fromMs, series } = response.result;
+    const isStale = response.consistency === 'stale';
+    const bounds = spans.computeBounds(isStale ? snapshots.applied : snapshots.all, time, isStale && !isFinalCheck);
     const firstMinute = fromMs / minuteMs;
-    const found = new Map(
+    const actual = new Map(
       series
-        .filter((one) => countedServices.some((service) => service === one.name))
-        .flatMap((one) => one.calls.map((calls, step) => [`${one.name} ${firstMinute + step}`, calls] as const)),
+        .filter((entry) => countedServices.some((service) => service === entry.name))
+        .flatMap((entry) => entry.calls.map((calls, step) => [`${entry.name} ${firstMinute + step}`, calls] as const)),
     );
-    for (const cell of new Set([...found.keys(), ...bounds.atLeast.keys()])) {
-      const [count, least, most] = [found, bounds.atLeast, bounds.atMost].map((counts) => counts.get(cell) ?? 0);
-      if (count === undefined || least === undefined || most === undefined || (count >= least && count <= most))
-        continue;
+    for (const key of new Set([...actual.keys(), ...bounds.atLeast.keys()])) {
+      const [count, min, max] = [actual, bounds.atLeast, bounds.atMost].map((counts) => counts.get(key) ?? 0);
+      if (count === undefined || min === undefined || max === undefined || (count >= min && count <= max)) continue;
       const [from, to] = [time.fromNs, time.toNs];
       reportViolation(
-        `Q6: ${target.id} counts ${count} spans of service and minute "${cell}" in ${from} to ${to}, and there are ${least} to ${most}`,
+        `Q6: ${target.id} counts ${count} spans of service and minute "${key}" in ${from} to ${to}, and there are ${min} to ${max}`,
       );
     }
     return true;
   }
 }
 
-/** It begins and ends in any minute with spans, or between two of them. */
-function randomTime(random: SimRandom): CountedTime {
+/** Returns a range that starts and ends in any minute with spans, on or between minute boundaries. */
+function pickTimeRange(random: SimRandom): CountedRange {
   const minuteNs = 60_000_000_000n;
-  const late = { fromNs: allMinutes.fromNs + minuteNs, toNs: allMinutes.fromNs + 2n * minuteNs - 1n };
+  const lateRange = { fromNs: allMinutes.fromNs + minuteNs, toNs: allMinutes.fromNs + 2n * minuteNs - 1n };
   const firstNs = allMinutes.toNs + 1n - BigInt(1 + random.below(6)) * minuteNs;
-  const now = { fromNs: firstNs, toNs: firstNs + BigInt(1 + random.below(3)) * minuteNs - 1n };
-  const { fromNs, toNs } = random.pick([late, now]);
-  const isCut = random.below(2) === 0;
-  const cutNs = isCut ? BigInt(random.below(30_000)) * 1_000_000n : 0n;
-  return { fromNs: fromNs + cutNs, toNs: isCut && random.below(2) === 0 ? toNs + cutNs : toNs };
+  const recentRange = { fromNs: firstNs, toNs: firstNs + BigInt(1 + random.below(3)) * minuteNs - 1n };
+  const { fromNs, toNs } = random.pick([lateRange, recentRange]);
+  const isUnaligned = random.below(2) === 0;
+  const shiftNs = isUnaligned ? BigInt(random.below(30_000)) * 1_000_000n : 0n;
+  return { fromNs: fromNs + shiftNs, toNs: isUnaligned && random.below(2) === 0 ? toNs + shiftNs : toNs };
 }

@@ -1,7 +1,7 @@
 /**
- * What statistics of a simulated cluster must say (invariant Q6): spans that start in a few minutes, late ones and ones of the first
- * nanosecond of a minute among them, and the committed entries in which they are. It finds them by their ids in the bytes of the
- * entries, and shares no code with what it checks.
+ * The reference model for span statistics (invariant Q6). It generates spans that start within a few minutes, including
+ * late spans and spans in the first nanosecond of a minute, and tracks the committed entries that contain them. It
+ * finds spans by scanning payloads for their IDs, and shares no code with what it checks.
  */
 import type { Entry } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
@@ -14,77 +14,77 @@ export const countedServices = ['counted one', 'counted two'] as const;
 
 const minuteNs = 60_000_000_000n;
 const firstMinute = BigInt(epochMs) / 60_000n;
-/** From the minute in which a run begins. */
+/** Offsets from the minute in which the run starts. */
 const startMinutes = [-200n, -1n, 0n, 0n, 1n, 2n] as const;
-/** Each counted span has an id that begins with this, and its number. */
-const mark = Buffer.from('c0047ed5', 'hex');
-/** A block has 1,024 series by their names, and "others" of each service. */
-const manyNames = 1_100;
+/** The ID of a counted span is this prefix followed by the span's number. */
+const spanIdPrefix = Buffer.from('c0047ed5', 'hex');
+/** More than the 1,024 series that a block keeps by name. The rest go into an "others" series per service. */
+const wideExportSpans = 1_100;
 
 export interface CountedExport {
   readonly body: Buffer;
   readonly spans: number;
 }
 
-/** ns since the Unix epoch, both included. */
-export interface CountedTime {
+/** Inclusive bounds, in nanoseconds since the Unix epoch. */
+export interface CountedRange {
   readonly fromNs: bigint;
   readonly toNs: bigint;
 }
 
-/** All minutes that have counted spans. */
-export const allMinutes: CountedTime = {
+/** Covers every minute that has counted spans. */
+export const allMinutes: CountedRange = {
   fromNs: (firstMinute - 201n) * minuteNs,
   toNs: (firstMinute + 4n) * minuteNs - 1n,
 };
 
-/** What an answer may say: by service and minute, separated by a space. */
+/** Bounds of a correct count, keyed by `service minute`. */
 export interface CountedBounds {
   readonly atLeast: ReadonlyMap<string, number>;
   readonly atMost: ReadonlyMap<string, number>;
 }
 
-/** What was known when a client asked. */
-export interface AskedAt {
-  /** The node has applied at least the entries up to this one. */
+/** The state of the log when a query started. */
+export interface QuerySnapshot {
+  /** The node had applied at least up to this index. */
   readonly applied: number;
   readonly trimmed: number;
 }
 
 export class CountedSpans {
-  /** By number. */
+  /** Indexed by span number. */
   readonly #spans: { readonly service: string; readonly startNs: bigint }[] = [];
-  /** How often each span was sent. */
-  readonly #sent: number[] = [];
-  /** Each time that a span was committed: its number and its entry, ascending. */
+  /** Number of times that each span was sent. */
+  readonly #sendCounts: number[] = [];
+  /** Every commit of a span, in log order: the span's number and the entry's index. */
   readonly #committed: { readonly span: number; readonly entry: number }[] = [];
-  /** Each trim: its entry, and the last entry that expired with it. */
+  /** Every trim: its own index, and the last index that it expired. */
   readonly #trims: { readonly entry: number; readonly upTo: number }[] = [];
-  #highest = 0;
+  #highestCommitted = 0;
 
-  /** An entry is applied for the first time. */
-  committed({ index, kind, payload }: Entry): void {
-    this.#highest = index;
+  /** Called when an entry is applied for the first time on any node. */
+  onCommitted({ index, kind, payload }: Entry): void {
+    this.#highestCommitted = index;
     if (kind === 'trim') this.#trims.push({ entry: index, upTo: decodeTrim(payload).position.index });
     if (kind !== 'block') return;
     const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-    for (let at = bytes.indexOf(mark); at >= 0; at = bytes.indexOf(mark, at + 1))
-      this.#committed.push({ span: bytes.readUInt32BE(at + mark.length), entry: index });
+    for (let offset = bytes.indexOf(spanIdPrefix); offset >= 0; offset = bytes.indexOf(spanIdPrefix, offset + 1))
+      this.#committed.push({ span: bytes.readUInt32BE(offset + spanIdPrefix.length), entry: index });
   }
 
-  /** A new export. With `isWide`, its spans have more names than a block keeps. */
-  export(random: SimRandom, isWide: boolean): CountedExport {
-    const spans = isWide ? manyNames : 1 + random.below(4);
+  /** Creates an export. If `isWide`, its spans have more distinct names than a block keeps. */
+  createExport(random: SimRandom, isWide: boolean): CountedExport {
+    const spans = isWide ? wideExportSpans : 1 + random.below(4);
     const traceId = random.bytes(16);
     const service = random.pick(countedServices);
     const encoded = Array.from({ length: spans }, (_, name) => {
-      const within = random.pick([0n, 0n, BigInt(random.below(60_000)) * 1_000_000n, minuteNs - 1n]);
-      const startNs = (firstMinute + random.pick(startMinutes)) * minuteNs + within;
+      const offsetNs = random.pick([0n, 0n, BigInt(random.below(60_000)) * 1_000_000n, minuteNs - 1n]);
+      const startNs = (firstMinute + random.pick(startMinutes)) * minuteNs + offsetNs;
       const id = Buffer.alloc(8);
-      mark.copy(id);
-      id.writeUInt32BE(this.#spans.length, mark.length);
+      spanIdPrefix.copy(id);
+      id.writeUInt32BE(this.#spans.length, spanIdPrefix.length);
       this.#spans.push({ service, startNs });
-      this.#sent.push(0);
+      this.#sendCounts.push(0);
       return messageField(2, [
         ...[bytesField(1, traceId), bytesField(2, id), bytesField(5, `name ${name}`)],
         ...[fixed64Field(7, startNs), fixed64Field(8, startNs + 1_000n)],
@@ -94,48 +94,53 @@ export class CountedSpans {
     return { body: messageField(1, [resource, messageField(2, encoded)]), spans };
   }
 
-  /** A client sends it, perhaps again. */
-  sending({ body }: CountedExport): void {
-    for (let at = body.indexOf(mark); at >= 0; at = body.indexOf(mark, at + 1)) {
-      const span = body.readUInt32BE(at + mark.length);
-      this.#sent[span] = (this.#sent[span] ?? 0) + 1;
+  /** Called each time that a client sends the export. */
+  onSend({ body }: CountedExport): void {
+    for (let offset = body.indexOf(spanIdPrefix); offset >= 0; offset = body.indexOf(spanIdPrefix, offset + 1)) {
+      const span = body.readUInt32BE(offset + spanIdPrefix.length);
+      this.#sendCounts[span] = (this.#sendCounts[span] ?? 0) + 1;
     }
   }
 
-  /** Whether all spans of this export are committed. */
+  /** Returns whether all spans of this export are committed. */
   isCommitted({ body }: CountedExport): boolean {
-    const first = body.readUInt32BE(body.indexOf(mark) + mark.length);
-    const last = body.readUInt32BE(body.lastIndexOf(mark) + mark.length);
-    const found = new Set(this.#committed.map(({ span }) => span).filter((span) => span >= first && span <= last));
-    return found.size === last - first + 1;
-  }
-
-  /** A client asks a node that has applied `applied`; null: a node that must first apply all that is committed. */
-  asks(applied: number | null): AskedAt {
-    const upTo = applied ?? this.#highest;
-    const inForce = this.#trims.filter(({ entry }) => entry <= upTo);
-    return { applied: upTo, trimmed: Math.max(0, ...inForce.map((trim) => trim.upTo)) };
+    const first = body.readUInt32BE(body.indexOf(spanIdPrefix) + spanIdPrefix.length);
+    const last = body.readUInt32BE(body.lastIndexOf(spanIdPrefix) + spanIdPrefix.length);
+    const committedSpans = new Set(
+      this.#committed.map(({ span }) => span).filter((span) => span >= first && span <= last),
+    );
+    return committedSpans.size === last - first + 1;
   }
 
   /**
-   * What the answer may say that a node gave just now. In mode ap, it can also have spans that are not committed: `hasOwn`.
+   * Returns the snapshot for a query to a node that has applied up to `applied`. Null stands for a linearizable query.
    */
-  boundsOf(start: AskedAt, { fromNs, toNs }: CountedTime, hasOwn: boolean): CountedBounds {
+  takeSnapshot(applied: number | null): QuerySnapshot {
+    const upTo = applied ?? this.#highestCommitted;
+    const appliedTrims = this.#trims.filter(({ entry }) => entry <= upTo);
+    return { applied: upTo, trimmed: Math.max(0, ...appliedTrims.map((trim) => trim.upTo)) };
+  }
+
+  /**
+   * Computes the bounds for a response that has just arrived. With `includesLocal` (AP mode), uncommitted spans may be
+   * counted too.
+   */
+  computeBounds(snapshot: QuerySnapshot, { fromNs, toNs }: CountedRange, includesLocal: boolean): CountedBounds {
     const [atLeast, atMost] = [new Map<string, number>(), new Map<string, number>()];
-    const add = (to: Map<string, number>, number: number, count: number): void => {
-      const { service, startNs } = this.#spans[number] ?? { service: '', startNs: -1n };
+    const add = (counts: Map<string, number>, spanNumber: number, count: number): void => {
+      const { service, startNs } = this.#spans[spanNumber] ?? { service: '', startNs: -1n };
       if (startNs < fromNs || startNs > toNs) return;
-      const cell = `${service} ${startNs / minuteNs}`;
-      to.set(cell, (to.get(cell) ?? 0) + count);
+      const key = `${service} ${startNs / minuteNs}`;
+      counts.set(key, (counts.get(key) ?? 0) + count);
     };
     const trimmed = Math.max(0, ...this.#trims.map(({ upTo }) => upTo));
     for (const { span, entry } of this.#committed) {
-      if (entry > trimmed && entry <= start.applied) add(atLeast, span, 1);
-      // Each time that a span is sent, it can be stored once.
-      if (hasOwn && entry <= start.trimmed) add(atMost, span, -1);
-      if (!hasOwn && entry > start.trimmed) add(atMost, span, 1);
+      if (entry > trimmed && entry <= snapshot.applied) add(atLeast, span, 1);
+      // A span can be stored once for each time that it is sent.
+      if (includesLocal && entry <= snapshot.trimmed) add(atMost, span, -1);
+      if (!includesLocal && entry > snapshot.trimmed) add(atMost, span, 1);
     }
-    if (hasOwn) for (const [span, count] of this.#sent.entries()) add(atMost, span, count);
+    if (includesLocal) for (const [span, count] of this.#sendCounts.entries()) add(atMost, span, count);
     return { atLeast, atMost };
   }
 }

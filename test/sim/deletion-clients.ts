@@ -1,6 +1,6 @@
 /**
- * Clients of a simulated cluster that delete traces, send them again, and look for them (invariant Y1). The traces are their own, so what others
- * see only grows.
+ * Simulated clients that delete traces, resend them, and check that they stay hidden (invariant Y1). They use separate
+ * traces, so the traces of other clients only ever grow.
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
@@ -10,154 +10,158 @@ import type { ClientOptions, ClientTarget } from './client.ts';
 import { scanTraceIds } from './deleted-traces.ts';
 import type { SimRandom } from './platform/random.ts';
 
-/** What the disk of a node says. */
-export interface NodeOnDisk {
+/** A node's durable identity and commit index. */
+export interface DurableNodeState {
   readonly replica: string;
-  /** The last entry that it knows to be committed. */
   readonly commit: LogIndex;
 }
 
 export interface DeletionClientsOptions extends ClientOptions {
   readonly random: SimRandom;
-  /** Waits for an answer as long as a client does; null if there is none, or if the node refused. */
-  readonly ask: <Answer>(target: ClientTarget, answer: Promise<Answer>) => Promise<Answer | null>;
-  /** null: the disk was damaged, or is gone. */
-  readonly onDisk: (node: string) => NodeOnDisk | null;
+  /** Waits for a response until the client's timeout. Resolves to null on a timeout or a rejection. */
+  readonly awaitResponse: <Result>(target: ClientTarget, response: Promise<Result>) => Promise<Result | null>;
+  /** Returns null if the node's disk is damaged or lost. */
+  readonly getDurableState: (node: string) => DurableNodeState | null;
 }
 
-interface Trace {
+interface TrackedTrace {
   readonly id: string;
   readonly spanIds: string[];
-  /** Clients leave it alone, so it gets into old blocks and into the archive. It is deleted at a bad moment (`deleteNow`). */
-  readonly isLasting: boolean;
-  /** The entry that deleted it; null: no client was told so. */
+  /**
+   * Exempt from random deletion, so that it ages into old blocks and the archive. Faults delete it through `deleteNow`.
+   */
+  readonly isLongLived: boolean;
+  /** The entry that deleted the trace, or null until a deletion has been acknowledged. */
   deletedBy: LogIndex | null;
-  /** The replicas that hide it for ever, also from stale reads: they had applied the entry, and their disks knew that it is committed. */
+  /**
+   * Replicas that must hide the trace permanently, even from stale reads: they have applied the entry and persisted its
+   * commit.
+   */
   readonly hiddenOn: Set<string>;
 }
 
-/** Of seeds. In the others, nothing is deleted. */
+/** Fraction of seeds that delete traces. */
 const deletingShare = 0.25;
-/** Of traces. */
-const lastingShare = 0.6;
-const always = { fromNs: 0n, toNs: (1n << 64n) - 1n };
+/** Fraction of traces that are long-lived. */
+const longLivedShare = 0.6;
+const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 
 export class DeletionClients {
   readonly #options: DeletionClientsOptions;
-  readonly #isOn: boolean;
-  readonly #spans: SeededRandom;
-  readonly #traces: Trace[] = [];
-  readonly counts = { deleted: 0, looks: 0 };
+  readonly #isEnabled: boolean;
+  readonly #spanRandom: SeededRandom;
+  readonly #traces: TrackedTrace[] = [];
+  readonly counts = { deleted: 0, lookups: 0 };
 
   constructor(options: DeletionClientsOptions) {
     this.#options = options;
-    this.#isOn = options.random.chance(deletingShare);
-    this.#spans = new SeededRandom(options.random.below(2 ** 31));
+    this.#isEnabled = options.random.chance(deletingShare);
+    this.#spanRandom = new SeededRandom(options.random.below(2 ** 31));
   }
 
-  /** Whether traces are deleted in this seed. */
-  get isOn(): boolean {
-    return this.#isOn;
+  /** Whether this seed deletes traces. */
+  get isEnabled(): boolean {
+    return this.#isEnabled;
   }
 
-  /** Whether a client should do something now. It draws from a stream of its own, so reads and writes stay as they are. */
+  /** Whether a client should act now. Uses a separate random stream, so it does not affect reads and writes. */
   get isDue(): boolean {
-    return this.#isOn && this.#options.random.below(3) === 0;
+    return this.#isEnabled && this.#options.random.below(3) === 0;
   }
 
-  async doSome(name: string): Promise<void> {
+  async runRandomOperation(client: string): Promise<void> {
     const { random, getTargets } = this.#options;
     const targets = getTargets();
     if (targets.length === 0) return;
     const target = random.pick(targets);
     const deleted = this.#deleted;
-    const what = random.below(5);
-    if (what < 2) await this.#write(name, target, this.#pickKnown());
-    // Nobody waits for it: it can take longer than a client waits for anything else.
-    else if (what === 2) this.#deleteSome(target);
-    else if (deleted.length > 0) await this.#look(name, target, random.pick(deleted));
+    const choice = random.below(5);
+    if (choice < 2) await this.#write(client, target, this.#pickExisting());
+    // Not awaited: a deletion can take longer than a client's timeout.
+    else if (choice === 2) this.#deleteRandomTraces(target);
+    else if (deleted.length > 0) await this.#checkHidden(client, target, random.pick(deleted));
   }
 
-  get #deleted(): readonly Trace[] {
+  get #deleted(): readonly TrackedTrace[] {
     return this.#traces.filter(({ deletedBy }) => deletedBy !== null);
   }
 
-  /** The ids of a few lasting traces that have spans in these blocks, and are not deleted yet. */
-  lastingIn(payloads: readonly Uint8Array[]): readonly string[] {
-    const there = new Set(this.#isOn ? payloads.flatMap(scanTraceIds) : []);
-    const lasting = this.#traces.filter(
-      ({ id, isLasting, deletedBy }) => isLasting && deletedBy === null && there.has(id),
+  /** Returns up to two long-lived traces that have spans in these blocks and are not deleted yet. */
+  findLongLivedTraces(payloads: readonly Uint8Array[]): readonly string[] {
+    const presentIds = new Set(this.#isEnabled ? payloads.flatMap(scanTraceIds) : []);
+    const longLived = this.#traces.filter(
+      ({ id, isLongLived, deletedBy }) => isLongLived && deletedBy === null && presentIds.has(id),
     );
-    return lasting.slice(0, 2).map(({ id }) => id);
+    return longLived.slice(0, 2).map(({ id }) => id);
   }
 
-  /** Deletes these traces through `node`, if it runs. */
+  /** Deletes these traces through `node`, if it is running. */
   deleteNow(node: string, traceIds: readonly string[]): void {
     const target = this.#options.getTargets().find(({ id }) => id === node);
-    if (target !== undefined) this.#delete(target, this.#named(traceIds));
+    if (target !== undefined) this.#delete(target, this.#findTraces(traceIds));
   }
 
-  /** Sends more spans of these traces through `node`, if it runs. */
-  sendAgain(node: string, traceIds: readonly string[]): void {
+  /** Sends more spans of these traces through `node`, if it is running. */
+  resend(node: string, traceIds: readonly string[]): void {
     const { getTargets, reportViolation } = this.#options;
     const target = getTargets().find(({ id }) => id === node);
     if (target === undefined) return;
-    for (const trace of this.#named(traceIds))
+    for (const trace of this.#findTraces(traceIds))
       this.#write('a queue', target, trace).catch((error: unknown) =>
         reportViolation(`L6: a client was answered with ${toError(error).stack}`),
       );
   }
 
-  #named(traceIds: readonly string[]): readonly Trace[] {
+  #findTraces(traceIds: readonly string[]): readonly TrackedTrace[] {
     return this.#traces.filter(({ id }) => traceIds.includes(id));
   }
 
-  /** A trace that may be deleted; undefined: a new one is due. */
-  #pickKnown(): Trace | undefined {
+  /** Picks an existing trace, which may be deleted. Returns undefined if a new trace should be started. */
+  #pickExisting(): TrackedTrace | undefined {
     const { random } = this.#options;
     return this.#traces.length === 0 || random.below(2) === 0 ? undefined : random.pick(this.#traces);
   }
 
-  /** More spans of a known trace, or a new trace. */
-  async #write(name: string, target: ClientTarget, known: Trace | undefined): Promise<void> {
-    const { random, ask, recordOperation, scheduler } = this.#options;
-    const { traceId, spanIds, body } = createSmallExport(this.#spans, {
+  /** Sends more spans of an existing trace, or starts a new one. */
+  async #write(client: string, target: ClientTarget, existing: TrackedTrace | undefined): Promise<void> {
+    const { random, awaitResponse, recordOperation, scheduler } = this.#options;
+    const { traceId, spanIds, body } = createSmallExport(this.#spanRandom, {
       spans: 1 + random.below(3),
       hasIdAttribute: true,
-      ...(known === undefined ? {} : { traceId: known.id }),
+      ...(existing === undefined ? {} : { traceId: existing.id }),
     });
-    const trace = known ?? {
+    const trace = existing ?? {
       id: traceId,
       spanIds: [],
-      isLasting: random.chance(lastingShare),
+      isLongLived: random.chance(longLivedShare),
       deletedBy: null,
       hiddenOn: new Set(),
     };
-    if (known === undefined) this.#traces.push(trace);
+    if (existing === undefined) this.#traces.push(trace);
     trace.spanIds.push(...spanIds);
     const startMs = scheduler.nowMs;
-    const answer = await ask(target, target.store.write(body));
+    const result = await awaitResponse(target, target.store.write(body));
     recordOperation({
-      client: name,
+      client,
       node: target.id,
       action: 'write',
       startMs,
-      outcome: answer === null ? 'unknown' : 'ok',
+      outcome: result === null ? 'unknown' : 'ok',
     });
   }
 
-  #deleteSome(target: ClientTarget): void {
-    const left = this.#traces.filter(({ deletedBy, isLasting }) => deletedBy === null && !isLasting);
-    this.#delete(target, this.#options.random.shuffle(left).slice(0, 3));
+  #deleteRandomTraces(target: ClientTarget): void {
+    const candidates = this.#traces.filter(({ deletedBy, isLongLived }) => deletedBy === null && !isLongLived);
+    this.#delete(target, this.#options.random.shuffle(candidates).slice(0, 3));
   }
 
-  #delete({ store, process, id }: ClientTarget, traces: readonly Trace[]): void {
+  #delete({ store, process, id }: ClientTarget, traces: readonly TrackedTrace[]): void {
     const { reportViolation } = this.#options;
     if (traces.length === 0) return;
     const traceIds = Buffer.from(traces.map((trace) => trace.id).join(''), 'hex');
     store.deletions.deleteTraces({ traceIds, spans: traces.length, ticket: null, by: id }).then(
       (deletion) => {
-        const index = store.deletions.all.find((one) => one.deletion === deletion)?.index;
+        const index = store.deletions.all.find((record) => record.deletion === deletion)?.index;
         if (!process.alive) return;
         if (index === undefined)
           return reportViolation(`Y1: ${id} does not know deletion ${deletion}, which it has just made`);
@@ -173,48 +177,49 @@ export class DeletionClients {
     );
   }
 
-  /** Which nodes must hide the trace by now. */
-  #note({ deletedBy, hiddenOn }: Trace): void {
+  /** Records which replicas must hide the trace by now. */
+  #updateHiddenOn({ deletedBy, hiddenOn }: TrackedTrace): void {
     for (const { id, store } of this.#options.getTargets()) {
-      const disk = this.#options.onDisk(id);
+      const disk = this.#options.getDurableState(id);
       const applied = store.cluster.replicaStatus?.applied ?? 0;
       if (disk !== null && deletedBy !== null && Math.min(applied, disk.commit) >= deletedBy)
         hiddenOn.add(disk.replica);
     }
   }
 
-  /** Resolves with null if the node refused. */
-  async #look(name: string, target: ClientTarget, trace: Trace): Promise<true | null> {
-    const { random, ask, apObserver, reportViolation, recordOperation, scheduler, onDisk } = this.#options;
-    this.#note(trace);
+  /** Checks that a deleted trace is hidden. Resolves to null if the node rejects the read. */
+  async #checkHidden(client: string, target: ClientTarget, trace: TrackedTrace): Promise<true | null> {
+    const { random, awaitResponse, apObserver, reportViolation, recordOperation, scheduler, getDurableState } =
+      this.#options;
+    this.#updateHiddenOn(trace);
     const startMs = scheduler.nowMs;
-    const isHidden = trace.hiddenOn.has(onDisk(target.id)?.replica ?? '');
-    // At last all nodes have all of the log, and the cluster may be in mode ap.
-    const isLast = name === 'at last';
-    const isStale = (isHidden || isLast) && (apObserver !== null || random.below(2) === 0);
-    const asked = isStale ? 'stale' : 'linearizable';
-    const searches = random.below(3) === 0;
-    const found = searches
-      ? await this.#search(target, random.pick(trace.spanIds), asked)
-      : await ask(
+    const isHidden = trace.hiddenOn.has(getDurableState(target.id)?.replica ?? '');
+    // In the final check, every node has the whole log, and the cluster may be in AP mode.
+    const isFinalCheck = client === 'at last';
+    const isStale = (isHidden || isFinalCheck) && (apObserver !== null || random.below(2) === 0);
+    const consistency = isStale ? 'stale' : 'linearizable';
+    const isSearch = random.below(3) === 0;
+    const result = isSearch
+      ? await this.#search(target, random.pick(trace.spanIds), consistency)
+      : await awaitResponse(
           target,
-          target.store.read(Buffer.from(trace.id, 'hex'), asked).then((page) => {
+          target.store.read(Buffer.from(trace.id, 'hex'), consistency).then((page) => {
             page.release();
-            return { isShown: page.trace !== null };
+            return { isVisible: page.trace !== null };
           }),
         );
     recordOperation({
-      client: name,
+      client,
       node: target.id,
       action: 'read',
       startMs,
-      outcome: found === null ? 'refused' : 'ok',
+      outcome: result === null ? 'refused' : 'ok',
     });
-    if (found === null) return null;
-    this.counts.looks += 1;
-    if (found.isShown)
+    if (result === null) return null;
+    this.counts.lookups += 1;
+    if (result.isVisible)
       reportViolation(
-        `Y1: a ${asked} ${searches ? 'search' : 'lookup'} on ${target.id} shows trace ${trace.id}, which entry ${trace.deletedBy} deleted`,
+        `Y1: a ${consistency} ${isSearch ? 'search' : 'lookup'} on ${target.id} shows trace ${trace.id}, which entry ${trace.deletedBy} deleted`,
       );
     return true;
   }
@@ -222,26 +227,25 @@ export class DeletionClients {
   #search(
     target: ClientTarget,
     spanId: string,
-    asked: 'stale' | 'linearizable',
-  ): Promise<{ readonly isShown: boolean } | null> {
+    consistency: 'stale' | 'linearizable',
+  ): Promise<{ readonly isVisible: boolean } | null> {
     const test = { kind: 'equals', text: spanId, isString: true } as const;
     const traces = { kind: 'some', spans: { kind: 'attribute', key: 'span', test } } as const;
-    const request = { query: { traces, lastMs: null }, time: always, limit: 2, after: null, workMs: 400 };
-    const page = target.store.searches.page(request, asked);
-    return this.#options.ask(
+    const request = { query: { traces, lastMs: null }, time: allTime, limit: 2, after: null, workMs: 400 };
+    const page = target.store.searches.page(request, consistency);
+    return this.#options.awaitResponse(
       target,
-      page.then((answer) => ({ isShown: answer.traces.length > 0 })),
+      page.then((response) => ({ isVisible: response.traces.length > 0 })),
     );
   }
 
-  /** The ids of all deleted traces. */
   get deletedIds(): readonly Buffer[] {
     return this.#deleted.map(({ id }) => Buffer.from(id, 'hex'));
   }
 
-  /** All is well, and the node is asked for every deleted trace. Resolves with null if it refused. */
-  async lookForAll(target: ClientTarget): Promise<true | null> {
-    for (const trace of this.#deleted) if ((await this.#look('at last', target, trace)) === null) return null;
+  /** The final check: queries the node for every deleted trace. Resolves to null if the node rejects a read. */
+  async checkAllHidden(target: ClientTarget): Promise<true | null> {
+    for (const trace of this.#deleted) if ((await this.#checkHidden('at last', target, trace)) === null) return null;
     return true;
   }
 }

@@ -8,7 +8,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { runSeed, type SeedOutcome } from './campaign.ts';
 import { type PlantedBug, plantedBugs } from './plants.ts';
-import { plantSeedsPath, readPlantSeeds, replant } from './replant.ts';
+import { plantSeedsPath, readPlantSeeds, runPlantedBug } from './run-planted-bug.ts';
 
 const { values } = parseArgs({
   options: { only: { type: 'string' }, seeds: { type: 'string', default: '1000' }, jobs: { type: 'string' } },
@@ -31,9 +31,9 @@ function runControl(seed: number, { modes, faultMs }: PlantedBug): Promise<SeedO
 
 /** Returns an error message, or null once a catching seed is recorded. */
 async function findSeed(bug: PlantedBug): Promise<string | null> {
-  if (bug.id in seeds && (await replant(bug)).caught) return null;
+  if (bug.id in seeds && (await runPlantedBug(bug)).caught) return null;
   const options = ['--from', '1', '--seeds', values.seeds, '--jobs', '1', '--until', bug.caughtBy.join(',')];
-  const { caught, verdict, output } = await replant(bug, { options });
+  const { caught, verdict, output } = await runPlantedBug(bug, { options });
   if (!caught) return `not caught by ${bug.caughtBy.join(', ')} in ${values.seeds} seeds\n${output.slice(-2_000)}`;
   const seed = Number(/\d+/.exec(verdict)?.[0]);
   const control = await runControl(seed, bug);
@@ -44,7 +44,7 @@ async function findSeed(bug: PlantedBug): Promise<string | null> {
   return null;
 }
 
-// The workers share one iterator, so each bug is taken once.
+// The workers share one iterator, so each bug is processed once.
 const queue = plantedBugs.filter(({ id }) => only?.includes(id) ?? true).values();
 await Promise.all(
   Array.from({ length: Number(values.jobs ?? availableParallelism()) }, async () => {

@@ -7,7 +7,7 @@ import { getMessageFormatLevel } from '../../src/replication/transport/message-l
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './disk-view.ts';
 import type { SimNode } from './sim-node.ts';
-import { demand } from './witness.ts';
+import { assertInvariant } from './invariant-checker.ts';
 
 export const newFormats = formatRange;
 const oldestSimulatedLevel = 2;
@@ -23,17 +23,17 @@ export function checkWrittenFormat(
   { index, kind, formatLevel }: EntryOnDisk,
   members: readonly SimNode[],
 ): void {
-  demand(
+  assertInvariant(
     node.formats.newest >= formatLevel,
     () => `U4: entry ${index}, ${kind}, is on the disk of ${node.id}, whose binary does not read it`,
   );
   const recordedLevel = node.view.hardState()?.formatLevelWritten ?? 0;
-  demand(
+  assertInvariant(
     recordedLevel >= formatLevel,
     () => `U3: entry ${index}, ${kind}, is on the disk of ${node.id} before its hard state says so`,
   );
   const outdatedMembers = kind === 'format-level' ? members.filter(({ formats }) => formats.newest < formatLevel) : [];
-  demand(
+  assertInvariant(
     outdatedMembers.length === 0,
     () => `U1: entry ${index} raises the level, which ${outdatedMembers.map(({ id }) => id).join(', ')} cannot read`,
   );
@@ -41,7 +41,7 @@ export function checkWrittenFormat(
 
 /** Checks a message that has been delivered to `node`. */
 export function checkReceivedFormat(node: SimNode, message: PeerMessage): void {
-  demand(
+  assertInvariant(
     getMessageFormatLevel(message) <= node.formats.newest,
     () => `U4: a message (${message.kind}) reached ${node.id}, whose binary does not read it`,
   );

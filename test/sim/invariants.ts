@@ -1,15 +1,15 @@
 /**
- * What always holds. Code cites a sentence as `invariant P2`. Rules such as `rule A5` stand in docs/protocol.md, and bugs such
- * as `bug m8` in test/raft/known-bugs.ts: no name stands in two of these lists.
+ * The invariants of Quorate. Code cites them as `invariant P2`. Rules such as `rule A5` are in docs/protocol.md, and
+ * bugs such as `bug m8` in test/raft/known-bugs.ts. No name appears in more than one of these lists.
  *
- * The simulator checks most invariants after every step and at every message, and looks at the simulated disks themselves.
- * Tests check the others, and name them.
+ * The simulator checks most invariants after every step and on every message, and inspects the simulated disks
+ * directly. Tests check the others, and cite them.
  *
- * A *voter* is a pair of node id and incarnation of its data directory. A *promise* is the end of the log that the hard state
- * of a voter names. docs/architecture.md explains the other words.
+ * A *voter* is a pair of a node ID and the incarnation of its data directory. The *durable tail* is the last log
+ * position recorded in a voter's hard state. docs/architecture.md defines the other terms.
  */
 export const invariants = {
-  // Order of positions
+  // Log order
   O1: 'On each replica, applied <= commit <= last. Within a run, the term and the commit index never go back.',
   O2: 'A term has at most one leader.',
   O3: 'A replica applies the entries in order, without a gap, and each entry once in a run.',
@@ -20,7 +20,7 @@ export const invariants = {
   O8: 'If two logs have the same index and term in one place, they are the same in everything before it. The hash chain makes this checkable.',
   O9: 'The time in an entry is never earlier than the time in the entry before it, whatever the clocks do.',
 
-  // Promises
+  // Durability
   P1: "A message of term T leaves only after the sender's hard state holds term T, and the sender's vote in that term.",
   P2: "An entry that a replica acknowledges is on that replica's disk, and its hard state promises at least that entry.",
   P3: 'A promise is never overwritten with a shorter one. This matters most while a replica is recovering.',
@@ -39,7 +39,7 @@ export const invariants = {
   W4: 'Nodes of different clusters or protocol versions do not talk to each other. A replica counts the writes of its hard state. If this counter went back, the replica has an old copy of its disk, and every node that remembers the higher counter refuses it.',
   W5: 'A recovered cluster has a new cluster id, and its voter has a new incarnation, so no voter of the old cluster is counted. An interrupted recovery leaves the directory of the old cluster, or a directory that only another run of the recovery can finish.',
 
-  // Members
+  // Membership
   M1: 'The configuration in force on a replica is the newest one in its log. If the log lacks that entry, it is the newest one that the hard state or the base keeps as committed. It counts from the moment it is appended, and no longer once its entry is truncated.',
   M2: 'Only a learner that has caught up becomes a voter: it holds the log up to the previous configuration, and everything that was committed one heartbeat ago.',
   M3: 'In a joint configuration, commits, elections, read rounds and check-quorum each need a majority of both halves. O5 counts majorities in the same way.',
@@ -54,14 +54,14 @@ export const invariants = {
   U4: "No disk holds an entry that its node's binary cannot read, and no node is sent a message that its binary cannot read.",
   U5: 'A node that cannot read the format level of a cluster is refused by a sentence that says which version is needed.',
 
-  // Handing the lead over
+  // Leadership transfer
   T1: "A leader tells a replica to campaign only when the replica has the leader's whole log on disk.",
   T2: 'A replica campaigns for a transfer only if the leader of the previous term named this replica and the end of its log.',
   T3: 'A leader appends nothing to its log while it hands over. If the hand-over does not succeed, the leader takes proposals again after the shortest election timeout.',
   T4: 'A leader that is told to stop first hands over, within a second, and serves requests meanwhile.',
   T5: 'A leader with a slow or full disk hands over only to a voter whose disk is clearly better, and at most once a minute in the whole cluster. If all nodes share one disk, no leader hands over for this reason.',
 
-  // Reading and writing
+  // Reads and writes
   R1: "A leader confirms reads by numbered rounds of heartbeats. The reply to a heartbeat echoes the number of that heartbeat's round, and no other.",
   R2: "A read passes only after a majority has echoed a round that the leader sent after the read arrived. The echoes count only in the leader's own term and session (rule B3), and only after the first commit of that term.",
   R3: 'A block enters the log only in the term that it was forwarded for. The node that built it proposes it again only after it has applied an entry of a later term and has not met the block before that. So each block is in the log at most once, alone or joined with others.',
@@ -75,20 +75,20 @@ export const invariants = {
   R11: 'A span above a limit is rejected whole, and the answer names the limit. The other spans of the request are stored. Nothing is cut.',
   R12: 'An acknowledged span is in a committed block, and so on a majority of the disks.',
 
-  // Searching
+  // Search
   Q1: 'A search finds the traces that a scan of all spans finds, and no others. No summary denies a span that is in its block. Only blocks that are not summarised yet can hide spans, and only those that start more than a minute after they were stored.',
   Q2: 'The summary of a block depends only on its spans and its block time. So all nodes have the same one, whether the builder made it or the index.',
   Q3: 'The pages of a search, joined, are the whole answer in order as of the first page, with each trace once, whichever nodes answer them. If spans of a trace expire between two pages, the rest of it can come again.',
   Q4: 'A linearizable search finds every span that was acknowledged, or that any linearizable read or search showed, before the search began. In mode AP, N3 and N5 also hold for the first page of a search.',
   Q5: 'A page that is not the last one says so, and says how far the search got. The next page gets further.',
 
-  // Counting
+  // Statistics
   Q6: 'On every node, each minute and service has as many spans as were acknowledged and have not expired. Exports without an answer may be there, too, and repeated ones twice.',
 
-  // Telling changes
+  // Change events
   Q7: 'Each change is told once: while its notice is in the log and less than three hours old, no other one is about it. Every node has an event for each notice that is left and newer than the last deletion, in the order of the log.',
 
-  // Mode AP
+  // AP mode
   N1: 'A node acknowledges alone only while the mode that it has applied is AP, and its hard state names the same epoch.',
   N2: 'A span that is acknowledged alone is on the disk of that node, in its own log or in a committed block.',
   N3: 'The node shows such a span in every lookup from then on: in both modes, after a restart, and alone.',
@@ -98,7 +98,7 @@ export const invariants = {
   N7: 'When the faults have stopped for all nodes, every node has every span that a member acknowledged alone, and no own log holds anything that is not copied. Only damage to the own log excuses a loss.',
   N8: 'What a node says of its mode is what its hard state names, so it stays true after a crash.',
 
-  // Retention, and the beginning of the log
+  // Retention and the log base
   K1: "A leader computes a lower and an upper bound for the median of all voters' clocks. The median lies between them, whatever time the clocks show that the leader has not heard.",
   K2: "The leader judges age by a time that is never later than its own clock or than the lower bound, and that advances by at most ten seconds a second. Nothing expires by age while the leader's clock is more than a minute outside the bounds, or while no majority was heard within the last minute.",
   K3: 'The log begins right after the entry that a committed trim names, and the trim itself stands above that entry. The beginning never moves back. Once a base is durable, nothing is written at or below it, not even by a repair.',
@@ -144,5 +144,5 @@ export const invariants = {
 
 export type InvariantName = keyof typeof invariants;
 
-/** What a check of the simulator says: the invariant that is broken, and what the check saw. */
-export type BrokenInvariant = `${InvariantName}: ${string}`;
+/** A failed check: the name of the violated invariant, followed by what was observed. */
+export type ViolationMessage = `${InvariantName}: ${string}`;

@@ -13,7 +13,7 @@ import { faults } from './faults/faults.ts';
 import { modeFaults } from './faults/mode.ts';
 import { disconnect } from './faults/network.ts';
 import { crashDuringBootstrap } from './faults/process.ts';
-import type { BrokenInvariant } from './invariants.ts';
+import type { ViolationMessage } from './invariants.ts';
 import type { SimLinks } from './links.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
@@ -30,7 +30,7 @@ export interface NemesisOptions {
   readonly getCommitIndex: () => number;
   readonly getObservedCounter: (node: SimNode) => number;
   readonly onLocalLogLost: (node: SimNode) => void;
-  readonly reportViolation: (message: BrokenInvariant) => void;
+  readonly reportViolation: (message: ViolationMessage) => void;
   /** IDs of the only faults to inject, or null for all. */
   readonly only: ReadonlySet<string> | null;
   readonly recordFault: (fault: string, nodes: readonly NodeId[]) => void;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { isDeep } from '../support/depth.ts';
 import { plantedBugs } from './plants.ts';
-import { readPlantSeeds, replant } from './replant.ts';
+import { readPlantSeeds, runPlantedBug } from './run-planted-bug.ts';
 
 /** Set by CI. A bug is rerun only if its target file or the simulator has changed. */
 const changed = process.env['CHANGED_FILES']?.split('\n');
@@ -19,7 +19,7 @@ describe('planted bugs are caught', { concurrent: true }, () => {
   // The quick tier runs one bug, to show that the simulator can fail.
   const bugs = plantedBugs.filter((bug) => bug.id === 'ack-before-sync' || (isDeep && selected.includes(bug)));
   test.each(bugs)('$id: $name', async (bug) => {
-    const { caught, verdict, output } = await replant(bug);
+    const { caught, verdict, output } = await runPlantedBug(bug);
     expect(caught, `run \`make plant-seeds ONLY=${bug.id}\`: ${verdict || output.slice(-2_000)}`).toBe(true);
   });
 });

@@ -1,4 +1,7 @@
-/** Known bugs, put back one at a time (rule I5): the seed recorded for each in plant-seeds.json must catch it. */
+/**
+ * Known bugs that are patched into the source one at a time (rule I5). The seed recorded for each in plant-seeds.json
+ * must catch it.
+ */
 import type { Plant } from '../support/plant.ts';
 import type { InvariantName } from './invariants.ts';
 
@@ -6,18 +9,21 @@ export interface PlantedBug extends Plant {
   /** For `make sim PLANT=id`. */
   readonly id: string;
   readonly name: string;
-  /** Where the bug was: in other Rafts (`bug e16`, test/raft/known-bugs.ts) or in Quorate. Or what forbids it. */
+  /**
+   * Where the bug occurred: in another Raft implementation (`bug e16`, test/raft/known-bugs.ts) or in Quorate.
+   * Otherwise, the rule or invariant that forbids it.
+   */
   readonly from: string;
-  /** The invariants that may notice it. */
+  /** The invariants that are expected to catch it. */
   readonly caughtBy: readonly InvariantName[];
-  /** It only shows where the mode changes. */
+  /** Set if the bug shows only in runs with mode switches. */
   readonly modes?: true;
-  /** How long faults go on; absent: a minute. Later faults can hide what the bug did. */
+  /** Duration of the fault phase; a minute by default. Later faults can mask the bug's effect. */
   readonly faultMs?: number;
 }
 
 const core = 'src/raft/raft.ts';
-const archivist = 'src/archive/archiver.ts';
+const archiver = 'src/archive/archiver.ts';
 const leader = 'src/raft/leader.ts';
 const replica = 'src/replication/replica/replica.ts';
 const inbox = 'src/replication/replica/inbox.ts';
@@ -27,7 +33,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'archive-cut-by-flag',
     name: 'each leader ends the files of the archive by its own settings',
     from: 'rule J1',
-    file: archivist,
+    file: archiver,
     find: 'settingsAt(journal.entries, first) ?? this.#options.settings',
     replace: 'first < 0 ? settingsAt(journal.entries, first) : this.#options.settings',
     caughtBy: ['V1'],
@@ -190,7 +196,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'hold-overlooked',
     name: 'files expire although a trace in them was held while they were looked at',
     from: 'rule J2',
-    file: archivist,
+    file: archiver,
     find: '!this.#propose(group, archive, {',
     replace: '!this.#propose(group, archiveOf(group.facts.now, this.#node.parts.log.clusterId), {',
     caughtBy: ['V2'],
@@ -530,7 +536,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '      throw error;\n    }\n    this.#windows.stored.push(...stored);',
     replace:
       '      this.#windows.full = this.#windows.full.slice(windows.length);\n      throw error;\n    }\n    this.#windows.stored.push(...stored);',
-    // Pages of one search come from several nodes.
+    // The pages of one search come from several nodes.
     caughtBy: ['R7', 'L5', 'Q3', 'Q6'],
   },
   {
@@ -870,7 +876,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/query/time-range.ts',
     find: 'BigInt(max + 2) * nsPerMs',
     replace: 'BigInt(max - 200) * nsPerMs',
-    // Statistics choose their windows by the same times.
+    // Statistics select their windows by the same time bounds.
     caughtBy: ['Q3', 'Q4', 'Q6'],
   },
   {
@@ -1015,7 +1021,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'minute-limit',
     name: 'a span of the first nanosecond of a minute counts in the one before',
     from: 'rule S5',
-    // That of whole minutes is in WebAssembly: test/store/blocks/block-rollups.test.ts.
+    // The equivalent for whole minutes is in WebAssembly, and is covered by test/store/blocks/block-rollups.test.ts.
     file: 'src/query/aggregate/scanned-rollups.ts',
     find: 'Number(fields.startNs / nsPerMinute)',
     replace: 'Number((fields.startNs - 1n) / nsPerMinute)',

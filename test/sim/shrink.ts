@@ -1,32 +1,31 @@
 /**
- * Makes a failing seed small: leaves out faults, and ends earlier, as long as the same rule still breaks. What is left is
- * mostly what it takes.
+ * Minimizes a failing seed: shortens the fault phase and omits faults for as long as the same invariant is violated.
  */
 import { simulate, SimulationFailure, type SimulationOptions } from './simulation.ts';
 
-export interface Shrunk {
+export interface ShrinkResult {
   readonly options: SimulationOptions;
   readonly failure: SimulationFailure;
-  /** Runs it took. */
+  /** Number of simulations that were run. */
   readonly runs: number;
 }
 
 export interface ShrinkLimits {
-  readonly runsMax: number;
-  readonly wallMsMax: number;
+  readonly maxRuns: number;
+  readonly maxWallMs: number;
 }
 
 export async function shrink(
   options: SimulationOptions,
   failure: SimulationFailure,
   limits: ShrinkLimits,
-): Promise<Shrunk> {
+): Promise<ShrinkResult> {
   const startMs = performance.now();
   let best = { options, failure };
   let runs = 0;
-  /** Runs a smaller variant; true when it breaks the same rule, and is the best so far. */
-  const fails = async (smaller: SimulationOptions): Promise<boolean> => {
-    if (runs >= limits.runsMax || performance.now() - startMs > limits.wallMsMax) return false;
+  /** Runs a smaller variant. If it violates the same invariant, records it as the best so far and returns true. */
+  const stillFails = async (smaller: SimulationOptions): Promise<boolean> => {
+    if (runs >= limits.maxRuns || performance.now() - startMs > limits.maxWallMs) return false;
     runs += 1;
     try {
       await simulate(smaller);
@@ -39,32 +38,32 @@ export async function shrink(
   };
 
   for (const share of [0.1, 0.25, 0.5, 0.75]) {
-    if (await fails({ ...options, faultMs: Math.round(failure.timeMs * share) })) break;
+    if (await stillFails({ ...options, faultMs: Math.round(failure.timeMs * share) })) break;
   }
-  // Often none of them matters, or one alone.
-  for (const only of [[], ...best.failure.faultNumbers.map((number) => [number])]) {
-    if (await fails({ ...best.options, only })) return { ...best, runs };
+  // Often no fault is needed, or just one.
+  for (const only of [[], ...best.failure.faultIds.map((faultId) => [faultId])]) {
+    if (await stillFails({ ...best.options, only })) return { ...best, runs };
   }
-  // Halves first, then quarters, down to single faults: what is not needed mostly goes in large pieces.
-  for (let pieces = 2; best.failure.faultNumbers.length > 0;) {
-    let kept = best.failure.faultNumbers;
-    const size = Math.ceil(kept.length / pieces);
+  // Delta debugging: remove halves, then quarters, and so on down to single faults.
+  for (let chunks = 2; best.failure.faultIds.length > 0;) {
+    let kept = best.failure.faultIds;
+    const size = Math.ceil(kept.length / chunks);
     let dropped = false;
-    for (let at = 0; at < kept.length;) {
-      const only = kept.toSpliced(at, size);
-      if (await fails({ ...best.options, only })) {
+    for (let offset = 0; offset < kept.length;) {
+      const only = kept.toSpliced(offset, size);
+      if (await stillFails({ ...best.options, only })) {
         kept = only;
         dropped = true;
-      } else at += size;
+      } else offset += size;
     }
     if (size === 1 && !dropped) break;
-    pieces = Math.max(1, Math.min(best.failure.faultNumbers.length, dropped ? pieces : pieces * 2));
+    chunks = Math.max(1, Math.min(best.failure.faultIds.length, dropped ? chunks : chunks * 2));
   }
   return { ...best, runs };
 }
 
-/** The command that runs it again. */
-export function commandOf({ seed, nodes, modes, faultMs, only }: SimulationOptions): string {
+/** Returns the command that reproduces the run. */
+export function formatCommand({ seed, nodes, modes, faultMs, only }: SimulationOptions): string {
   return [
     `make sim SEED=${seed}`,
     ...(nodes === undefined ? [] : [`NODES=${nodes}`]),

@@ -5,13 +5,13 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { deepTest, isDeep } from '../support/depth.ts';
 import { plantedBugs } from './plants.ts';
-import { replant } from './replant.ts';
+import { runPlantedBug } from './run-planted-bug.ts';
 import { simulate } from './simulation.ts';
 
-test('a seed gives the same trace again, on another machine too', async () => {
+test('a seed produces the same trace hash in a different process and environment', async () => {
   const { traceHash, acked } = await simulate({ seed: 5 });
   expect(acked).toBeGreaterThan(0);
-  // As unlike this process as one machine can make it: another place, another language, and, where there is time, nothing optimized.
+  // Vary as much as one machine can: the time zone, the locale, the heap size and, in the deep tier, the optimizer.
   const { stdout } = await promisify(execFile)(
     process.execPath,
     [...(isDeep ? ['--no-opt'] : []), '--max-semi-space-size=1', 'test/sim/main.ts', '--seed', '5'],
@@ -23,19 +23,19 @@ test('a seed gives the same trace again, on another machine too', async () => {
   expect(stdout).toContain(`trace hash ${traceHash}`);
 });
 
-deepTest('a failing seed is made small, and the command that is printed breaks the same rule', async () => {
+deepTest('shrinks a failing seed, and prints a command that violates the same invariant', async () => {
   const bug = plantedBugs.find(({ id }) => id === 'read-before-apply');
   if (bug === undefined) throw new Error('this bug is no longer planted');
-  const { verdict, output } = await replant(bug, { shrinks: true });
-  // Less time, fewer faults, or both.
+  const { verdict, output } = await runPlantedBug(bug, { shouldShrink: true });
+  // The result has a shorter fault phase, fewer faults, or both.
   const [, seed, faultMs, only] = /make sim SEED=(\d+)(?: FAULT_MS=(\d+))?(?: ONLY=(\S+))?/.exec(output) ?? [];
-  const rule = /^seed \d+: [A-Z]\d+:/.exec(verdict)?.[0] ?? 'no rule';
-  expect(rule).toBe(`seed ${seed}: R5:`);
-  const smaller = [
+  const violation = /^seed \d+: [A-Z]\d+:/.exec(verdict)?.[0] ?? 'no rule';
+  expect(violation).toBe(`seed ${seed}: R5:`);
+  const shrunkArgs = [
     ...(faultMs === undefined ? [] : ['--fault-ms', faultMs]),
     ...(only === undefined ? [] : ['--only', only]),
   ];
-  expect(smaller).not.toEqual([]);
-  const options = ['--seed', `${seed}`, ...smaller];
-  expect((await replant(bug, { options })).verdict).toContain(rule);
+  expect(shrunkArgs).not.toEqual([]);
+  const options = ['--seed', `${seed}`, ...shrunkArgs];
+  expect((await runPlantedBug(bug, { options })).verdict).toContain(violation);
 });

@@ -1,7 +1,7 @@
 /**
- * One seed, one run: real nodes on simulated machines, clients on all of them, faults for a while, then none for a random
- * majority, then none at all. Safety is checked after every step; afterwards all must converge, serve, and hold every
- * acknowledged span.
+ * Runs one seed: real nodes on simulated machines, with clients on all of them. Faults are injected for a while, then
+ * end for a random majority, and finally for all nodes. Safety is checked after every step. At the end, all nodes must
+ * converge, serve requests, and hold every acknowledged span.
  */
 import { limits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
@@ -10,9 +10,9 @@ import { parseEntryKey } from '../../src/store/log/log-keys.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
 import { ConfigurationTracker } from './configuration-tracker.ts';
-import { ApWitness } from './ap-witness.ts';
-import { ArchivePlace } from './archive-place.ts';
-import { CleanWitness } from './clean-witness.ts';
+import { ApChecker } from './ap-checker.ts';
+import { SimArchive } from './sim-archive.ts';
+import { PurgeChecker } from './purge-checker.ts';
 import { FaultAtlas } from './fault-atlas.ts';
 import type { ApObserver, ClientTarget } from './client.ts';
 import { CountedSpans } from './counted-spans.ts';
@@ -28,22 +28,22 @@ import { SimRandom } from './platform/random.ts';
 import { SimScheduler } from './platform/scheduler.ts';
 import { type Boot, clockToleranceMs, type SimRetention, SimNode } from './sim-node.ts';
 import { TcpLinks } from './tcp-links.ts';
-import { Violation, violation, Witness } from './witness.ts';
+import { Violation, createViolation, InvariantChecker } from './invariant-checker.ts';
 import { SimWorkload } from './workload.ts';
 
 export interface SimulationOptions {
   readonly seed: number;
-  /** 3 or 5; drawn from the seed when absent. */
+  /** 3 or 5. By default, drawn from the seed. */
   readonly nodes?: number;
-  /** The mode changes; drawn from the seed when absent. */
+  /** Forces a run with mode switches. By default, drawn from the seed. */
   readonly modes?: true;
-  /** How long faults go on, virtual ms. */
+  /** Duration of the fault phase, in virtual milliseconds. */
   readonly faultMs?: number;
-  /** The only faults that come, by their number in the trace. */
+  /** Injects only the faults with these IDs, as shown in the verbose output. */
   readonly only?: readonly string[];
-  /** Called with each event, for people. */
+  /** Receives each event as a line of verbose output. */
   readonly trace?: (line: string) => void;
-  /** Keep every event for the report. */
+  /** Includes all events in the report. */
   readonly keepEvents?: boolean;
 }
 
@@ -51,21 +51,21 @@ export interface SimulationReport {
   readonly seed: number;
   readonly nodes: number;
   readonly simulatedMs: number;
-  /** Of the scheduler. */
+  /** Number of scheduler events. */
   readonly steps: number;
-  /** Hash over all events: the same seed gives the same one. */
+  /** A hash of all events. The same seed always yields the same hash. */
   readonly traceHash: string;
   readonly faults: ReadonlyMap<string, number>;
-  /** What was reached at least once, of `coverageMarks`. */
+  /** The coverage marks that the run reached. */
   readonly marks: ReadonlySet<CoverageMark>;
   readonly acked: number;
   readonly unknown: number;
   readonly reads: number;
-  /** Empty unless they were to be kept. */
+  /** Empty unless `keepEvents` is set. */
   readonly events: readonly TimedEvent[];
 }
 
-/** What a run has to reach now and then, or its faults went blunt. */
+/** Situations that a minimum share of seeds must reach. Otherwise the faults no longer exercise that code. */
 export const coverageMarks = [
   'leader change',
   'leadership transfer',
@@ -104,15 +104,15 @@ export const coverageMarks = [
 ] as const;
 export type CoverageMark = (typeof coverageMarks)[number];
 
-/** A run that broke a rule. The message tells which, and the events before it. */
+/** A run that violated an invariant. The message names the violation and lists the preceding events. */
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
-  /** The rule alone, in one line. */
+  /** The description of the violation, without the events. */
   readonly verdict: string;
   /** The violated invariant, such as `L6`, or the start of the verdict if it names none. */
   readonly invariant: string;
-  /** Numbers of the faults that came, and when it was over, virtual ms: where to begin making the seed smaller. */
-  readonly faultNumbers: readonly string[];
+  /** The IDs of the injected faults, and the virtual time of the failure: the starting point for shrinking. */
+  readonly faultIds: readonly string[];
   readonly timeMs: number;
   readonly events: readonly TimedEvent[];
 
@@ -120,7 +120,7 @@ export class SimulationFailure extends Error {
     seed: number;
     verdict: string;
     lastLines: readonly string[];
-    faultNumbers: readonly string[];
+    faultIds: readonly string[];
     timeMs: number;
     events: readonly TimedEvent[];
     cause: Error;
@@ -129,33 +129,34 @@ export class SimulationFailure extends Error {
     super(`seed ${options.seed}: ${options.verdict}\nlast events:\n${lines}`, { cause: options.cause });
     this.verdict = options.verdict;
     this.invariant = /^[A-Z]\d+/.exec(options.verdict)?.[0] ?? options.verdict.slice(0, 40);
-    this.faultNumbers = options.faultNumbers;
+    this.faultIds = options.faultIds;
     this.timeMs = options.timeMs;
     this.events = options.events;
   }
 }
 
-/** With what comes before and after, a minute of simulated time and more. */
 const defaultFaultMs = 60_000;
-const foundedWithinMs = 15_000;
-const convergeWithinMs = 25_000;
-/** An upload that comes late, and the look for it. */
-const archiveCleanWithinMs = 60_000;
-/** Two passes of the scrub with the rest between them, and a repair. */
-const scrubbedWithinMs = 25_000;
-/** Ten times what a run takes: nodes that keep one another busy for nothing. */
-const stepsMax = 1_000_000;
-/** A minute by a clock that runs a tenth too fast. */
-const reliefGapMsMin = 0.9 * limits.reliefEveryMs;
-/** Of seeds; the others run over messages, which is quicker and harsher. */
+const bootstrapTimeoutMs = 15_000;
+const convergenceTimeoutMs = 25_000;
+/** Allows for a late upload, and for the sweep that finds it. */
+const archivePurgeTimeoutMs = 60_000;
+/** Allows for two scrub passes, the delay between them, and a repair. */
+const scrubTimeoutMs = 25_000;
+/** Ten times the steps of a normal run. More indicates a livelock. */
+const maxSteps = 1_000_000;
+/** The minimum interval between transfers for disk health, on a clock that runs 10% fast. */
+const minHealthTransferGapMs = 0.9 * limits.reliefEveryMs;
+/**
+ * Fraction of seeds that use the TCP transport. The others use the message-level network, which is faster and harsher.
+ */
 const tcpShare = 0.15;
-/** Of seeds that upgrade nothing: the mode of the cluster is AP at times. */
+/** Fraction of the seeds without an upgrade that use AP mode at times. */
 const modesShare = 0.4;
-/** Of seeds: the cluster begins with binaries of before, which are replaced one after the other before the faults come. */
+/** Fraction of seeds that start with old binaries, and perform a rolling upgrade before the faults begin. */
 const upgradeShare = 0.15;
-/** Of seeds: blocks are as large as on real machines. */
+/** Fraction of seeds that use the production block size. */
 const largeBlocksShare = 0.1;
-const raisedWithinMs = 10_000;
+const formatUpgradeTimeoutMs = 10_000;
 
 export async function simulate(options: SimulationOptions): Promise<SimulationReport> {
   return new Simulation(options).run();
@@ -166,7 +167,7 @@ class Simulation {
   readonly #random: SimRandom;
   readonly #retention: SimRetention;
   readonly #hasLargeBlocks: boolean;
-  readonly #archive: ArchivePlace;
+  readonly #archive: SimArchive;
   readonly #countedSpans = new CountedSpans();
   readonly #scheduler = new SimScheduler();
   readonly #journal: Journal;
@@ -174,25 +175,25 @@ class Simulation {
   readonly #configurations: ConfigurationTracker;
   readonly #atlas: FaultAtlas;
   readonly #nodes: SimNode[] = [];
-  readonly #witness: Witness;
-  readonly #cleanWitness: CleanWitness;
+  readonly #checker: InvariantChecker;
+  readonly #purgeChecker: PurgeChecker;
   readonly #nemesis: Nemesis;
   readonly #history: HistoryRecorder;
   readonly #workload: SimWorkload;
-  /** Last entry by boot, to notice truncations; state by node, to notice changes. */
+  /** The last log index of each boot, to detect truncations. */
   readonly #lastIndex = new Map<string, number>();
-  /** Where each node's process was when it was looked at. */
-  readonly #lookedAt = new Map<NodeId, { readonly boot: Boot | null; readonly turns: number }>();
+  /** The activity count of each node's process at its last inspection. */
+  readonly #lastInspected = new Map<NodeId, { readonly boot: Boot | null; readonly activityCount: number }>();
   readonly #states = new Map<NodeId, string>();
-  /** What each boot has heard of the hard-state counters of the others. */
-  readonly #counters = new Map<string, Map<NodeId, number>>();
-  /** When each boot last handed over for the sake of its disk. */
-  readonly #reliefs = new Map<string, number>();
-  /** While the binaries of the founders are replaced. */
-  #upgrading = false;
-  /** null: the cluster is in CP all the time. */
-  readonly #apWitness: ApWitness | null;
-  readonly #firstMode: Mode;
+  /** The hard-state counters that each boot has received from its peers. */
+  readonly #observedCounters = new Map<string, Map<NodeId, number>>();
+  /** When each boot last transferred leadership because of its disk. */
+  readonly #healthTransferTimesMs = new Map<string, number>();
+  /** True during the rolling upgrade. */
+  #isUpgrading = false;
+  /** Null if the cluster is always in CP mode. */
+  readonly #apChecker: ApChecker | null;
+  readonly #initialMode: Mode;
   #failure: Error | null = null;
 
   constructor(options: SimulationOptions) {
@@ -205,57 +206,57 @@ class Simulation {
     const spares = size < 5 ? 1 + this.#random.below(2) : this.#random.below(2);
     const ids = Array.from({ length: size + spares }, (_, n) => asNodeId(`n${n + 1}`));
     const members = ids.slice(0, size);
-    const links = this.#newLinks(ids);
-    this.#archive = new ArchivePlace({
+    const links = this.#createLinks(ids);
+    this.#archive = new SimArchive({
       scheduler,
       random: this.#random.fork('files'),
-      deleteSome: (payloads, process) => this.#deleteSome(payloads, process),
-      isCalm: () => this.#workload.deletions.isOn && !this.#workload.isOpen,
-      broken: (what) => (this.#failure ??= violation(what)),
+      startDeletion: (payloads, process) => this.#startDeletion(payloads, process),
+      areUploadsReliable: () => this.#workload.deletions.isEnabled && !this.#workload.isRunning,
+      reportViolation: (message) => (this.#failure ??= createViolation(message)),
     });
     this.#retention = drawRetention(this.#random.fork('retention'));
     this.#hasLargeBlocks = this.#random.fork('blocks').chance(largeBlocksShare);
-    this.#upgrading = options.modes !== true && this.#random.fork('upgrade').chance(upgradeShare);
+    this.#isUpgrading = options.modes !== true && this.#random.fork('upgrade').chance(upgradeShare);
     const modeRandom = this.#random.fork('mode');
-    const changesMode = options.modes === true || (!this.#upgrading && modeRandom.chance(modesShare));
-    this.#firstMode = changesMode ? modeRandom.pick(modes) : 'cp';
-    for (const id of ids) this.#nodes.push(this.#newNode(id, members.includes(id) ? members : [], links));
-    const old = this.#random.fork('release').pick(oldFormats);
-    if (this.#upgrading) for (const node of this.#nodes.slice(0, size)) node.formats = old;
+    const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
+    this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
+    for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
+    const oldFormat = this.#random.fork('release').pick(oldFormats);
+    if (this.#isUpgrading) for (const node of this.#nodes.slice(0, size)) node.formats = oldFormat;
     this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
     const disks = new Map(this.#nodes.map((node) => [node.id, node.view]));
-    this.#cleanWitness = new CleanWitness(disks);
-    this.#apWitness = changesMode
-      ? new ApWitness({
+    this.#purgeChecker = new PurgeChecker(disks);
+    this.#apChecker = changesMode
+      ? new ApChecker({
           disks,
-          isHurt: (node) => {
+          isDamaged: (node) => {
             const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
             return [damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(asNodeId(node)));
           },
-          isCommitted: (spanId) => this.#witness.isCommitted(spanId),
-          step: () => this.#scheduler.eventCount,
-          bootOf: (node) => this.#node(asNodeId(node)).boot?.name ?? '',
+          isCommitted: (spanId) => this.#checker.isCommitted(spanId),
+          getStep: () => this.#scheduler.eventCount,
+          getBootName: (node) => this.#getNode(asNodeId(node)).boot?.name ?? '',
           isMember: (node) => this.#members.some(({ id }) => id === node),
         })
       : null;
-    this.#witness = new Witness({
+    this.#checker = new InvariantChecker({
       disks,
-      firstApplied: (entry) => {
-        this.#apWitness?.committed(entry);
-        this.#countedSpans.committed(entry);
-        this.#workload.notices.committed(entry);
-        this.#archive.committed(entry);
-        this.#cleanWitness.committed(entry);
-        if (this.#cleanWitness.hasDeleted(entry)) this.#nemesis.onDeletedTracesCommitted();
+      onCommitted: (entry) => {
+        this.#apChecker?.onCommitted(entry);
+        this.#countedSpans.onCommitted(entry);
+        this.#workload.changes.onCommitted(entry);
+        this.#archive.onCommitted(entry);
+        this.#purgeChecker.onCommitted(entry);
+        if (this.#purgeChecker.containsDeletedTraces(entry)) this.#nemesis.onDeletedTracesCommitted();
       },
       damaged: this.#atlas.damaged,
-      damagedOutside: this.#atlas.damagedNonVoters,
-      lost: this.#atlas.lostVoters,
+      damagedNonVoters: this.#atlas.damagedNonVoters,
+      lostVoters: this.#atlas.lostVoters,
       configurations: this.#configurations,
       holes: this.#atlas.holes,
       nowMs,
-      ageMsMin: ageMsMinOf(this.#retention),
+      minAgeMs: computeMinAgeMs(this.#retention),
     });
     this.#nemesis = new Nemesis({
       nodes: this.#nodes,
@@ -265,14 +266,14 @@ class Simulation {
       atlas: this.#atlas,
       configurations: this.#configurations,
       getVoters: () => this.#voters,
-      getCommitIndex: () => this.#witness.highestCommitted,
-      getObservedCounter: (node) => this.#counterHeard(node),
-      onLocalLogLost: (node) => this.#apWitness?.lost(node.id),
-      reportViolation: (what) => (this.#failure ??= violation(what)),
+      getCommitIndex: () => this.#checker.highestCommitted,
+      getObservedCounter: (node) => this.#getObservedCounter(node),
+      onLocalLogLost: (node) => this.#apChecker?.onLocalLogLost(node.id),
+      reportViolation: (message) => (this.#failure ??= createViolation(message)),
       only: options.only === undefined ? null : new Set(options.only),
       recordFault: (action, nodes) => {
         this.#journal.add({ kind: 'fault', action, nodes });
-        if (nodes.length > 0) this.#workload.stir();
+        if (nodes.length > 0) this.#workload.wakeClients();
       },
     });
     this.#history = new HistoryRecorder(nowMs);
@@ -280,39 +281,39 @@ class Simulation {
       scheduler,
       random: this.#random.fork('workload'),
       history: this.#history,
-      getTargets: () => targetsOf(this.#nodes.filter((node) => this.#mayServe(node))),
-      reportViolation: (what) => (this.#failure ??= violation(what)),
-      expired: (spanIds, base) => this.#witness.expired(spanIds, base),
-      acknowledged: (spanIds, node) => this.#guard(() => this.#witness.acknowledged(spanIds, node)),
-      apObserver: this.#apWitness && guarded(this.#apWitness, (check) => this.#guard(check)),
+      getTargets: () => toTargets(this.#nodes.filter((node) => this.#canServe(node))),
+      reportViolation: (message) => (this.#failure ??= createViolation(message)),
+      filterExpired: (spanIds, base) => this.#checker.filterExpired(spanIds, base),
+      onAcknowledged: (spanIds, node) => this.#captureViolation(() => this.#checker.onAcknowledged(spanIds, node)),
+      apObserver: this.#apChecker && createApObserver(this.#apChecker, (check) => this.#captureViolation(check)),
       recordOperation: (operation) => this.#journal.add({ kind: 'client', ...operation }),
       countedSpans: this.#countedSpans,
       hasHolds: this.#archive.hasHolds,
       hasLargeBlocks: this.#hasLargeBlocks,
-      onDisk: (id) => {
-        const node = this.#node(asNodeId(id));
+      getDurableState: (id) => {
+        const node = this.#getNode(asNodeId(id));
         const state = node.view.hardState();
         const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
-        const isHurt = [damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(node.id));
-        return isHurt || state === null
+        const isDamaged = [damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(node.id));
+        return isDamaged || state === null
           ? null
           : { replica: toReplicaId(node.id, state.incarnation), commit: state.commit };
       },
     });
   }
 
-  /** Only while clients work: the checks at the end need a log that has come to rest. */
-  #deleteSome(payloads: readonly Uint8Array[], process: SimProcess): boolean {
-    const { deletions, isOpen } = this.#workload;
+  /** Deletes only while the clients are running, because the final checks need a quiescent log. */
+  #startDeletion(payloads: readonly Uint8Array[], process: SimProcess): boolean {
+    const { deletions, isRunning } = this.#workload;
     const node = this.#nodes.find(({ boot }) => boot?.process === process);
-    const traceIds = deletions.lastingIn(payloads).slice(0, 1);
-    if (!isOpen || node === undefined || traceIds.length === 0) return false;
+    const traceIds = deletions.findLongLivedTraces(payloads).slice(0, 1);
+    if (!isRunning || node === undefined || traceIds.length === 0) return false;
     deletions.deleteNow(node.id, traceIds);
     return true;
   }
 
-  /** Whoever may be a voter, as far as anybody knows. */
-  #mayServe(node: SimNode): boolean {
+  /** Returns whether clients may use the node: it has a replica, or is a potential voter. */
+  #canServe(node: SimNode): boolean {
     return node.store?.cluster.replicaStatus != null || this.#atlas.isPotentialVoter(node);
   }
 
@@ -322,7 +323,7 @@ class Simulation {
     return this.#nodes.filter(({ id }) => latest.voters.some((voter) => toNodeId(voter) === id));
   }
 
-  /** Who is, or becomes by itself, a voter. */
+  /** The voters, and the learners that will be promoted automatically. */
   get #members(): readonly SimNode[] {
     const { latest } = this.#configurations;
     const learners = new Set(latest?.learners.map(({ replica }) => replica));
@@ -331,18 +332,18 @@ class Simulation {
     return this.#nodes.filter((node) => this.#voters.includes(node) || isLearner(node));
   }
 
-  #newLinks(members: readonly NodeId[]): SimLinks {
+  #createLinks(members: readonly NodeId[]): SimLinks {
     const scheduler = this.#scheduler;
     const random = this.#random.fork('network');
     if (this.#random.chance(tcpShare)) {
       this.#marks.add('TCP transport');
-      const getSkew = (id: NodeId): SimNode['skew'] => this.#node(id).skew;
+      const getSkew = (id: NodeId): SimNode['skew'] => this.#getNode(id).skew;
       return new TcpLinks({ scheduler, random, members, getSkew });
     }
     return new MessageLinks({ scheduler, random, record: (text) => this.#journal.add({ kind: 'note', text }) });
   }
 
-  #newNode(id: NodeId, members: readonly NodeId[], links: SimLinks): SimNode {
+  #createNode(id: NodeId, members: readonly NodeId[], links: SimLinks): SimNode {
     return new SimNode({
       id,
       members,
@@ -351,54 +352,55 @@ class Simulation {
       links,
       retention: this.#retention,
       hasLargeBlocks: this.#hasLargeBlocks,
-      mode: this.#firstMode,
-      archive: (process, random) => this.#archive.for(process, random),
-      logger: this.#logger(id),
+      mode: this.#initialMode,
+      archive: (process, random) => this.#archive.createOptions(process, random),
+      logger: this.#createLogger(id),
       observer: {
         needsSendTimes: this.#options.keepEvents === true,
         onSend: (from, _to, message) =>
-          this.#guard(() => {
-            this.#witness.message(from, message);
-            this.#cleanWitness.message(from, message);
+          this.#captureViolation(() => {
+            this.#checker.message(from, message);
+            this.#purgeChecker.onMessageSent(from, message);
           }),
         onDeliver: (from, to, message, sentMs) => {
-          this.#heard(from, to, message);
-          if (this.#upgrading) this.#guard(() => checkReceivedFormat(this.#node(to), message));
-          this.#journal.add({ kind: 'message', from, to, name: nameOf(message), sentMs });
+          this.#recordCounter(from, to, message);
+          if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
+          this.#journal.add({ kind: 'message', from, to, name: getMessageName(message), sentMs });
         },
         onWritten: (entry) => {
           this.#configurations.onWritten(entry);
-          this.#cleanWitness.written(id, entry);
-          this.#guard(() => this.#witness.written(entry));
-          if (this.#upgrading) this.#guard(() => checkWrittenFormat(this.#node(id), entry, this.#members));
+          this.#purgeChecker.onWritten(id, entry);
+          this.#captureViolation(() => this.#checker.onWritten(entry));
+          if (this.#isUpgrading)
+            this.#captureViolation(() => checkWrittenFormat(this.#getNode(id), entry, this.#members));
         },
         onApplied: (node, boot, entry) =>
-          this.#guard(() => {
-            this.#witness.applied(node, boot, entry);
-            this.#apWitness?.applied(node, boot, entry);
+          this.#captureViolation(() => {
+            this.#checker.onApplied(node, boot, entry);
+            this.#apChecker?.onApplied(node, boot, entry);
           }),
-        onFatal: (node, error) => this.#stopped(node, error),
+        onFatal: (node, error) => this.#onFatal(node, error),
       },
     });
   }
 
-  #node(id: NodeId): SimNode {
-    const found = this.#nodes.find((node) => node.id === id);
-    if (found === undefined) throw new Error(`there is no node ${id}`);
-    return found;
+  #getNode(id: NodeId): SimNode {
+    const match = this.#nodes.find((node) => node.id === id);
+    if (match === undefined) throw new Error(`there is no node ${id}`);
+    return match;
   }
 
   async run(): Promise<SimulationReport> {
     try {
       for (const node of this.#nodes) node.start();
-      await this.#until(foundedWithinMs, 'the cluster is founded', () =>
+      await this.#runUntil(bootstrapTimeoutMs, 'the cluster is founded', () =>
         this.#nodes.some(({ store }) => store?.cluster.replicaStatus?.leader != null),
       );
       this.#workload.start();
-      if (this.#upgrading) await this.#upgrade();
+      if (this.#isUpgrading) await this.#upgrade();
       this.#nemesis.start();
-      if (this.#apWitness !== null) this.#nemesis.startModeFaults();
-      if (this.#workload.deletions.isOn) this.#nemesis.startDeletionFaults(this.#workload.deletions);
+      if (this.#apChecker !== null) this.#nemesis.startModeFaults();
+      if (this.#workload.deletions.isEnabled) this.#nemesis.startDeletionFaults(this.#workload.deletions);
       await this.#advance(this.#options.faultMs ?? defaultFaultMs);
       this.#workload.stop();
       const { healthyNodes, isWholeCluster } = this.#nemesis.healMajority();
@@ -410,79 +412,79 @@ class Simulation {
       );
       this.#nemesis.healAll();
       if (!isWholeCluster) await this.#converge(() => true, true, 'all members are ready and equal');
-      await this.#until(
-        archiveCleanWithinMs,
+      await this.#runUntil(
+        archivePurgeTimeoutMs,
         'deleted traces have left the archive',
-        () => this.#archive.isClean,
+        () => this.#archive.isPurged,
         'V3',
       );
       this.#nemesis.damageUnreadEntry();
-      if (this.#workload.deletions.isOn)
-        this.#nemesis.restoreOriginalPayload((index) => this.#cleanWitness.original(index));
-      await this.#until(
-        scrubbedWithinMs,
+      if (this.#workload.deletions.isEnabled)
+        this.#nemesis.restoreOriginalPayload((index) => this.#purgeChecker.getOriginalPayload(index));
+      await this.#runUntil(
+        scrubTimeoutMs,
         'every disk of a member holds every committed entry, and nothing that was trimmed',
-        this.#whenLogsChange(() => this.#areDisksWhole(this.#members)),
+        this.#whenLogsChange(() => this.#areDisksIntact(this.#members)),
         'X7',
       );
       this.#checkHistory();
     } catch (error) {
-      throw this.#explain(error);
+      throw this.#createFailure(error);
     }
-    return this.#report();
+    return this.#buildReport();
   }
 
-  /** One founder after the other gets the new binary, under load, while others come and go with what they have. */
+  /** Upgrades the initial members one at a time under load, while other members crash and restart. */
   async #upgrade(): Promise<void> {
     const random = this.#random.fork('upgrades');
-    const founders = this.#members;
-    for (const node of random.shuffle(founders)) {
+    const initialMembers = this.#members;
+    for (const node of random.shuffle(initialMembers)) {
       await this.#advance(random.below(1_500));
-      const other = random.pick(founders);
+      const other = random.pick(initialMembers);
       const crashes = other !== node && random.chance(0.5);
       if (crashes) other.crash(random.chance(0.5) ? 'power' : 'process');
       await this.#complete(node.stop());
-      // At once: whoever brought it down before may start it again, too.
+      // Switch the binary at once: an earlier crash of this node may have scheduled a restart.
       node.formats = newFormats;
       await this.#advance(random.below(500));
-      for (const one of crashes ? random.shuffle([node, other]) : [node]) {
-        one.start();
+      for (const restarted of crashes ? random.shuffle([node, other]) : [node]) {
+        restarted.start();
         await this.#advance(random.below(500));
       }
     }
-    await this.#until(raisedWithinMs, 'the format level is raised', () =>
-      founders.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === newFormats.newest),
+    await this.#runUntil(formatUpgradeTimeoutMs, 'the format level is raised', () =>
+      initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === newFormats.newest),
     );
-    this.#upgrading = false;
+    this.#isUpgrading = false;
     this.#marks.add('format upgrade');
   }
 
-  #report(): SimulationReport {
+  #buildReport(): SimulationReport {
     const { acked, unknown, reads, pagedReads, splitExports } = this.#workload.counts;
     const marks: [CoverageMark, boolean][] = [
-      ['leader change', this.#witness.leaderChanges > 1],
-      ['re-proposed block', this.#witness.reproposed],
+      ['leader change', this.#checker.electionCount > 1],
+      ['re-proposed block', this.#checker.sawReproposal],
       ['unknown outcome', unknown > 0],
       ['full disk', this.#nodes.some(({ disk }) => disk.wasFull)],
       ['data refused for space', this.#workload.counts.refusedForSpace > 0],
       ['paged read', pagedReads > 0],
       ['split export', splitExports > 0],
-      ['trim', this.#witness.trims > 0],
-      ['base install', this.#witness.installedBase],
+      ['trim', this.#checker.trimCount > 0],
+      ['base install', this.#checker.sawBaseInstall],
       ['expired read', this.#workload.counts.expiredReads > 0],
       ['clock jump', this.#nemesis.counts.has('clock jump')],
       ['joint change', this.#configurations.sawJoint],
       ['promotion', this.#configurations.sawPromotion],
       ['replacement', this.#configurations.sawReplacement],
-      ['acknowledged alone', (this.#apWitness?.count ?? 0) > 0],
+      ['acknowledged alone', (this.#apChecker?.ackedSpanCount ?? 0) > 0],
       ['mode switch', this.#nemesis.counts.has('mode switch')],
       ['read in mode ap', this.#workload.counts.staleReads > 0],
       ['search', this.#workload.searches.counts.searches > 0],
       ['search in pages', this.#workload.searches.counts.pagedSearches > 0],
-      ['counted spans', this.#workload.counters.counts.answers > 0],
-      ['told change', this.#workload.notices.counts.told > 0],
+      ['counted spans', this.#workload.counters.counts.responses > 0],
+      ['told change', this.#workload.changes.counts.published > 0],
       ['archived file', this.#archive.files > 0],
-      ['deleted trace', this.#workload.deletions.counts.looks > 0],
+      ['deleted trace', this.#workload.deletions.counts.lookups > 0],
       ['copy of a held trace', this.#archive.held > 0],
     ];
     for (const [mark, reached] of marks) if (reached) this.#marks.add(mark);
@@ -502,75 +504,89 @@ class Simulation {
   }
 
   /**
-   * The members that are `there` become ready and equal, take a write each, and have all that was ever acknowledged. They are
-   * equal, so one of a majority speaks for it; at the end all are asked.
+   * Waits until the available members are ready and equal, then checks that each accepts a write and that all
+   * acknowledged data is readable. Since they are equal, one reader stands in for a majority; for the whole cluster,
+   * every member is read.
    */
-  async #converge(there: (node: SimNode) => boolean, everyone: boolean, what: string): Promise<void> {
-    if (!everyone) this.#marks.add('majority alone');
-    const members = (): readonly SimNode[] => this.#members.filter(there);
-    const equal = (): boolean =>
+  async #converge(
+    isAvailable: (node: SimNode) => boolean,
+    isWholeCluster: boolean,
+    description: string,
+  ): Promise<void> {
+    if (!isWholeCluster) this.#marks.add('majority alone');
+    const members = (): readonly SimNode[] => this.#members.filter(isAvailable);
+    const areEqual = (): boolean =>
       members().every(({ store }) => store?.ready === true && store.admissionError === null) &&
       new Set(members().map(({ store }) => store?.cluster.replicaStatus?.applied)).size === 1;
-    await this.#until(convergeWithinMs, what, equal);
+    await this.#runUntil(convergenceTimeoutMs, description, areEqual);
     const nodes = members();
-    for (const target of targetsOf(nodes)) {
-      const written = this.#workload.write('at last', target, this.#workload.request());
+    for (const target of toTargets(nodes)) {
+      const written = this.#workload.write('at last', target, this.#workload.nextRequest());
       if (!(await this.#complete(written)) && this.#isMember(target))
-        throw violation(`L1: ${target.id} takes no write though all is well`);
+        throw createViolation(`L1: ${target.id} takes no write though all is well`);
     }
-    if (this.#apWitness !== null)
-      await this.#until(
-        convergeWithinMs,
+    if (this.#apChecker !== null)
+      await this.#runUntil(
+        convergenceTimeoutMs,
         'every node that is there has copied what it took in mode ap',
-        () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && equal(),
+        () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && areEqual(),
       );
-    const readers = targetsOf(everyone ? nodes : [this.#random.pick(nodes)]);
+    const readers = toTargets(isWholeCluster ? nodes : [this.#random.pick(nodes)]);
     for (const target of readers) {
-      const { searches, counters, notices, deletions } = this.#workload;
-      // A node that is replaced leaves the cluster at this time, and then refuses every page.
-      const others = (): readonly ClientTarget[] => targetsOf(nodes).filter((other) => this.#isMember(other));
-      await this.#atLast(target, 'search', () => searches.listAll('at last', target, others));
-      await this.#atLast(target, 'count spans', () => counters.countAll(target));
-      await this.#atLast(target, 'list its events', () => notices.listAll(target));
-      await this.#atLast(target, 'look for deleted traces', () => deletions.lookForAll(target));
+      const { searches, counters, changes, deletions } = this.#workload;
+      // A node that is being replaced can leave the cluster now, and then rejects every page.
+      const others = (): readonly ClientTarget[] => toTargets(nodes).filter((other) => this.#isMember(other));
+      await this.#retryFinalCheck(target, 'search', () => searches.listAll('at last', target, others));
+      await this.#retryFinalCheck(target, 'count spans', () => counters.countAll(target));
+      await this.#retryFinalCheck(target, 'list its events', () => changes.checkEvents(target));
+      await this.#retryFinalCheck(target, 'look for deleted traces', () => deletions.checkAllHidden(target));
       for (const trace of this.#workload.traces) {
         const read = (): Promise<ReadonlySet<string> | null> => this.#workload.read('at last', target, trace);
-        const spanIds = await this.#atLast(target, `read trace ${trace}`, read);
-        if (everyone && spanIds !== null) this.#apWitness?.shownAtLast(target.id, trace, spanIds);
+        const spanIds = await this.#retryFinalCheck(target, `read trace ${trace}`, read);
+        if (isWholeCluster && spanIds !== null) this.#apChecker?.checkFinalRead(target.id, trace, spanIds);
       }
     }
-    if (everyone) await this.#checkClean(nodes);
-    this.#checkGuards();
+    if (isWholeCluster) await this.#checkPurged(nodes);
+    this.#throwIfFailed();
   }
 
-  /** Deleted traces leave the files of all nodes. Damage can bring back what a disk had before. */
-  async #checkClean(nodes: readonly SimNode[]): Promise<void> {
+  /**
+   * Checks that deleted traces are purged from every node's stores. Damaged disks are skipped, since damage can restore
+   * old data.
+   */
+  async #checkPurged(nodes: readonly SimNode[]): Promise<void> {
     const ids = this.#workload.deletions.deletedIds;
     if (ids.length === 0) return;
-    const isClean = ({ store }: SimNode): boolean => {
-      const newest = store?.deletions.all.at(-1);
-      const own = newest && store?.deletions.getNodeStatuses(newest.deletion);
-      return own?.every(({ state }) => state === 'clean') ?? false;
+    const isPurged = ({ store }: SimNode): boolean => {
+      const latestDeletion = store?.deletions.all.at(-1);
+      const statuses = latestDeletion && store?.deletions.getNodeStatuses(latestDeletion.deletion);
+      return statuses?.every(({ state }) => state === 'clean') ?? false;
     };
-    await this.#until(convergeWithinMs, 'all files are clean of deleted traces', () => nodes.every(isClean), 'Y2');
+    await this.#runUntil(
+      convergenceTimeoutMs,
+      'all files are clean of deleted traces',
+      () => nodes.every(isPurged),
+      'Y2',
+    );
     const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
     for (const { id, disk } of nodes) {
       if ([damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(id))) continue;
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
-          if (name === 'log' && this.#cleanWitness.hasCleaned(id, parseEntryKey(fromByteKey(key)))) continue;
+          if (name === 'log' && this.#purgeChecker.hasPurged(id, parseEntryKey(fromByteKey(key)))) continue;
           const value = Buffer.from(contents.get(key) ?? []);
-          // A span begins with the tag and the length of its trace id. The list of deleted traces has the ids alone.
-          const found = ids.find((traceId) => value.includes(Buffer.concat([Buffer.of(0x0a, 16), traceId])));
-          if (found !== undefined)
-            throw violation(
-              `Y2: the store ${name} of ${id} has spans of trace ${found.toString('hex')}, which was deleted`,
+          // An encoded span starts with the tag and length of its trace ID. The list of deleted traces lacks this
+          // prefix.
+          const leakedId = ids.find((traceId) => value.includes(Buffer.concat([Buffer.of(0x0a, 16), traceId])));
+          if (leakedId !== undefined)
+            throw createViolation(
+              `Y2: the store ${name} of ${id} has spans of trace ${leakedId.toString('hex')}, which was deleted`,
             );
         }
     }
   }
 
-  /** Still: a change that was asked for before may have taken it out meanwhile. */
+  /** A change that was requested earlier may have removed the node in the meantime. */
   #isMember({ id }: ClientTarget): boolean {
     return this.#members.some((node) => node.id === id);
   }
@@ -579,21 +595,21 @@ class Simulation {
   #whenLogsChange(isMet: () => boolean): () => boolean {
     let checkedVersion = -1;
     return () => {
-      const version = this.#nodes.reduce((sum, { view }) => sum + view.logVersion, this.#witness.highestCommitted);
+      const version = this.#nodes.reduce((sum, { view }) => sum + view.logVersion, this.#checker.highestCommitted);
       if (version === checkedVersion) return false;
       checkedVersion = version;
       return isMet();
     };
   }
 
-  /** Each committed entry stands on the disk of each of these nodes, whole and the same: the scrub has seen to it. */
-  #areDisksWhole(nodes: readonly SimNode[]): boolean {
-    const [one, ...others] = nodes;
-    if (one === undefined) return true;
+  /** Returns whether the scrub has restored every committed entry on these disks, and all trimmed entries are gone. */
+  #areDisksIntact(nodes: readonly SimNode[]): boolean {
+    const [first, ...others] = nodes;
+    if (first === undefined) return true;
     if (nodes.some(({ view }) => view.trimmedEntryCount > 0)) return false;
     const base = Math.max(...nodes.map(({ view }) => view.base));
-    for (let index = this.#witness.highestCommitted; index > base; index -= 1) {
-      const hash = one.view.entry(asIndex(index))?.hash;
+    for (let index = this.#checker.highestCommitted; index > base; index -= 1) {
+      const hash = first.view.entry(asIndex(index))?.hash;
       if (hash === undefined || others.some(({ view }) => view.entry(asIndex(index))?.hash !== hash)) return false;
     }
     return true;
@@ -601,47 +617,61 @@ class Simulation {
 
   #checkHistory(): void {
     const verdict = checkHistory(this.#history.history());
-    if (!verdict.ok) throw violation(`R7: ${verdict.fault} on trace ${verdict.trace}: ${verdict.explanation}`);
+    if (!verdict.ok) throw createViolation(`R7: ${verdict.fault} on trace ${verdict.trace}: ${verdict.explanation}`);
   }
 
-  /** A first read may find the index damaged and be told to come back; after that it must be answered. */
-  async #atLast<Answer>(target: ClientTarget, what: string, ask: () => Promise<Answer | null>): Promise<Answer | null> {
+  /** Retries a final check. The first attempts may be rejected, for example when a read finds the index damaged. */
+  async #retryFinalCheck<Result>(
+    target: ClientTarget,
+    description: string,
+    operation: () => Promise<Result | null>,
+  ): Promise<Result | null> {
     for (let attempt = 0; attempt < 20 && this.#isMember(target); attempt += 1) {
-      const answer = await this.#complete(ask());
-      if (answer !== null) return answer;
+      const result = await this.#complete(operation());
+      if (result !== null) return result;
       await this.#advance(100);
     }
     if (!this.#isMember(target)) return null;
-    throw violation(`L1: ${target.id} cannot ${what} though all is well`);
+    throw createViolation(`L1: ${target.id} cannot ${description} though all is well`);
   }
 
-  /** What an operation of a node or a client comes to. */
+  /** Runs the simulation until `operation` settles. */
   async #complete<Result>(operation: Promise<Result>): Promise<Result> {
     try {
-      return await this.#scheduler.complete(operation, () => this.#atRest());
+      return await this.#scheduler.complete(operation, () => this.#checkAfterEvent());
     } finally {
-      this.#checkGuards();
+      this.#throwIfFailed();
     }
   }
 
   async #advance(durationMs: number): Promise<void> {
-    await this.#scheduler.run({ untilMs: this.#scheduler.nowMs + durationMs, afterEvent: () => this.#atRest() });
-    this.#checkGuards();
+    await this.#scheduler.run({
+      untilMs: this.#scheduler.nowMs + durationMs,
+      afterEvent: () => this.#checkAfterEvent(),
+    });
+    this.#throwIfFailed();
   }
 
-  async #until(timeoutMs: number, what: string, reached: () => boolean, broken: InvariantName = 'L1'): Promise<void> {
+  async #runUntil(
+    timeoutMs: number,
+    description: string,
+    isMet: () => boolean,
+    invariant: InvariantName = 'L1',
+  ): Promise<void> {
     let done = false;
     const deadlineMs = this.#scheduler.nowMs + timeoutMs;
     await this.#scheduler.run({
       untilMs: deadlineMs,
       afterEvent: () => {
-        if (this.#atRest()) return true;
-        return (done = reached());
+        if (this.#checkAfterEvent()) return true;
+        return (done = isMet());
       },
     });
-    this.#checkGuards();
+    this.#throwIfFailed();
     if (!done)
-      throw violation(`${broken}: within ${timeoutMs} ms it did not come true that ${what}${this.#describeNodes()}`);
+      throw createViolation(
+        `${invariant}: within ${timeoutMs} ms it did not come true that ${description}${this.#describeNodes()}`,
+      );
   }
 
   #describeNodes(): string {
@@ -653,22 +683,22 @@ class Simulation {
       .join('');
   }
 
-  /** After every event: the invariants that need only a look. True stops the run: something is broken. */
-  #atRest(): boolean {
-    this.#guard(() => {
-      if (this.#scheduler.eventCount > stepsMax)
-        throw violation(`L3: it does not come to rest within ${stepsMax} steps`);
-      for (const node of this.#nodes) this.#look(node);
+  /** Checks the per-step invariants after every event. Returns true, which stops the run, if there is a violation. */
+  #checkAfterEvent(): boolean {
+    this.#captureViolation(() => {
+      if (this.#scheduler.eventCount > maxSteps)
+        throw createViolation(`L3: it does not come to rest within ${maxSteps} steps`);
+      for (const node of this.#nodes) this.#inspectNode(node);
     });
     return this.#failure !== null;
   }
 
-  #look(node: SimNode): void {
+  #inspectNode(node: SimNode): void {
     const { id, boot } = node;
-    const before = this.#lookedAt.get(id);
-    const turns = boot?.process.activityCount ?? 0;
-    if (before !== undefined && before.boot === boot && before.turns === turns) return;
-    this.#lookedAt.set(id, { boot, turns });
+    const previous = this.#lastInspected.get(id);
+    const activityCount = boot?.process.activityCount ?? 0;
+    if (previous !== undefined && previous.boot === boot && previous.activityCount === activityCount) return;
+    this.#lastInspected.set(id, { boot, activityCount });
     const status = boot?.store?.cluster.replicaStatus;
     const state = boot === null ? 'down' : boot.process.paused ? 'paused' : (status?.role ?? 'starting');
     if (this.#states.get(id) !== state) {
@@ -678,16 +708,16 @@ class Simulation {
     if (boot == null || status == null) return;
     const incarnation = node.view.hardState()?.incarnation ?? '';
     if (this.#atlas.retiredIncarnations.has(incarnation))
-      throw violation(`W3: ${id} lost all that it had promised, and takes part again as ${id}#${incarnation}`);
-    this.#witness.status(id, boot.name, status, boot.process);
+      throw createViolation(`W3: ${id} lost all that it had promised, and takes part again as ${id}#${incarnation}`);
+    this.#checker.checkStatus(id, boot.name, status, boot.process);
     const mode = boot.store?.cluster.mode;
-    if (mode !== undefined) this.#apWitness?.says(id, mode.epoch);
-    // In AP a node needs no leader.
+    if (mode !== undefined) this.#apChecker?.checkReportedEpoch(id, mode.epoch);
+    // In AP mode, a node is ready without a leader.
     const isReady = boot.store?.ready === true && mode?.mode === 'cp';
-    this.#witness.ready(id, boot.name, status, isReady);
+    this.#checker.checkReadiness(id, boot.name, status, isReady);
     if (status.lostTail !== null) this.#marks.add('recovering voter');
-    else if (status.applied >= this.#witness.highestCommitted)
-      this.#atlas.onCaughtUp(node, this.#witness.highestCommitted);
+    else if (status.applied >= this.#checker.highestCommitted)
+      this.#atlas.onCaughtUp(node, this.#checker.highestCommitted);
     if (status.last < (this.#lastIndex.get(boot.name) ?? 0)) {
       this.#marks.add('conflict truncation');
       this.#nemesis.onEntriesReplaced(node);
@@ -695,19 +725,19 @@ class Simulation {
     this.#lastIndex.set(boot.name, status.last);
   }
 
-  #heard(from: NodeId, to: NodeId, message: PeerMessage): void {
+  #recordCounter(from: NodeId, to: NodeId, message: PeerMessage): void {
     if (message.kind !== 'report') return;
-    const boot = this.#node(to).boot?.name ?? '';
-    const heard = this.#counters.get(boot) ?? new Map<NodeId, number>();
-    this.#counters.set(boot, heard.set(from, message.hardStateCounter));
+    const boot = this.#getNode(to).boot?.name ?? '';
+    const counters = this.#observedCounters.get(boot) ?? new Map<NodeId, number>();
+    this.#observedCounters.set(boot, counters.set(from, message.hardStateCounter));
   }
 
-  #counterHeard(node: SimNode): number {
+  #getObservedCounter(node: SimNode): number {
     const others = this.#voters.filter((other) => other !== node);
-    return Math.min(...others.map(({ boot }) => this.#counters.get(boot?.name ?? '')?.get(node.id) ?? 0));
+    return Math.min(...others.map(({ boot }) => this.#observedCounters.get(boot?.name ?? '')?.get(node.id) ?? 0));
   }
 
-  #guard(check: () => void): void {
+  #captureViolation(check: () => void): void {
     try {
       check();
     } catch (error) {
@@ -715,50 +745,55 @@ class Simulation {
     }
   }
 
-  #checkGuards(): void {
+  #throwIfFailed(): void {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** A node stopped by itself: right after a write error, or because it must stay away; a bug otherwise. */
-  #stopped(node: SimNode, error: Error): void {
+  /** A node may stop only after a write error, or because it is no longer a voter. Any other stop is a bug. */
+  #onFatal(node: SimNode, error: Error): void {
     this.#journal.add({ kind: 'note', text: `stopped ${node.id}: ${error.message}` });
     if (node.disk.hasWriteFailed || this.#atlas.lostVoters.has(node.id)) return;
-    this.#failure ??= violation(`L5: ${node.id} stopped by itself: ${error.stack ?? error.message}`);
+    this.#failure ??= createViolation(`L5: ${node.id} stopped by itself: ${error.stack ?? error.message}`);
   }
 
-  #logger(id: NodeId): Logger {
-    const note = (level: string) => (fields: object, message: string) => {
+  #createLogger(id: NodeId): Logger {
+    const createLogFn = (level: string) => (fields: object, message: string) => {
       if (message.startsWith('the index is rebuilt')) this.#marks.add('index rebuild');
-      if (message === 'this node handed over to a new leader') this.#handedOver(id, fields);
+      if (message === 'this node handed over to a new leader') this.#onLeadershipTransferred(id, fields);
       if (message === 'a damaged log entry was repaired') this.#marks.add('repaired entry');
-      if (message === 'traces are deleted') this.#archive.deletionBegun();
+      if (message === 'traces are deleted') this.#archive.onTombstoneAppended();
       if (message.startsWith('the scrub found damage')) this.#marks.add('damage met by the scrub');
-      if (/founded the cluster|of the new cluster/.test(message)) this.#nemesis.onBootstrapStarted(this.#node(id));
+      if (/founded the cluster|of the new cluster/.test(message)) this.#nemesis.onBootstrapStarted(this.#getNode(id));
       if (this.#options.trace !== undefined) this.#journal.log(`${id} ${level}: ${message} ${JSON.stringify(fields)}`);
     };
-    return { debug: note('debug'), info: note('info'), warn: note('warn'), error: note('error') };
+    return {
+      debug: createLogFn('debug'),
+      info: createLogFn('info'),
+      warn: createLogFn('warn'),
+      error: createLogFn('error'),
+    };
   }
 
-  /** For the sake of its disk a leader goes at most once a minute, by its own clock (rule G3). */
-  #handedOver(id: NodeId, fields: object): void {
+  /** A leader may transfer leadership because of its disk at most once a minute, by its own clock (rule G3). */
+  #onLeadershipTransferred(id: NodeId, fields: object): void {
     this.#marks.add('leadership transfer');
-    const why = 'why' in fields ? fields.why : null;
-    if (why !== 'slow disk' && why !== 'low space') return;
+    const reason = 'why' in fields ? fields.why : null;
+    if (reason !== 'slow disk' && reason !== 'low space') return;
     this.#marks.add('handed over for health');
-    const boot = this.#node(id).boot?.name ?? '';
-    const before = this.#reliefs.get(boot);
-    this.#reliefs.set(boot, this.#scheduler.nowMs);
-    if (before !== undefined && this.#scheduler.nowMs - before < reliefGapMsMin)
-      this.#failure ??= violation(`T5: ${id} handed over for ${why} twice within a minute`);
+    const boot = this.#getNode(id).boot?.name ?? '';
+    const previous = this.#healthTransferTimesMs.get(boot);
+    this.#healthTransferTimesMs.set(boot, this.#scheduler.nowMs);
+    if (previous !== undefined && this.#scheduler.nowMs - previous < minHealthTransferGapMs)
+      this.#failure ??= createViolation(`T5: ${id} handed over for ${reason} twice within a minute`);
   }
 
-  #explain(error: unknown): SimulationFailure {
+  #createFailure(error: unknown): SimulationFailure {
     const cause = this.#failure ?? (error instanceof Error ? error : new Error(String(error)));
     return new SimulationFailure({
       seed: this.#options.seed,
       verdict: cause instanceof Violation ? cause.message : (cause.stack ?? cause.message),
       lastLines: this.#journal.lastLines,
-      faultNumbers: this.#nemesis.faultIds,
+      faultIds: this.#nemesis.faultIds,
       timeMs: this.#scheduler.nowMs,
       events: this.#journal.events,
       cause,
@@ -766,35 +801,35 @@ class Simulation {
   }
 }
 
-/** Of most seeds something expires: by age in some seconds, or by bytes after some dozens of exports. */
+/** Most seeds expire data: by age after several seconds, or by size after a few dozen exports. */
 function drawRetention(random: SimRandom): SimRetention {
-  const by = random.pick(['nothing', 'age', 'age', 'both', 'bytes', 'bytes']);
+  const policy = random.pick(['nothing', 'age', 'age', 'both', 'bytes', 'bytes']);
   return {
-    ageMs: by === 'age' || by === 'both' ? random.between(5_000, 20_000) : null,
-    bytes: by === 'bytes' || by === 'both' ? random.between(8_000, 60_000) : null,
+    ageMs: policy === 'age' || policy === 'both' ? random.between(5_000, 20_000) : null,
+    bytes: policy === 'bytes' || policy === 'both' ? random.between(8_000, 60_000) : null,
   };
 }
 
-/** Entry times and the time that age goes by may each be off by the tolerance, and chips run a tenth too fast. */
-function ageMsMinOf({ ageMs, bytes }: SimRetention): number | null {
+/** Entry times and the retention clock can each be off by the tolerance, and clocks can run 10% fast. */
+function computeMinAgeMs({ ageMs, bytes }: SimRetention): number | null {
   return ageMs === null || bytes !== null ? null : 0.9 * ageMs - 2 * clockToleranceMs;
 }
 
-/** A check that fails ends the run, and not the client that made it. */
-function guarded(witness: ApWitness, guard: (check: () => void) => void): ApObserver {
+/** Wraps the checker so that a violation ends the run, rather than just the client that triggered it. */
+function createApObserver(checker: ApChecker, captureViolation: (check: () => void) => void): ApObserver {
   return {
-    reads: () => witness.reads(),
-    acknowledged: (...acknowledged) => guard(() => witness.acknowledged(...acknowledged)),
-    shown: (shown) => guard(() => witness.shown(shown)),
+    beginRead: () => checker.beginRead(),
+    onLocalAck: (...args) => captureViolation(() => checker.onLocalAck(...args)),
+    checkRead: (read) => captureViolation(() => checker.checkRead(read)),
   };
 }
 
-function targetsOf(nodes: readonly SimNode[]): ClientTarget[] {
+function toTargets(nodes: readonly SimNode[]): ClientTarget[] {
   return nodes.flatMap(({ id, boot }) =>
     boot?.store == null ? [] : [{ id, store: boot.store, process: boot.process }],
   );
 }
 
-function nameOf(message: PeerMessage): string {
+function getMessageName(message: PeerMessage): string {
   return message.kind === 'raft' ? message.message.type : message.kind;
 }

@@ -1,7 +1,7 @@
 /** The definition of a fault, and the context through which it acts on the cluster. */
 import type { ConfigurationTracker } from '../configuration-tracker.ts';
 import type { FaultAtlas } from '../fault-atlas.ts';
-import type { BrokenInvariant } from '../invariants.ts';
+import type { ViolationMessage } from '../invariants.ts';
 import type { SimLinks } from '../links.ts';
 import type { SimRandom } from '../platform/random.ts';
 import type { SimScheduler } from '../platform/scheduler.ts';
@@ -35,7 +35,7 @@ export interface FaultContext {
   /** Suppresses new random faults for this long, as well as follow-up faults that check `isSuppressed`. */
   readonly suppressFaults: (durationMs: number) => void;
   readonly isSuppressed: () => boolean;
-  readonly reportViolation: (message: BrokenInvariant) => void;
+  readonly reportViolation: (message: ViolationMessage) => void;
 }
 
 export interface Fault {

@@ -31,13 +31,13 @@ export function deleteWithLaggingFollower(ctx: FaultContext, deletions: Deletion
   // Stay below the tail that is verified at startup: damage there may truncate the log.
   const maxIndex = Math.min(ctx.getCommitIndex() - 20, node.view.findIndexBeforeTail(3 * verifiedTailBytes));
   const oldEntries = listEntries(node, maxIndex).slice(-40);
-  const traceIds = deletions.lastingIn(oldEntries.map(({ payload }) => payload));
+  const traceIds = deletions.findLongLivedTraces(oldEntries.map(({ payload }) => payload));
   if (traceIds.length === 0) return;
   ctx.record('a deletion that does not reach', lagging);
   ctx.suppressFaults(lagMs);
   ctx.links.cut(leader.id, lagging.id);
   ctx.schedule(lagMs, () => ctx.links.heal());
-  ctx.schedule(lagMs - ctx.random.between(0, 500), () => deletions.sendAgain(lagging.id, traceIds));
+  ctx.schedule(lagMs - ctx.random.between(0, 500), () => deletions.resend(lagging.id, traceIds));
   deletions.deleteNow(leader.id, traceIds);
   const damageRewrittenEntries = (): boolean => {
     const rewritten = oldEntries.filter(({ index, payload }) => {

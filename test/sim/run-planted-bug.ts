@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { runPlanted } from '../support/planted-process.ts';
 import type { PlantedBug } from './plants.ts';
 
-export interface Replanted {
-  /** An invariant was violated, and it is one of those expected to catch this bug. */
+export interface PlantedBugResult {
+  /** True if the run violated one of the invariants that are expected to catch this bug. */
   readonly caught: boolean;
   /** The line that names the seed and the violated invariant; empty if there is none. */
   readonly verdict: string;
@@ -20,16 +20,16 @@ export function readPlantSeeds(): Record<string, number> {
   return JSON.parse(readFileSync(plantSeedsPath, 'utf8')) as Record<string, number>;
 }
 
-/** Runs the recorded seed of the bug, unless `how.options` selects other seeds. */
-export async function replant(
+/** Runs the bug's recorded seed, unless `overrides.options` selects other seeds. */
+export async function runPlantedBug(
   bug: PlantedBug,
-  how: { readonly options?: readonly string[]; readonly shrinks?: boolean } = {},
-): Promise<Replanted> {
+  overrides: { readonly options?: readonly string[]; readonly shouldShrink?: boolean } = {},
+): Promise<PlantedBugResult> {
   const { code, output } = await runPlanted(bug, 'test/sim/main.ts', [
     ...(bug.modes === true ? ['--modes'] : []),
     ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
-    ...(how.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
-    ...(how.shrinks === true ? [] : ['--no-shrink']),
+    ...(overrides.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
+    ...(overrides.shouldShrink === true ? [] : ['--no-shrink']),
   ]);
   const verdicts = [...output.matchAll(/^ *(seed \d+: ([A-Z]\d+):.*)/gm)];
   const expected = verdicts.find((match) => bug.caughtBy.some((name) => name === match[2]));

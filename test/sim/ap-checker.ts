@@ -1,0 +1,179 @@
+/**
+ * Checks the guarantees of AP mode (invariants N1 to N8). A span that a node has acknowledged locally is always
+ * readable on that node, and on every node once the cluster has healed. Only damage to that node's disk excuses a loss.
+ */
+import type { Entry, NodeId } from '../../src/raft/types.ts';
+import { readLocalBlockId } from '../../src/store/blocks/block-format.ts';
+import { decodeMode, isAtOrBefore } from '../../src/store/log/log-metadata.ts';
+import type { Consistency } from '../../src/service/consistency.ts';
+import type { DiskView } from './disk-view.ts';
+import { assertInvariant } from './invariant-checker.ts';
+
+/** A snapshot taken when a read starts. */
+export interface ReadStart {
+  readonly sequence: number;
+  /** The latest mode epoch in which any node had acknowledged locally. */
+  readonly epoch: number;
+}
+
+/** The result of a read. */
+export interface ObservedRead {
+  readonly trace: string;
+  readonly node: string;
+  readonly start: ReadStart;
+  readonly consistency: Consistency;
+  /** Includes the spans that have expired. */
+  readonly spanIds: ReadonlySet<string>;
+  /** The members that the response lists as having an undrained local log. */
+  readonly undrainedMembers: ReadonlySet<string>;
+  /** The mode epoch that the node reports. */
+  readonly epoch: number;
+}
+
+export interface ApCheckerOptions {
+  readonly disks: ReadonlyMap<string, DiskView>;
+  /** True for a node whose disk was damaged and that has not caught up since. */
+  readonly isDamaged: (node: string) => boolean;
+  readonly isCommitted: (spanId: string) => boolean;
+  /** Returns the number of scheduler events so far. */
+  readonly getStep: () => number;
+  /** Returns the name of the node's current boot. */
+  readonly getBootName: (node: string) => string;
+  /** Whether the node is a voter or learner. The cluster does not wait for spans accepted by other nodes. */
+  readonly isMember: (node: string) => boolean;
+}
+
+interface LocallyAckedSpan {
+  /**
+   * True if the node's local log has since been damaged. Other nodes may then have the span before this one has it
+   * again.
+   */
+  isLostLocally?: true;
+  readonly node: string;
+  readonly isFromMember: boolean;
+  readonly sequence: number;
+}
+
+export class ApChecker {
+  readonly #options: ApCheckerOptions;
+  /** Locally acknowledged spans, by trace and span ID. */
+  readonly #acked = new Map<string, Map<string, LocallyAckedSpan>>();
+  /** The latest committed local block of each origin. */
+  readonly #latestBlocks = new Map<string, { readonly start: number; readonly number: number }>();
+  /** The latest epoch that each boot has applied. */
+  readonly #appliedEpochs = new Map<string, { readonly epoch: number; readonly step: number }>();
+  #sequence = 0;
+  #epoch = 0;
+  ackedSpanCount = 0;
+
+  constructor(options: ApCheckerOptions) {
+    this.#options = options;
+  }
+
+  /** Called when `node` has acknowledged spans locally. */
+  onLocalAck(node: string, trace: string, spanIds: readonly string[]): void {
+    const disk = this.#options.disks.get(node);
+    const epoch = disk?.hardState()?.modeEpoch ?? 0;
+    const lastSwitch = this.#appliedEpochs.get(this.#options.getBootName(node)) ?? { epoch, step: 0 };
+    assertInvariant(epoch % 2 === 1, () => `N1: ${node} acknowledged alone, but its hard state names epoch ${epoch}`);
+    // The response may have been sent in the same step in which the node applied the switch, just before it did so. A
+    // later epoch in the hard state arrived with an installed base, which is not observed as an applied entry.
+    assertInvariant(
+      lastSwitch.epoch % 2 === 1 || lastSwitch.epoch < epoch || lastSwitch.step === this.#options.getStep(),
+      () => `N1: ${node} acknowledged alone, but has applied epoch ${lastSwitch.epoch}`,
+    );
+    this.#epoch = Math.max(this.#epoch, epoch);
+    this.#sequence += 1;
+    const acked = this.#acked.get(trace) ?? new Map<string, LocallyAckedSpan>();
+    this.#acked.set(trace, acked);
+    for (const spanId of spanIds) {
+      assertInvariant(
+        disk?.localLogContains(Buffer.from(spanId, 'hex')) === true || this.#options.isCommitted(spanId),
+        () => `N2: ${node} acknowledged span ${spanId}, which is not on its disk`,
+      );
+      if (!acked.has(spanId))
+        acked.set(spanId, { node, sequence: this.#sequence, isFromMember: this.#options.isMember(node) });
+      this.ackedSpanCount += 1;
+    }
+  }
+
+  /** The mode that a node reports must survive a crash (rule H6). */
+  checkReportedEpoch(node: string, epoch: number): void {
+    const persistedEpoch = this.#options.disks.get(node)?.hardState()?.modeEpoch ?? 0;
+    assertInvariant(
+      epoch <= persistedEpoch,
+      () => `N8: ${node} says that it is in epoch ${epoch}, but its hard state names ${persistedEpoch}`,
+    );
+  }
+
+  /** Called whenever a node applies an entry. */
+  onApplied(node: string, boot: string, { kind, payload }: Entry): void {
+    if (kind !== 'mode') return;
+    const epoch = decodeMode(payload);
+    // After a restart, a node may reapply old switches that its hard state already reflects.
+    if (epoch > (this.#options.disks.get(node)?.hardState()?.modeEpoch ?? 0))
+      this.#appliedEpochs.set(boot, { epoch, step: this.#options.getStep() });
+  }
+
+  beginRead(): ReadStart {
+    this.#sequence += 1;
+    return { sequence: this.#sequence, epoch: this.#epoch };
+  }
+
+  checkRead({ trace, node, start, consistency, spanIds, undrainedMembers, epoch }: ObservedRead): void {
+    const isLinearizable = consistency === 'linearizable';
+    assertInvariant(
+      !isLinearizable || epoch > start.epoch || epoch === 0,
+      () =>
+        `N4: ${node} calls a read linearizable in epoch ${epoch}, after a node acknowledged alone in epoch ${start.epoch}`,
+    );
+    for (const [spanId, span] of this.#acked.get(trace) ?? []) {
+      if (span.sequence > start.sequence || spanIds.has(spanId)) continue;
+      assertInvariant(
+        span.node !== node || span.isLostLocally === true || this.#options.isDamaged(node),
+        () => `N3: ${node} does not show span ${spanId}, which it acknowledged alone`,
+      );
+      assertInvariant(
+        !isLinearizable || !span.isFromMember || undrainedMembers.has(span.node) || span.node === node,
+        () =>
+          `N5: a linearizable read on ${node} lacks span ${spanId}, and does not name ${span.node}, which acknowledged it alone`,
+      );
+    }
+  }
+
+  /** After all faults have healed, a read on any node must return every span. */
+  checkFinalRead(node: string, trace: string, spanIds: ReadonlySet<string>): void {
+    for (const [spanId, span] of this.#acked.get(trace) ?? [])
+      assertInvariant(
+        !span.isFromMember || spanIds.has(spanId),
+        () => `N7: span ${spanId}, which ${span.node} acknowledged alone, is not on ${node}`,
+      );
+  }
+
+  /** Called when the node's local log is lost, along with the spans that were stored only there. */
+  onLocalLogLost(node: NodeId): void {
+    for (const spans of this.#acked.values())
+      for (const [spanId, span] of spans) {
+        if (span.node !== node) continue;
+        span.isLostLocally = true;
+        if (!this.#options.isCommitted(spanId)) spans.delete(spanId);
+      }
+  }
+
+  /**
+   * Called when an entry is applied for the first time. Each local block must enter the Raft log once, in its origin's
+   * order.
+   */
+  onCommitted({ index, payload, kind }: Entry): void {
+    const block = kind === 'block' ? readLocalBlockId(payload) : null;
+    if (block === null) return;
+    const { origin, start, number } = block;
+    const latest = this.#latestBlocks.get(origin);
+    assertInvariant(
+      latest === undefined || !isAtOrBefore(block, latest),
+      () =>
+        `N6: entry ${index} is own block ${start}/${number} of ${origin}, but ${latest?.start}/${latest?.number} is in the log already`,
+    );
+    this.#latestBlocks.set(origin, { start, number });
+  }
+}

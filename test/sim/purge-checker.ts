@@ -1,0 +1,93 @@
+/** Checks each node's reports about purged traces against the log on its disk (invariants Y2 and Y3). */
+import { asIndex, type Entry, type LogIndex, type NodeId } from '../../src/raft/types.ts';
+import { decodeTrim } from '../../src/store/log/trim-record.ts';
+import type { PeerMessage } from '../../src/replication/transport/transport.ts';
+import { DeletedTraces } from './deleted-traces.ts';
+import type { DiskView, EntryOnDisk } from './disk-view.ts';
+import { createViolation } from './invariant-checker.ts';
+
+export class PurgeChecker {
+  readonly #disks: ReadonlyMap<NodeId, DiskView>;
+  readonly #deleted = new DeletedTraces();
+  /**
+   * The payload that each node last wrote at each index. Damage can restore an older payload, which is not the node's
+   * fault.
+   */
+  readonly #written = new Map<NodeId, Map<LogIndex, Uint8Array>>();
+  /** Indexes of the committed `erase` entries, ascending. */
+  readonly #tombstoneIndexes: LogIndex[] = [];
+  /** The payloads of committed blocks before any purge. */
+  readonly #originalPayloads = new Map<LogIndex, Uint8Array>();
+  /** For each disk, the last entry verified to be free of the traces deleted up to `cleanTo`. */
+  readonly #checked = new Map<NodeId, { readonly cleanTo: LogIndex; readonly last: number }>();
+
+  constructor(disks: ReadonlyMap<NodeId, DiskView>) {
+    this.#disks = disks;
+  }
+
+  /** Called when an entry is applied for the first time on any node. */
+  onCommitted(entry: Entry): void {
+    this.#deleted.onCommitted(entry);
+    if (entry.kind === 'block') this.#originalPayloads.set(entry.index, entry.payload);
+    if (entry.kind === 'erase') this.#tombstoneIndexes.push(entry.index);
+    if (entry.kind === 'trim') this.#checkTrim(entry);
+  }
+
+  #checkTrim({ index, payload }: Entry): void {
+    const { position, facts } = decodeTrim(payload);
+    const latestTombstone = this.#tombstoneIndexes.findLast((tombstoneIndex) => tombstoneIndex <= position.index) ?? 0;
+    if ((facts?.erased?.newest.index ?? 0) < latestTombstone)
+      throw createViolation(
+        `Y3: entry ${index} trims the log up to ${position.index}, and forgets the deletion of entry ${latestTombstone}`,
+      );
+  }
+
+  /** Returns whether the entry is a block that contains deleted traces. */
+  containsDeletedTraces({ kind, payload }: Entry): boolean {
+    return kind === 'block' && !this.#deleted.isEmpty && this.#deleted.findDeleted([payload]) !== null;
+  }
+
+  getOriginalPayload(index: LogIndex): Uint8Array | undefined {
+    return this.#originalPayloads.get(index);
+  }
+
+  /**
+   * Returns whether `node` has written this entry without deleted traces. If its disk still contains them, damage has
+   * restored an older value. The simulated disk can do that even after a compaction, which LevelDB cannot.
+   */
+  hasPurged(node: NodeId, index: number | null): boolean {
+    const payload = index === null ? undefined : this.#written.get(node)?.get(asIndex(index));
+    return payload !== undefined && this.#deleted.findDeleted([payload]) === null;
+  }
+
+  /** Called when an entry becomes durable on the disk of `node`. */
+  onWritten(node: NodeId, { index, payload }: EntryOnDisk): void {
+    const payloads = this.#written.get(node) ?? new Map<LogIndex, Uint8Array>();
+    this.#written.set(node, payloads.set(index, payload));
+    const checked = this.#checked.get(node);
+    if (checked !== undefined && index <= checked.last) this.#checked.set(node, { ...checked, last: index - 1 });
+  }
+
+  /**
+   * Checks a report that `node` sends. Spans can be resent after their deletion, so entries after `cleanTo` are checked
+   * only once the node has applied them.
+   */
+  onMessageSent(node: NodeId, peerMessage: PeerMessage): void {
+    const disk = this.#disks.get(node);
+    if (peerMessage.kind !== 'report' || peerMessage.clean.cleanTo === 0 || disk === undefined) return;
+    const { cleanTo } = peerMessage.clean;
+    const checked = this.#checked.get(node);
+    const after = Math.max(disk.base, checked?.cleanTo === cleanTo ? checked.last : 0);
+    const last = Math.max(after, cleanTo, peerMessage.applied);
+    for (let index = asIndex(after + 1); index <= last; index = asIndex(index + 1)) {
+      const payload = this.#written.get(node)?.get(index);
+      const trace = payload === undefined ? null : this.#deleted.findDeleted([payload], cleanTo);
+      const entry = trace === null ? null : disk.entry(index);
+      if (entry !== null && this.#deleted.findDeleted([entry.payload], cleanTo) !== null)
+        throw createViolation(
+          `Y2: ${node} says that it is clean up to entry ${cleanTo}, and its entry ${index} has ${trace}`,
+        );
+    }
+    this.#checked.set(node, { cleanTo, last });
+  }
+}

@@ -1,0 +1,370 @@
+/**
+ * A simulated object store for the archive, which also checks the log's guarantees about it (invariants V1 to V4). It
+ * has no conditional writes. Uploads can fail, succeed without a response, or complete late, even after their process
+ * has died.
+ */
+import type { ArchiveOptions } from '../../src/archive/archiver.ts';
+import type { PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
+import { toPurgedName, formatFileName, toHeldCopyName, parseHeldTraceId } from '../../src/archive/file-name.ts';
+import { removeRanges, sweep } from '../../src/archive/sweep.ts';
+import type { Entry, LogIndex } from '../../src/raft/types.ts';
+import { BlockReader } from '../../src/store/blocks/block-reader.ts';
+import { toTraceSet } from '../../src/store/tombstone-set.ts';
+import { withoutTraces } from '../../src/store/blocks/trace-removal.ts';
+import {
+  type ArchivedFile,
+  type ArchiveRecord,
+  decodeArchiveRecord,
+  type Hold,
+} from '../../src/store/log/archive-record.ts';
+import { replayHolds } from '../../src/store/log/hold-list.ts';
+import { decodeTrim } from '../../src/store/log/trim-record.ts';
+import { createMemoryStore } from '../archive/memory-store.ts';
+import { hasTrace } from '../archive/memory-worker.ts';
+import { DeletedTraces } from './deleted-traces.ts';
+import type { ViolationMessage } from './invariants.ts';
+import { simCodec } from './platform/codec.ts';
+import type { SimProcess } from './platform/process.ts';
+import type { SimRandom } from './platform/random.ts';
+import type { SimScheduler } from './platform/scheduler.ts';
+
+export interface SimArchiveOptions {
+  readonly scheduler: SimScheduler;
+  readonly random: SimRandom;
+  readonly reportViolation: (message: ViolationMessage) => void;
+  /**
+   * Starts to delete some traces of these blocks through the given process. Returns false if there are none to delete.
+   */
+  readonly startDeletion: (payloads: readonly Uint8Array[], process: SimProcess) => boolean;
+  /**
+   * True once uploads must stop failing. The leader backs off after each failure, so the purge would otherwise have no
+   * time bound.
+   */
+  readonly areUploadsReliable: () => boolean;
+}
+
+interface StoredFile {
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  /** Hashes of the blocks in the file. */
+  readonly blocks: readonly string[];
+  readonly payloads: readonly Uint8Array[];
+  /** Hashes of the adjacent blocks that the writer also read. */
+  readonly adjacentHashes: string;
+}
+
+/** Fraction of seeds that have an archive. */
+const archiveShare = 0.2;
+/** Fraction of those seeds in which archive files expire. */
+const expiryShare = 0.5;
+/** In seeds with deletions, the fraction of uploads during which traces of the file are deleted. */
+const racingDeletionShare = 0.4;
+/** Some of those files cannot be purged for this long, so that other files are purged first. */
+const busyMs = 6_000;
+const uploadOutcomes = ['stored', 'stored', 'stored', 'stored', 'refused', 'no answer', 'late'];
+
+export class SimArchive {
+  readonly #options: SimArchiveOptions;
+  readonly #isEnabled: boolean;
+  /** With retention rules, a file is not written until the blocks that follow it are available. */
+  readonly #hasRetentionRules: boolean;
+  readonly #files = new Map<string, StoredFile>();
+  /** Hashes of the committed blocks that are not archived yet, by index. */
+  readonly #blocks = new Map<LogIndex, string>();
+  /** Null until archiving has started. */
+  #archivedTo: LogIndex | null = null;
+  /** If true, files expire as soon as possible. */
+  readonly #hasExpiry: boolean;
+  /** Copies of held traces: the hashes of their source blocks, by file name. */
+  readonly #copies = new Map<string, string>();
+  /** Files that the log has expired or replaced, and that may be removed. */
+  readonly #expired = new Set<string>();
+  /** The current holds, according to the log. */
+  #holds: readonly Hold[] = [];
+  /** Number of files that the log has recorded. */
+  files = 0;
+  readonly #deleted = new DeletedTraces();
+  /**
+   * The files that the log currently references, each with the index up to which its deletions are recorded as purged.
+   */
+  readonly #referenced = new Map<string, LogIndex>();
+  /** The time before which each file cannot be purged, by name. */
+  readonly #busyUntilMs = new Map<string, number>();
+  /** Number of `erase` entries that leaders have appended. */
+  #tombstoneCount = 0;
+  /** The cached value of `isPurged`, or null if it is outdated. */
+  #isPurgedCache: boolean | null = null;
+  /** Number of copies of held traces that the log has recorded. */
+  held = 0;
+
+  constructor(options: SimArchiveOptions) {
+    this.#options = options;
+    this.#isEnabled = options.random.chance(archiveShare);
+    this.#hasRetentionRules = options.random.fork('minute').chance(0.5);
+    this.#hasExpiry = options.random.fork('expiry').chance(expiryShare);
+  }
+
+  /** Whether this seed places holds on traces. */
+  get hasHolds(): boolean {
+    return this.#isEnabled && this.#hasExpiry;
+  }
+
+  /**
+   * Creates the archive options for one boot. Each boot has different settings; only the leader's apply, and only to
+   * later files.
+   */
+  createOptions(process: SimProcess, random: SimRandom): ArchiveOptions | null {
+    if (!this.#isEnabled) return null;
+    const { scheduler, areUploadsReliable } = this.#options;
+    const never = new Promise<never>(() => undefined);
+    const sleep = (ms: number): Promise<void> => new Promise((resolve) => void process.after(ms, resolve));
+    const waitForDeletion = async (): Promise<void> => {
+      const initialCount = this.#tombstoneCount;
+      for (let waitedMs = 0; waitedMs < 200 && this.#tombstoneCount === initialCount; waitedMs += 1) await sleep(1);
+    };
+    const raceRandom = random.fork('overtaking');
+    const upload = async (prepared: readonly PreparedFile[]): Promise<readonly ArchivedFile[]> => {
+      const payloads = prepared.flatMap(({ stored }) => stored.payloads);
+      const racesWithDeletion =
+        raceRandom.chance(racingDeletionShare) && this.#options.startDeletion(payloads, process);
+      // A quick upload finishes before the deletion is applied. The log then records the file late, possibly after it
+      // has declared the archive purged.
+      const isQuick = racesWithDeletion && raceRandom.chance(0.5);
+      if (isQuick) for (const { file } of prepared) this.#busyUntilMs.set(file.name, scheduler.nowMs + busyMs);
+      await (isQuick ? waitForDeletion() : sleep(random.between(10, 400)));
+      const outcome =
+        isQuick || areUploadsReliable()
+          ? 'stored'
+          : random.pick(racesWithDeletion ? ['stored', 'late'] : uploadOutcomes);
+      const store = (): void => {
+        for (const { file, stored } of prepared) this.#store(file.name, stored);
+      };
+      if (outcome === 'late') scheduler.after(random.between(500, 15_000), store);
+      else if (outcome !== 'refused') store();
+      if (!process.alive) return never;
+      if (outcome !== 'stored') throw new Error(`the upload was ${outcome}`);
+      return prepared.map(({ file }) => file);
+    };
+    const latency = random.fork('latency');
+    const bucket = createMemoryStore({
+      names: () => [...this.#files.keys(), ...this.#copies.keys()],
+      payloads: (name) => this.#files.get(name)?.payloads,
+      remove: (name) => this.#delete(name),
+      delay: () => sleep(latency.between(5, 100)),
+    });
+    return {
+      location: 'simulated',
+      settings: {
+        everyMs: 1_000 * (2 + random.below(7)),
+        keep: this.#hasRetentionRules ? [{ service: '*', days: 1 }] : [],
+      },
+      worker: {
+        write: async (task) => upload(await prepareFile(task, this.#hasExpiry ? '0d' : 'always')),
+        purge: async (task) => {
+          const heldTraceId = parseHeldTraceId(task.file.name);
+          // A copy of a held trace contains no other trace.
+          if (heldTraceId !== null)
+            return toTraceSet(task.traceIds).has(Buffer.from(heldTraceId, 'hex')) ? [] : [task.file];
+          const stored = this.#files.get(task.file.name);
+          if (stored === undefined) throw new Error(`${task.file.name} is missing`);
+          if (!areUploadsReliable() && scheduler.nowMs < (this.#busyUntilMs.get(task.file.name) ?? 0))
+            throw new Error(`${task.file.name} cannot be read now`);
+          const prepared = purgeFile(task, stored);
+          return prepared === null ? [task.file] : upload(prepared);
+        },
+        sweep: (task) => sweep(bucket, task),
+        hasFiles: (files) => Promise.resolve(files.every(({ name }) => this.#files.has(name))),
+        copyTraces: async (file, traceIds) => {
+          await sleep(random.between(10, 400));
+          if (random.chance(0.2)) throw new Error('a copy was refused');
+          return this.#copy(file, traceIds);
+        },
+        remove: (files) => {
+          for (const { name } of files)
+            if (!this.#expired.has(name))
+              this.#options.reportViolation(`V2: ${name} is deleted, and the log does not say so`);
+          return Promise.resolve();
+        },
+        removeRanges: (ranges) => removeRanges(bucket, ranges),
+        close: () => Promise.resolve(),
+      },
+    };
+  }
+
+  /** True if no file contains a deleted trace, whether or not the log references the file. */
+  get isPurged(): boolean {
+    this.#isPurgedCache ??= [...this.#files.values()].every(
+      ({ payloads }) => this.#deleted.findDeleted(payloads) === null,
+    );
+    return this.#isPurgedCache;
+  }
+
+  /**
+   * Files must not overlap, because a DuckDB query reads every file that it finds, even one that the log does not
+   * reference yet. After a deletion, the original and purged versions of a file coexist for a while.
+   */
+  #store(name: string, file: StoredFile): void {
+    for (const [otherName, { first, last }] of this.#files)
+      if (this.#deleted.isEmpty && otherName !== name && first <= file.last && file.first <= last)
+        this.#options.reportViolation(`V1: the files ${otherName} and ${name} have the same spans`);
+    if ((this.#files.get(name) ?? file).adjacentHashes !== file.adjacentHashes)
+      this.#options.reportViolation(
+        `V1: two writers of ${name} looked at other spans beside it, so they sort traces differently`,
+      );
+    this.#files.set(name, file);
+    this.#isPurgedCache = null;
+    this.#checkPurged(name, 'an upload has ended');
+  }
+
+  #checkPurged(name: string, occasion: string): void {
+    const cleanTo = this.#referenced.get(name) ?? 0;
+    const trace = this.#deleted.findDeleted(this.#files.get(name)?.payloads ?? [], cleanTo);
+    if (trace !== null)
+      this.#options.reportViolation(
+        `V4: ${occasion}. The log says that ${name} is clean up to entry ${cleanTo}, and it has ${trace}`,
+      );
+  }
+
+  #delete(name: string): void {
+    if (this.#referenced.has(name)) this.#options.reportViolation(`V1: ${name} is deleted, and the log names it`);
+    this.#files.delete(name);
+    this.#copies.delete(name);
+    this.#isPurgedCache = null;
+  }
+
+  #copy(file: ArchivedFile, traceIds: readonly string[]): readonly ArchivedFile[] {
+    return traceIds.flatMap((traceId) => {
+      const blocks = this.#findBlocksWithTrace(file.name, traceId);
+      if (blocks === '') return [];
+      const name = toHeldCopyName(file.name, traceId);
+      this.#copies.set(name, blocks);
+      return [{ ...file, name }];
+    });
+  }
+
+  /** Returns the joined hashes of the file's blocks that contain the trace. */
+  #findBlocksWithTrace(name: string, traceId: string): string {
+    const { blocks = [], payloads = [] } = this.#files.get(name) ?? {};
+    return blocks.filter((_, position) => hasTrace(payloads[position] as Uint8Array, traceId)).join();
+  }
+
+  /** Called when a leader has appended an `erase` entry. */
+  onTombstoneAppended(): void {
+    this.#tombstoneCount += 1;
+  }
+
+  /** Called when an entry is applied for the first time on any node. */
+  onCommitted(entry: Entry): void {
+    if (!this.#isEnabled) return;
+    if (entry.kind === 'block') this.#blocks.set(entry.index, entry.hash);
+    if (entry.kind === 'archive') this.#applyArchiveRecord(entry);
+    if (entry.kind === 'erase') {
+      this.#deleted.onCommitted(entry);
+      this.#isPurgedCache = null;
+    }
+    if (entry.kind === 'trim') this.#checkTrim(decodeTrim(entry.payload).position.index);
+  }
+
+  #applyArchiveRecord({ index, payload }: Entry): void {
+    const record = decodeArchiveRecord(payload);
+    if (record.what === 'files' || record.what === 'clean')
+      for (const { name, cleanTo } of record.files) this.#referenced.set(name, cleanTo);
+    if (record.what === 'expire') for (const { name, cleanTo } of record.held) this.#referenced.set(name, cleanTo);
+    if (record.what === 'expire' || record.what === 'clean')
+      for (const name of record.names) this.#referenced.delete(name);
+    // A `clean` record covers every file that the log references at that point.
+    if (record.what === 'clean')
+      for (const [name, cleanTo] of this.#referenced)
+        if (cleanTo < record.cleanTo) this.#referenced.set(name, record.cleanTo);
+    for (const name of this.#referenced.keys()) this.#checkPurged(name, `entry ${index} is committed`);
+    if (record.what === 'files') {
+      const { first, to, files: recordedFiles } = record;
+      if (first !== (this.#archivedTo ?? 0) + 1)
+        this.#options.reportViolation(
+          `V1: entry ${index} archives from ${first} on, and the last one ended at ${this.#archivedTo}`,
+        );
+      const expected = [...this.#blocks].filter(([blockIndex]) => blockIndex >= first && blockIndex <= to);
+      const actual = recordedFiles.flatMap(({ name }) => this.#files.get(name)?.blocks ?? []);
+      if (actual.join() !== expected.map(([, hash]) => hash).join())
+        this.#options.reportViolation(
+          `V1: the files of entry ${index} have ${actual.length} of ${expected.length} blocks`,
+        );
+      for (const [blockIndex] of expected) this.#blocks.delete(blockIndex);
+      this.files += recordedFiles.length;
+    }
+    if (record.what === 'clean') {
+      for (const { name } of record.files)
+        if (!this.#files.has(name))
+          this.#options.reportViolation(`V1: entry ${index} names ${name}, which is not there`);
+      for (const name of record.names) this.#expired.add(name);
+    }
+    if (record.what === 'holds')
+      this.#holds = replayHolds([...(record.holds === undefined ? [] : [{ added: this.#holds, ended: [] }]), record]);
+    if (record.what === 'expire') this.#expire(index, record);
+    this.#archivedTo = record.to;
+  }
+
+  #expire(index: LogIndex, { names, held: copies }: Pick<ArchiveRecord & { what: 'expire' }, 'names' | 'held'>): void {
+    this.held += copies.length;
+    for (const name of names) {
+      this.#expired.add(name);
+      for (const { traceId, ticket } of this.#holds) {
+        const blocks = this.#findBlocksWithTrace(name, traceId);
+        const copy = copies.find((candidate) => candidate.name === toHeldCopyName(name, traceId));
+        const isLost = blocks !== '' && (copy === undefined || this.#copies.get(copy.name) !== blocks);
+        if (isLost || parseHeldTraceId(name) === traceId)
+          this.#options.reportViolation(`V2: entry ${index} lets ${name} expire, and ${traceId} is held for ${ticket}`);
+      }
+    }
+  }
+
+  #checkTrim(base: LogIndex): void {
+    const lost = [...this.#blocks.keys()].filter((blockIndex) => blockIndex <= base);
+    if (this.#archivedTo !== null && lost.length > 0)
+      this.#options.reportViolation(`V1: ${lost.length} blocks up to ${base} expire and are not archived`);
+    for (const blockIndex of lost) this.#blocks.delete(blockIndex);
+  }
+}
+
+interface PreparedFile {
+  readonly file: ArchivedFile;
+  readonly stored: StoredFile;
+}
+
+/** Rewrites a file without the deleted traces. Returns null if it contains none of them. */
+function purgeFile({ file, traceIds, cleanTo }: PurgeTask, stored: StoredFile): readonly PreparedFile[] | null {
+  const deleted = toTraceSet(traceIds);
+  const payloads = stored.payloads.map((payload) => withoutTraces(payload, deleted, simCodec));
+  if (payloads.every((payload, position) => payload === stored.payloads[position])) return null;
+  if (payloads.every((payload) => new BlockReader(payload, simCodec).slices().next().done)) return [];
+  return [{ file: { ...file, name: toPurgedName(file.name, cleanTo), cleanTo }, stored: { ...stored, payloads } }];
+}
+
+async function prepareFile(
+  { epoch, first, last, cleanTo, blocks, adjacentBlocks }: WriteTask,
+  keep: string,
+): Promise<readonly PreparedFile[]> {
+  const entries: Entry[] = [];
+  for await (const batch of blocks(first)) entries.push(...batch);
+  const adjacentHashes: string[] = [];
+  for await (const batch of adjacentBlocks()) adjacentHashes.push(...batch.map(({ hash }) => hash));
+  const [firstEntry, lastEntry] = [entries[0], entries.at(-1)];
+  if (firstEntry === undefined || lastEntry === undefined) return [];
+  const file: ArchivedFile = {
+    ...{
+      name: formatFileName({ epoch, keep, firstMs: firstEntry.timeMs, first, last, cleanTo }),
+      first,
+      last,
+      firstMs: firstEntry.timeMs,
+      lastMs: lastEntry.timeMs,
+    },
+    ...{ earliestNanos: '0', latestNanos: '0', spans: entries.length, bytes: 1, filterBytes: 1 },
+    ...{ sha256: '', filterSha256: '', cleanTo },
+  };
+  const stored = {
+    ...{ first, last, adjacentHashes: adjacentHashes.join() },
+    blocks: entries.map(({ hash }) => hash),
+    payloads: entries.map(({ payload }) => payload),
+  };
+  return [{ file, stored }];
+}
