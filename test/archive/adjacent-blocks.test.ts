@@ -11,7 +11,7 @@ import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { getPosition, getEntryStats } from '../../src/store/log/entry.ts';
 import type { WindowInfo } from '../../src/store/index/window-list.ts';
 import { Retention } from '../../src/replication/maintenance/retention.ts';
-import { entryAfter } from '../store/support.ts';
+import { makeEntryAfter } from '../store/entry-fixtures.ts';
 
 const marginMs = 2_000;
 const settings = { everyMs: 5_000, keep: [{ service: '*', days: 1 }] };
@@ -23,7 +23,7 @@ function createLog(gaps: readonly number[]): Entry[] {
     const previous = log.at(-1);
     const timeMs = (previous?.timeMs ?? 1_000) + Math.abs(gap);
     const payload = new Uint8Array(gap < 0 ? 0 : 10);
-    log.push(entryAfter(previous === undefined ? emptyLog : getPosition(previous), { timeMs, payload }));
+    log.push(makeEntryAfter(previous === undefined ? emptyLog : getPosition(previous), { timeMs, payload }));
   }
   return log;
 }

@@ -9,7 +9,7 @@ import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { visitBlockSpans } from '../../src/query/scan/block-spans.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { simCodec } from '../sim/platform/codec.ts';
-import { traceIdOf } from '../store/exports.ts';
+import { makeTraceId } from '../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 import { Visibility } from '../../src/query/visibility.ts';
@@ -368,7 +368,7 @@ test('purges a deleted trace from all files, including one that a former leader 
   expect(before.size).toBeGreaterThan(1);
   const [node] = cluster.nodes;
   const deleteTraces = async (...traces: readonly number[]): Promise<void> => {
-    const traceIds = Buffer.concat(traces.map((trace) => traceIdOf(trace)));
+    const traceIds = Buffer.concat(traces.map((trace) => makeTraceId(trace)));
     const request = { traceIds, spans: traces.length, ticket: null, by: null };
     await cluster.scheduler.complete(node.opened.deletions.deleteTraces(request));
   };

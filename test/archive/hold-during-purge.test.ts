@@ -1,10 +1,10 @@
 /** Another `archive` entry is appended while a file is being rewritten without a deleted trace. */
 import { expect, test } from 'vitest';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
-import { traceIdOf } from '../store/exports.ts';
+import { makeTraceId } from '../store/export-fixtures.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 
-const toHexTraceId = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
+const toHexTraceId = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
 
 test('a hold placed during a purge does not leave the deleted trace in the archive', async () => {
   const worker = new MemoryWorker();
@@ -38,7 +38,7 @@ test('a hold placed during a purge does not leave the deleted trace in the archi
     });
   };
   await cluster.scheduler.complete(
-    node.opened.deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
+    node.opened.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
   );
   await cluster.runFor(60_000);
   expect(findFilesWithTrace(1)).toEqual([]);

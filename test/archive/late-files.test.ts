@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest';
 import type { PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
-import { traceIdOf } from '../store/exports.ts';
+import { makeTraceId } from '../store/export-fixtures.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 
-const traceId = Buffer.from(traceIdOf(1)).toString('hex');
+const traceId = Buffer.from(makeTraceId(1)).toString('hex');
 
 /** Writes two files per range, as --archive-keep can. The first attempt to purge the second file fails. */
 class TwoFileWorker extends MemoryWorker {
@@ -51,7 +51,7 @@ test('the entry that replaces one late file does not mark the other as purged', 
   await cluster.scheduler.complete(uploaded.promise);
 
   // The upload finishes before the `erase` entry is applied, so the log cannot record the files immediately.
-  const deletion = leader.opened.deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null });
+  const deletion = leader.opened.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null });
   await cluster.scheduler.complete(deletion, () => {
     if (leader.log.includes('info: traces are deleted')) response.resolve();
     return false;
@@ -64,5 +64,5 @@ test('the entry that replaces one late file does not mark the other as purged', 
     );
   expect(worker.rejections).toBe(1);
   expect(findFilesWithTrace(traceId)).toEqual([]);
-  expect(findFilesWithTrace(Buffer.from(traceIdOf(2)).toString('hex'))).toHaveLength(2);
+  expect(findFilesWithTrace(Buffer.from(makeTraceId(2)).toString('hex'))).toHaveLength(2);
 });

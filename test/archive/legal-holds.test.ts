@@ -6,13 +6,13 @@ import { asIndex } from '../../src/raft/types.ts';
 import type { Hold } from '../../src/store/log/archive-record.ts';
 import { maxHoldChanges } from '../../src/store/log/hold-list.ts';
 import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
-import { traceIdOf } from '../store/exports.ts';
+import { makeTraceId } from '../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 
 const everyMs = 5_000;
 const dayMs = 86_400_000;
-const toHexTraceId = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
+const toHexTraceId = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
 
 class HoldCluster extends StoreCluster {
   readonly worker: MemoryWorker;

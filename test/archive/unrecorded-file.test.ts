@@ -3,7 +3,7 @@
  * deleted.
  */
 import { expect, test, vi } from 'vitest';
-import { traceIdOf } from '../store/exports.ts';
+import { makeTraceId } from '../store/export-fixtures.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 
@@ -21,12 +21,12 @@ test('a purge is not complete while an unrecorded file contains the deleted trac
   await cluster.runFor(2_000);
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2]);
-  const traceId = Buffer.from(traceIdOf(1)).toString('hex');
+  const traceId = Buffer.from(makeTraceId(1)).toString('hex');
   const isStored = (): boolean => [...worker.files.values()].flat().some(({ payload }) => hasTrace(payload, traceId));
   await cluster.until(isStored);
   const { deletions } = node.opened;
   await cluster.scheduler.complete(
-    deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
+    deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
   );
   const getProgress = () => deletions.all.map(({ index }) => node.opened.archive.getPurgeProgress(index))[0];
   await cluster.runFor(20_000);

@@ -1,11 +1,11 @@
 /** Exposes the index windows of a test node to aggregations. */
 import type { HourlyRollups, RollupWindow } from '../../src/query/read-view.ts';
 import { unlimited } from '../../src/platform/semaphore.ts';
-import type { CountedNode } from '../store/index/counted-node.ts';
+import type { IndexedNode } from '../store/index/indexed-node.ts';
 import type { SearchableHour } from '../../src/store/index/searchable-window.ts';
 
 /** Returns the windows, newest first. Reads of hourly rollups and of blocks are counted in `readCounts`. */
-export function getRollupWindows(node: CountedNode, readCounts: { hours: number; blocks: number }): RollupWindow[] {
+export function getRollupWindows(node: IndexedNode, readCounts: { hours: number; blocks: number }): RollupWindow[] {
   const windows = node.indexer.searchableAbove(node.base).toReversed();
   const hours = new Map<object, HourlyRollups>();
   const findHour = ({ ref, rollups }: SearchableHour): HourlyRollups => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { CountedNode, nowMs } from '../store/index/counted-node.ts';
+import { IndexedNode, nowMs } from '../store/index/indexed-node.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
@@ -9,10 +9,10 @@ import { hourMs } from '../../src/common/units.ts';
 import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.ts';
 
 test('counts each span once while a window of an hour with hourly rollups awaits its purge', async () => {
-  const node = new CountedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
+  const node = new IndexedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
   node.everyMs = 600_000;
   await node.start();
-  for (let offset = 0; offset < 48; offset += 1) await node.take();
+  for (let offset = 0; offset < 48; offset += 1) await node.append();
   const { machine, indexer, log, base } = node;
   for (let poll = 0; poll < 5; poll += 1) {
     void indexer.maybeFlush();

@@ -10,7 +10,7 @@ import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { Summarizer } from '../../src/store/blocks/summarizer.ts';
 import { WindowSummary } from '../../src/store/index/window-summary.ts';
-import { entryAfter } from '../store/support.ts';
+import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { naiveRollups } from './naive-rollups.ts';
@@ -74,7 +74,9 @@ export function createStoredWindows(options: StoredWindowsOptions): StoredWindow
     }).body(0);
     const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
     builder.add(request, walkExportSync(request, limits));
-    entries.push(entryAfter(entries.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(blockIndex, timeMs).payload }));
+    entries.push(
+      makeEntryAfter(entries.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(blockIndex, timeMs).payload }),
+    );
     exports.push({ timeMs, spans: naiveSpans(tracesToJson(request)) });
   }
   const windows: RollupWindow[] = [];

@@ -79,7 +79,7 @@ class Follower {
   }
 
   start(): Promise<void> {
-    return this.machine.tell(async ({ platform }) => {
+    return this.machine.run(async ({ platform }) => {
       const log = await this.#openLog();
       if (log.base === null)
         await log.bootstrap({ clusterId: 'c1', configuration: bootstrapConfiguration, formatLevel: 1 });

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../src/common/errors.ts';
 import { limits } from '../../src/common/limits.ts';
-import { exportOf } from '../store/exports.ts';
+import { encodeTestExport } from '../store/export-fixtures.ts';
 import { type ClusterNode, readyStage, type Stage } from './store-cluster.ts';
 
 const MiB = 2 ** 20;
@@ -16,7 +16,7 @@ const readyCluster = (): Promise<Stage> => readyStage(limits.ballastDelayMs + 15
 async function writing({ cluster }: Stage, node: ClusterNode, trace: number): Promise<string> {
   const span = { trace, resource: 'r', scope: 's', text: `span of ${trace}`, startNs: 1, endNs: 2 };
   return cluster.scheduler.complete(
-    node.opened.write(exportOf([span])).then(
+    node.opened.write(encodeTestExport([span])).then(
       () => 'ok',
       (error: unknown) => {
         if (!(error instanceof QuorateError)) throw error;

@@ -1,7 +1,7 @@
 /** Blocks that reach the leader while it writes its log leave together (rule C7). */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { exportOf } from '../store/exports.ts';
+import { encodeTestExport } from '../store/export-fixtures.ts';
 import { readyStage, type Stage } from './store-cluster.ts';
 
 /** Each node is given an export at the same moment, while the leader's disk answers nothing for so long. How long that took, in ms. */
@@ -9,7 +9,9 @@ async function writeEverywhere({ cluster, leader, followers }: Stage, stallMs: n
   const startedMs = cluster.scheduler.nowMs;
   leader.disk.stall(startedMs + stallMs);
   const writes = [leader, ...followers].map((node, n) =>
-    node.opened.write(exportOf([{ trace: n + 1, resource: 'r', scope: 's', text: 'a span', startNs: 1, endNs: 2 }])),
+    node.opened.write(
+      encodeTestExport([{ trace: n + 1, resource: 'r', scope: 's', text: 'a span', startNs: 1, endNs: 2 }]),
+    ),
   );
   await cluster.scheduler.complete(Promise.all(writes));
   return cluster.scheduler.nowMs - startedMs;

@@ -2,14 +2,14 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { type ClusterNode, readyStage, smallExport } from './store-cluster.ts';
-import { traceIdOf } from '../store/exports.ts';
+import { makeTraceId } from '../store/export-fixtures.ts';
 
 /** What a write and a linearizable read through `node` came to, in the order in which they were answered. */
 function askBoth({ opened }: ClusterNode): string[] {
   const answers: string[] = [];
   const note = (what: string) => (error: unknown) => answers.push(`${what}: ${String(error)}`);
   opened.write(smallExport(7)).then(() => answers.push('write: ok'), note('write'));
-  opened.read(traceIdOf(7), 'linearizable').then(() => answers.push('read: ok'), note('read'));
+  opened.read(makeTraceId(7), 'linearizable').then(() => answers.push('read: ok'), note('read'));
   return answers;
 }
 

@@ -55,7 +55,7 @@ export class LoneNode {
   /** What an earlier run left on the disk. */
   async disk(state: HardState, log: { voters: typeof voters; entries: readonly Entry[] } | null): Promise<void> {
     const { disk } = this.machine.platform;
-    await this.machine.tell(async () => {
+    await this.machine.run(async () => {
       const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots));
       await hardState.write(state);
       const blockLog = await BlockLog.open({ keyValue: await disk.openKeyValue('log') });

@@ -26,15 +26,15 @@ import {
 } from '../../src/service/lookup.ts';
 import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import { toByteKey } from '../sim/platform/ordered-bytes.ts';
-import { exportOf, spansIn, type SpanText, traceIdOf } from '../store/exports.ts';
-import { entryAfter } from '../store/support.ts';
+import { encodeTestExport, decodeTestSpans, type TestSpan, makeTraceId } from '../store/export-fixtures.ts';
+import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { isDeep } from '../support/depth.ts';
 import { freshState, LoneNode, voters } from './lone-node.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
-const wanted = traceIdOf(1);
+const wanted = makeTraceId(1);
 
-const spanOf = (number: number, text = ''): SpanText => ({
+const spanOf = (number: number, text = ''): TestSpan => ({
   trace: 1,
   resource: 'r',
   scope: 's',
@@ -43,15 +43,15 @@ const spanOf = (number: number, text = ''): SpanText => ({
   endNs: number,
 });
 
-function payloadOf(spans: readonly SpanText[], counter: number): Uint8Array {
-  const request = exportOf(spans);
+function payloadOf(spans: readonly TestSpan[], counter: number): Uint8Array {
+  const request = encodeTestExport(spans);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 600 });
   builder.add(request, walkExportSync(request, limits));
   return builder.seal(counter, 0).payload;
 }
 
 interface Stored {
-  readonly blocks: readonly (readonly SpanText[])[];
+  readonly blocks: readonly (readonly TestSpan[])[];
   readonly budget: LookupBudget;
   readonly executor?: Executor;
   readonly large?: Semaphore;
@@ -96,7 +96,7 @@ function storeOf({ blocks, budget, executor = openRealExecutor(), large, damaged
   const { beginning = new Beginning() } = more;
   for (const [number, spans] of blocks.entries()) {
     const index = asIndex(10 * (number + 1));
-    entries.set(index, { ...entryAfter(emptyLog, { payload: payloadOf(spans, number) }), index });
+    entries.set(index, { ...makeEntryAfter(emptyLog, { payload: payloadOf(spans, number) }), index });
   }
   const options: LookupOptions = {
     index: { lookup: async () => [...entries.keys()] },
@@ -144,7 +144,7 @@ async function allPages(options: LookupOptions): Promise<TracePage[]> {
   return pages;
 }
 
-const textsIn = ({ trace }: TracePage): string[] => spansIn(trace ?? new Uint8Array(0)).map(({ text }) => text);
+const textsIn = ({ trace }: TracePage): string[] => decodeTestSpans(trace ?? new Uint8Array(0)).map(({ text }) => text);
 const manyBytes = Number.POSITIVE_INFINITY;
 
 describe('pages', () => {
@@ -164,7 +164,7 @@ describe('pages', () => {
           pages.map(({ trace }) => trace ?? new Uint8Array(0)),
           wanted,
         );
-        expect(joined).toEqual(mergeTraceSync(blocks.map(exportOf), wanted));
+        expect(joined).toEqual(mergeTraceSync(blocks.map(encodeTestExport), wanted));
         const isKnown = blocks.flat().some(({ trace }) => trace === 1);
         expect(pages[0]?.trace === null).toBe(!isKnown && pages.length === 1);
         for (const { trace } of pages.slice(1)) expect(trace).not.toBeNull();
@@ -225,7 +225,7 @@ describe('nothing found', () => {
   });
 
   test('blocks of another trace with the same fingerprint: the lookup goes on while the budget of blocks lasts', async () => {
-    const builtFor = (blocks: SpanText[][], maxBlocks: number): LookupOptions =>
+    const builtFor = (blocks: TestSpan[][], maxBlocks: number): LookupOptions =>
       storeOf({ blocks, budget: { maxBlocks, maxBytes: 1 } }).options;
     expect(await pageOf(builtFor([[other], [other], [other]], 9))).toMatchObject({ trace: null, next: null });
     const used = await pageOf(builtFor([[other], [other], [other], [spanOf(4)]], 2));
@@ -455,11 +455,11 @@ describe('a store', () => {
     const node = new LoneNode();
     const entries: Entry[] = [];
     for (let number = 1; number <= blocks; number += 1) {
-      const request = exportOf([spanOf(number)]);
+      const request = encodeTestExport([spanOf(number)]);
       const builder = new BlockBuilder({ codec: node.machine.platform.codec, bootId: 'ab'.repeat(16) });
       builder.add(request, walkExportSync(request, limits));
       const last = entries.at(-1) ?? emptyLog;
-      entries.push(entryAfter(last, { payload: builder.seal(number, 0).payload }));
+      entries.push(makeEntryAfter(last, { payload: builder.seal(number, 0).payload }));
     }
     const [own] = voters;
     await node.disk(freshState, { voters: own === undefined ? [] : [own], entries });
@@ -488,13 +488,14 @@ describe('a store', () => {
   test('whose log was trimmed answers with what is left, and says so', async () => {
     const node = new LoneNode();
     const payload = (number: number): Uint8Array => {
-      const request = exportOf([spanOf(number)]);
+      const request = encodeTestExport([spanOf(number)]);
       const builder = new BlockBuilder({ codec: node.machine.platform.codec, bootId: 'ab'.repeat(16) });
       builder.add(request, walkExportSync(request, limits));
       return builder.seal(number, 0).payload;
     };
     const entries: Entry[] = [];
-    for (const number of [1, 2, 3]) entries.push(entryAfter(entries.at(-1) ?? emptyLog, { payload: payload(number) }));
+    for (const number of [1, 2, 3])
+      entries.push(makeEntryAfter(entries.at(-1) ?? emptyLog, { payload: payload(number) }));
     const own = voters.slice(0, 1);
     await node.disk(freshState, { voters: own, entries });
     const before = await node.open(['n1']);

@@ -7,7 +7,7 @@ import { getPosition } from '../../src/store/log/entry.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { Machine } from '../store/machine.ts';
-import { entryAfter } from '../store/support.ts';
+import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { StoreCluster } from './store-cluster.ts';
 
 test('a node that lost the base record of a trim does not serve the expired spans again', async () => {
@@ -39,10 +39,10 @@ test.each([
   for (let index = 1; index <= 10; index += 1) {
     const last = entries.at(-1);
     const fields = { kind: index === 2 ? 'trim' : 'block', payload: new Uint8Array(100) } as const;
-    entries.push(entryAfter(last === undefined ? emptyLog : getPosition(last), fields));
+    entries.push(makeEntryAfter(last === undefined ? emptyLog : getPosition(last), fields));
   }
   const durableTail = { tail: getPosition(entries.at(-1) as Entry), commit: asIndex(9) };
-  const trims = await machine.tell(async () => {
+  const trims = await machine.run(async () => {
     const keyValue = await machine.platform.disk.openKeyValue('log');
     const log = await BlockLog.open({ keyValue });
     await log.bootstrap({ clusterId: 'c1', configuration: createVoterConfiguration([]), formatLevel: 2 });

@@ -5,7 +5,7 @@ import { FilteredLog } from '../../src/replication/filtered-log.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { ReadContext } from '../../src/service/consistency.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
-import { type Counted, CountedNode, nowMs, toldBy } from '../store/index/counted-node.ts';
+import { type RollupCounts, IndexedNode, nowMs, sumRollups } from '../store/index/indexed-node.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -30,11 +30,11 @@ const exportAt = (startMs: number): Uint8Array =>
 
 /** The node, and in mode ap its own log, of which all up to `copied` is in the common log, too. */
 interface Logs {
-  readonly common: CountedNode;
-  readonly own?: { readonly node: CountedNode; readonly copied: () => LogIndex };
+  readonly common: IndexedNode;
+  readonly own?: { readonly node: IndexedNode; readonly copied: () => LogIndex };
 }
 
-async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Counted> {
+async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<RollupCounts> {
   const { indexer, log, machine } = common;
   const readSource =
     own === undefined
@@ -72,14 +72,14 @@ async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Coun
   while (!isRead) for (const each of [machine, own?.node.machine]) await each?.events(1);
   const rows = await reads;
   release();
-  return toldBy(rows.filter((each) => each !== null));
+  return sumRollups(rows.filter((each) => each !== null));
 }
 
 const startedFrom = (fromMs: number, toMs: number): TimeRangeNs => ({
   fromNs: BigInt(fromMs) * 1_000_000n,
   toNs: BigInt(toMs) * 1_000_000n,
 });
-const spansIn = (found: Counted): number =>
+const spansIn = (found: RollupCounts): number =>
   Object.values(found)
     .flatMap(({ buckets }) => Object.values(buckets))
     .reduce((sum, count) => sum + count, 0);
@@ -88,10 +88,10 @@ const spansIn = (found: Counted): number =>
 const tiny = { windowBytes: 1 };
 
 test('late-window-skipped: late spans are found in the time in which they started', async () => {
-  const common = new CountedNode(1, tiny);
+  const common = new IndexedNode(1, tiny);
   await common.start();
   const lateMs = nowMs - 180 * minuteMs;
-  for (const startMs of [nowMs, lateMs, nowMs + 1_000]) await common.take([exportAt(startMs)]);
+  for (const startMs of [nowMs, lateMs, nowMs + 1_000]) await common.append([exportAt(startMs)]);
   expect(spansIn(await counted({ common }, startedFrom(lateMs, lateMs + 1)))).toBe(1);
   expect(spansIn(await counted({ common }, startedFrom(nowMs, nowMs + minuteMs)))).toBe(2);
   expect(spansIn(await counted({ common }, startedFrom(nowMs - 60 * minuteMs, nowMs - minuteMs)))).toBe(0);
@@ -101,14 +101,14 @@ describe('in mode ap', () => {
   test.each([1, 400, 1e9])(
     'a block that moves to the common log counts once, in windows of %s bytes',
     async (bytes) => {
-      const [common, own] = [new CountedNode(1, { windowBytes: bytes }), new CountedNode(2, { windowBytes: bytes })];
+      const [common, own] = [new IndexedNode(1, { windowBytes: bytes }), new IndexedNode(2, { windowBytes: bytes })];
       await common.start();
       await own.start();
-      for (let block = 0; block < 6; block += 1) await own.take([exportAt(nowMs + block)]);
+      for (let block = 0; block < 6; block += 1) await own.append([exportAt(nowMs + block)]);
       for (let copied = 0; copied <= 6; copied += 1) {
         const logs = { common, own: { node: own, copied: () => asIndex(copied) } };
         expect(spansIn(await counted(logs, startedFrom(nowMs, nowMs + minuteMs)))).toBe(6);
-        if (copied < 6) await common.take(own.exports[copied] ?? []);
+        if (copied < 6) await common.append(own.exports[copied] ?? []);
       }
     },
   );

@@ -7,8 +7,8 @@ import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { RollupLabels, Rollup } from '../../src/store/blocks/rollups.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
-import { scannedRows } from '../store/blocks/scanned-rows.ts';
-import { type Counted, joined, toldBy } from '../store/index/counted-node.ts';
+import { computeReferenceRows } from '../store/blocks/reference-rollups.ts';
+import { type RollupCounts, sumReferenceRows, sumRollups } from '../store/index/indexed-node.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
 
@@ -42,7 +42,7 @@ class Stage {
   }
 
   /** Every row that a node counts; null while it says that some spans are not counted yet. */
-  async counted({ opened }: ClusterNode): Promise<Counted | null> {
+  async counted({ opened }: ClusterNode): Promise<RollupCounts | null> {
     const [labels, rows]: [(RollupLabels | null)[], Rollup[]] = [[], []];
     const take = (one: RollupLabels | null, { minute, longestUs, buckets, counts }: Rollup): boolean =>
       rows.push({ minute, longestUs, buckets, counts, series: labels.push(one) - 1 }) > 0;
@@ -55,11 +55,11 @@ class Stage {
     const { summarisedFrom } = await this.cluster.scheduler.complete(
       opened.statistics.rollups(null, eachMinute, aggregator),
     );
-    return summarisedFrom === null ? toldBy([{ labels, rows }]) : null;
+    return summarisedFrom === null ? sumRollups([{ labels, rows }]) : null;
   }
 
-  get scanned(): Counted {
-    return joined(scannedRows(this.exports).values());
+  get scanned(): RollupCounts {
+    return sumReferenceRows(computeReferenceRows(this.exports).values());
   }
 
   /** What the node answers, as text. */
@@ -79,7 +79,7 @@ class Stage {
   }
 }
 
-const totalOf = (counted: Counted | null): number =>
+const totalOf = (counted: RollupCounts | null): number =>
   Object.values(counted ?? {})
     .flatMap(({ buckets }) => Object.values(buckets))
     .reduce((sum, count) => sum + count, 0);

@@ -13,7 +13,7 @@ import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';
-import { exportOf, spansIn, traceIdOf } from '../store/exports.ts';
+import { encodeTestExport, decodeTestSpans, makeTraceId } from '../store/export-fixtures.ts';
 
 /** From one pass of the scrub to the next. */
 export const scrubRestMs = 20_000;
@@ -22,7 +22,7 @@ const members = ['n1', 'n2', 'n3'].map(asNodeId);
 
 /** One span of a trace. */
 export const smallExport = (trace: number): Uint8Array =>
-  exportOf([{ trace, resource: 'r', scope: 's', text: `span of ${trace}`, startNs: 1, endNs: 2 }]);
+  encodeTestExport([{ trace, resource: 'r', scope: 's', text: `span of ${trace}`, startNs: 1, endNs: 2 }]);
 
 export class ClusterNode {
   readonly id: NodeId;
@@ -237,12 +237,12 @@ export class StoreCluster {
     trace: number,
     consistency: 'linearizable' | 'stale' = 'linearizable',
   ): Promise<TraceReadResult> {
-    return this.scheduler.complete(node.opened.read(traceIdOf(trace), consistency));
+    return this.scheduler.complete(node.opened.read(makeTraceId(trace), consistency));
   }
 
   async textsOf(node: ClusterNode, trace: number): Promise<string[]> {
     const { trace: found } = await this.read(node, trace);
-    return spansIn(found ?? new Uint8Array(0)).map(({ text }) => text);
+    return decodeTestSpans(found ?? new Uint8Array(0)).map(({ text }) => text);
   }
 }
 

@@ -16,7 +16,7 @@ import {
 import type { TraceStore } from '../../src/service/trace-store.ts';
 import type { Hello, PeerMessage, TransportHandlers } from '../../src/replication/transport/transport.ts';
 import { exportOf, spanFields, traceIdA } from '../otlp/bytes.ts';
-import { entryAfter } from '../store/support.ts';
+import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
 import { reportOf } from '../replication/transport/samples.ts';
@@ -25,7 +25,7 @@ import { freshState, LoneNode, voters } from './lone-node.ts';
 function three(): Entry[] {
   const entries: Entry[] = [];
   for (let at = 0; at < 3; at += 1)
-    entries.push(entryAfter(entries.at(-1) ?? emptyLog, { payload: new Uint8Array(0) }));
+    entries.push(makeEntryAfter(entries.at(-1) ?? emptyLog, { payload: new Uint8Array(0) }));
   return entries;
 }
 
@@ -230,7 +230,7 @@ test('a node that must stop while it founds a cluster is never ready after that'
 
 test('an entry that cannot be applied stops the node, and everybody who waits is told (bug l11)', async () => {
   const node = new LoneNode();
-  const unreadable = entryAfter(emptyLog, { payload: new TextEncoder().encode('no block at all') });
+  const unreadable = makeEntryAfter(emptyLog, { payload: new TextEncoder().encode('no block at all') });
   await node.disk(freshState, { voters: [asReplicaId('n1#i1')], entries: [unreadable] });
   const store = await node.open(['n1']);
   const waiting = [store.write(exportOf(spanFields())), store.read(traceIdA, 'linearizable')];

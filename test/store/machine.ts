@@ -1,4 +1,7 @@
-/** One simulated machine whose store is booted, crashed and damaged; waiting for a promise runs virtual time. */
+/**
+ * A simulated machine whose disk can be corrupted and whose process can crash. Waiting for a promise advances virtual
+ * time.
+ */
 import { ClockSkew } from '../sim/platform/clock.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
@@ -22,22 +25,22 @@ export class Machine {
     return this.#platform;
   }
 
-  /** Runs virtual time until the promise has its outcome. */
+  /** Advances virtual time until the promise settles. */
   wait<Result>(promise: Promise<Result>): Promise<Result> {
     return this.scheduler.complete(promise);
   }
 
-  /** Runs virtual time until what `body` does is done. */
-  tell<Result>(body: (machine: Machine) => Promise<Result>): Promise<Result> {
+  /** Calls `body`, and advances virtual time until it completes. */
+  run<Result>(body: (machine: Machine) => Promise<Result>): Promise<Result> {
     return this.wait(body(this));
   }
 
-  /** Runs a few events, so that what is under way gets somewhere. */
+  /** Runs `count` scheduler events, so that pending work makes partial progress. */
   async events(count: number): Promise<void> {
     for (let event = 0; event < count; event += 1) await this.scheduler.step();
   }
 
-  /** The process or the machine dies now, and starts again. */
+  /** Kills the process or cuts the power, and then reboots. */
   crash(kind: 'process' | 'power'): void {
     this.#platform.disk.crash(kind);
     this.#platform = this.#boot();
@@ -52,7 +55,7 @@ export class Machine {
   }
 }
 
-/** A test that runs on a machine: virtual time goes on until its promise has its outcome. */
-export function story(body: (machine: Machine) => Promise<void>): () => Promise<void> {
-  return () => new Machine(1).tell(body);
+/** Wraps a test body so that it runs on a new machine, in virtual time. */
+export function withMachine(body: (machine: Machine) => Promise<void>): () => Promise<void> {
+  return () => new Machine(1).run(body);
 }

@@ -1,4 +1,4 @@
-/** What a node knows as deleted. */
+/** The in-memory set of deleted traces. */
 import { expect, test } from 'vitest';
 import { asHash, asIndex, zeroHash } from '../../src/raft/types.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
@@ -7,12 +7,12 @@ import type { TombstonePart } from '../../src/store/log/tombstone-record.ts';
 import { toDataView } from '../../src/store/record.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 
-const idOf = (...words: readonly number[]): Uint8Array => {
+const makeId = (...words: readonly number[]): Uint8Array => {
   const id = new Uint8Array(16);
-  words.forEach((word, at) => toDataView(id).setInt32(4 * at, word));
+  words.forEach((word, i) => toDataView(id).setInt32(4 * i, word));
   return id;
 };
-const part = (index: number, deletion: number, isLast: boolean, ids: readonly Uint8Array[]): TombstonePart => ({
+const makePart = (index: number, deletion: number, isLast: boolean, ids: readonly Uint8Array[]): TombstonePart => ({
   previous: { index: asIndex(0), hash: zeroHash },
   ...{ deletion, isLast, ticket: null, by: null, atMs: 0, spans: 0 },
   index: asIndex(index),
@@ -20,113 +20,119 @@ const part = (index: number, deletion: number, isLast: boolean, ids: readonly Ui
   traceIds: Buffer.concat(ids),
 });
 
-test('an empty table has no trace', () => {
+test('an empty table contains no trace', () => {
   const table = new TombstoneTable();
-  expect([table.isEmpty, table.newest, table.has(idOf(1)), table.hasFingerprint(computeFingerprint(idOf(1)))]).toEqual([
-    ...[true, 0, false, false],
-  ]);
+  expect([
+    table.isEmpty,
+    table.newest,
+    table.has(makeId(1)),
+    table.hasFingerprint(computeFingerprint(makeId(1))),
+  ]).toEqual([...[true, 0, false, false]]);
 });
 
-test('the traces of a deletion are hidden together, with its last part', () => {
+test('hides all traces of a deletion atomically, when its last part is applied', () => {
   const table = new TombstoneTable();
-  table.apply(part(5, 1, false, [idOf(1), idOf(2)]));
-  expect([table.isEmpty, table.has(idOf(1)), table.applied, table.newest]).toEqual([true, false, 5, 0]);
-  table.apply(part(7, 1, true, [idOf(3)]));
-  expect([1, 2, 3, 4].map((id) => table.has(idOf(id)))).toEqual([true, true, true, false]);
+  table.apply(makePart(5, 1, false, [makeId(1), makeId(2)]));
+  expect([table.isEmpty, table.has(makeId(1)), table.applied, table.newest]).toEqual([true, false, 5, 0]);
+  table.apply(makePart(7, 1, true, [makeId(3)]));
+  expect([1, 2, 3, 4].map((id) => table.has(makeId(id)))).toEqual([true, true, true, false]);
   expect(table.newest).toBe(7);
 });
 
-test('a deletion without its last part was given up when the next one begins', () => {
+test('abandons an incomplete deletion when the next one starts', () => {
   const table = new TombstoneTable();
-  table.apply(part(5, 1, false, [idOf(1)]));
-  table.apply(part(6, 2, true, [idOf(2)]));
-  expect([table.has(idOf(1)), table.has(idOf(2))]).toEqual([false, true]);
+  table.apply(makePart(5, 1, false, [makeId(1)]));
+  table.apply(makePart(6, 2, true, [makeId(2)]));
+  expect([table.has(makeId(1)), table.has(makeId(2))]).toEqual([false, true]);
 });
 
-test('thousands of traces of an open deletion are shown, also after it was given up, and those before it stay hidden', () => {
+test('an incomplete or abandoned deletion of thousands of traces hides none, and keeps earlier tombstones', () => {
   const random = new SimRandom(18);
-  const [earlier, open, later] = [0, 1, 2].map(() => Array.from({ length: 3_000 }, () => random.bytes(16))) as [
+  const [earlier, incomplete, later] = [0, 1, 2].map(() => Array.from({ length: 3_000 }, () => random.bytes(16))) as [
     Uint8Array[],
     Uint8Array[],
     Uint8Array[],
   ];
   const table = new TombstoneTable();
-  const hidden = (): number[] =>
-    [earlier, open, later].flatMap((ids) => [
+  const countHidden = (): number[] =>
+    [earlier, incomplete, later].flatMap((ids) => [
       ids.filter((id) => table.has(id)).length,
       ids.filter((id) => table.hasFingerprint(computeFingerprint(id))).length,
     ]);
-  table.apply(part(1, 1, true, earlier));
-  table.apply(part(2, 2, false, [...open, ...earlier]));
-  expect([table.size, ...hidden()]).toEqual([3_000, 3_000, 3_000, 0, 0, 0, 0]);
-  table.apply(part(3, 3, true, later));
-  expect([table.size, ...hidden()]).toEqual([6_000, 3_000, 3_000, 0, 0, 3_000, 3_000]);
+  table.apply(makePart(1, 1, true, earlier));
+  table.apply(makePart(2, 2, false, [...incomplete, ...earlier]));
+  expect([table.size, ...countHidden()]).toEqual([3_000, 3_000, 3_000, 0, 0, 0, 0]);
+  table.apply(makePart(3, 3, true, later));
+  expect([table.size, ...countHidden()]).toEqual([6_000, 3_000, 3_000, 0, 0, 3_000, 3_000]);
   expect([...table.fingerprintsAfter(asIndex(1))]).toEqual(later.map((id) => computeFingerprint(id)));
 });
 
-test('an earlier entry is asked for as it was', () => {
+test('asOf returns the set as of an earlier log index', () => {
   const table = new TombstoneTable();
-  table.apply(part(5, 1, true, [idOf(1)]));
-  table.apply(part(9, 2, true, [idOf(2), idOf(1)]));
+  table.apply(makePart(5, 1, true, [makeId(1)]));
+  table.apply(makePart(9, 2, true, [makeId(2), makeId(1)]));
   const before = table.asOf(asIndex(8));
-  expect([before.newest, before.has(idOf(1)), before.has(idOf(2))]).toEqual([5, true, false]);
-  expect(before.hasFingerprint(computeFingerprint(idOf(2)))).toBe(false);
+  expect([before.newest, before.has(makeId(1)), before.has(makeId(2))]).toEqual([5, true, false]);
+  expect(before.hasFingerprint(computeFingerprint(makeId(2)))).toBe(false);
   expect(before.asOf(asIndex(9)).newest).toBe(5);
-  expect([table.asOf(asIndex(4)).isEmpty, table.asOf(asIndex(9)).has(idOf(2))]).toEqual([true, true]);
+  expect([table.asOf(asIndex(4)).isEmpty, table.asOf(asIndex(9)).has(makeId(2))]).toEqual([true, true]);
 });
 
-test('among 20,000 random ids, each is found at any place of a buffer, and no other', () => {
+test('finds each of 20,000 random IDs at its offset in a buffer, with no false positives', () => {
   const random = new SimRandom(17);
-  const [ids, others] = [new Uint8Array(random.bytes(16 * 20_000)), new Uint8Array(random.bytes(16 * 20_000))];
+  const [ids, absentIds] = [new Uint8Array(random.bytes(16 * 20_000)), new Uint8Array(random.bytes(16 * 20_000))];
   const table = new TombstoneTable();
-  table.apply(part(1, 1, true, [ids]));
-  const count = (of: Uint8Array): number => {
-    let found = 0;
-    for (let at = 0; at < of.length; at += 16) found += table.has(of, at) ? 1 : 0;
-    return found;
+  table.apply(makePart(1, 1, true, [ids]));
+  const countMatches = (buffer: Uint8Array): number => {
+    let matches = 0;
+    for (let offset = 0; offset < buffer.length; offset += 16) matches += table.has(buffer, offset) ? 1 : 0;
+    return matches;
   };
-  expect([count(ids), count(others)]).toEqual([20_000, 0]);
+  expect([countMatches(ids), countMatches(absentIds)]).toEqual([20_000, 0]);
 });
 
-test('two traces with the same fingerprint are told apart', () => {
-  const [one, other] = [idOf(1, 2, 3, 4), twinOf(1, 2, 3, 4)];
-  expect(computeFingerprint(other)).toBe(computeFingerprint(one));
+test('distinguishes two traces with the same fingerprint', () => {
+  const [original, colliding] = [makeId(1, 2, 3, 4), findCollidingId(1, 2, 3, 4)];
+  expect(computeFingerprint(colliding)).toBe(computeFingerprint(original));
   const table = new TombstoneTable();
-  table.apply(part(1, 1, true, [one]));
-  expect([table.has(one), table.has(other)]).toEqual([true, false]);
-  table.apply(part(2, 2, false, [other]));
-  table.apply(part(3, 3, true, [idOf(9)]));
-  expect([table.has(one), table.has(other)]).toEqual([true, false]);
-  table.apply(part(4, 4, true, [other]));
-  expect([table.has(one), table.has(other)]).toEqual([true, true]);
-  expect([table.asOf(asIndex(1)).has(one), table.asOf(asIndex(1)).has(other)]).toEqual([true, false]);
+  table.apply(makePart(1, 1, true, [original]));
+  expect([table.has(original), table.has(colliding)]).toEqual([true, false]);
+  table.apply(makePart(2, 2, false, [colliding]));
+  table.apply(makePart(3, 3, true, [makeId(9)]));
+  expect([table.has(original), table.has(colliding)]).toEqual([true, false]);
+  table.apply(makePart(4, 4, true, [colliding]));
+  expect([table.has(original), table.has(colliding)]).toEqual([true, true]);
+  expect([table.asOf(asIndex(1)).has(original), table.asOf(asIndex(1)).has(colliding)]).toEqual([true, false]);
 });
 
-/** Another id with the same fingerprint: the last word gives the low half its value, and the third is tried until the high half agrees. */
-function twinOf(...words: readonly [number, number, number, number]): Uint8Array {
+/**
+ * Returns a different ID with the same fingerprint. It solves the last word for the low half of the fingerprint, and
+ * tries values of the third word until the high half also matches.
+ */
+function findCollidingId(...words: readonly [number, number, number, number]): Uint8Array {
   const [first, second, third, last] = words;
-  const wanted = computeFingerprint(idOf(...words));
-  const low = lowAfter([first, second, third, last]);
+  const target = computeFingerprint(makeId(...words));
+  const low = computeLowHalf([first, second, third, last]);
   for (let word = third + 1; ; word += 1) {
-    const before = lowAfter([first, second, word]);
+    const before = computeLowHalf([first, second, word]);
     const mixed = low ^ (low >>> 15) ^ (low >>> 30);
-    const id = idOf(
+    const id = makeId(
       first,
       second,
       word,
-      Math.imul(before ^ Math.imul(mixed, inverse(0x1b873593)), inverse(0xcc9e2d51)),
+      Math.imul(before ^ Math.imul(mixed, modularInverse(0x1b873593)), modularInverse(0xcc9e2d51)),
     );
-    if (computeFingerprint(id) === wanted) return id;
+    if (computeFingerprint(id) === target) return id;
   }
 }
 
-/** As in `computeFingerprintAt`. */
-const lowAfter = (words: readonly number[]): number =>
+/** Mirrors the computation in `computeFingerprintAt`. */
+const computeLowHalf = (words: readonly number[]): number =>
   words.reduce((low, word) => {
     const next = Math.imul(low ^ Math.imul(word, 0xcc9e2d51), 0x1b873593);
     return next ^ (next >>> 15);
   }, 0x2545f491);
 
-/** Of an odd number, modulo 2^32 (Newton). */
-const inverse = (odd: number): number =>
-  [1, 2, 3, 4, 5].reduce((found) => Math.imul(found, 2 - Math.imul(odd, found)), odd);
+/** Returns the inverse of an odd number modulo 2^32, by Newton's method. */
+const modularInverse = (odd: number): number =>
+  [1, 2, 3, 4, 5].reduce((estimate) => Math.imul(estimate, 2 - Math.imul(odd, estimate)), odd);

@@ -2,25 +2,25 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteWriter, VarintReader } from '../../src/store/varint.ts';
 
-const piece = fc.oneof(
+const anyItem = fc.oneof(
   fc.record({ kind: fc.constant('varint' as const), value: fc.nat({ max: 0xffff_ffff }) }),
   fc.record({ kind: fc.constant('byte' as const), value: fc.nat({ max: 255 }) }),
   fc.record({ kind: fc.constant('put' as const), value: fc.uint8Array({ maxLength: 2_000 }) }),
   fc.record({ kind: fc.constant('texts' as const), value: fc.array(fc.string({ unit: 'grapheme' })) }),
 );
 
-test('everything that was written is read back', () => {
+test('round-trips any sequence of values', () => {
   fc.assert(
-    fc.property(fc.array(piece), (pieces) => {
+    fc.property(fc.array(anyItem), (items) => {
       const writer = new ByteWriter();
-      for (const { kind, value } of pieces) {
+      for (const { kind, value } of items) {
         if (kind === 'varint') writer.varint(value);
         else if (kind === 'byte') writer.byte(value);
         else if (kind === 'put') writer.put(value);
         else writer.strings(value);
       }
       const reader = new VarintReader(writer.bytes);
-      for (const { kind, value } of pieces) {
+      for (const { kind, value } of items) {
         if (kind === 'varint') expect(reader.next()).toBe(value);
         else if (kind === 'byte') expect(reader.byte()).toBe(value);
         else if (kind === 'put') expect(Buffer.compare(reader.take(value.length), value)).toBe(0);
@@ -31,7 +31,7 @@ test('everything that was written is read back', () => {
   );
 });
 
-test('a reader stops at bytes that are cut', () => {
+test('a reader reports truncated input', () => {
   for (const read of [
     (reader: VarintReader) => reader.next(),
     (reader: VarintReader) => reader.byte() + reader.byte(),

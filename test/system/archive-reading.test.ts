@@ -13,7 +13,7 @@ import { realCodec } from '../../src/platform/real/codec.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { buildBlock, toAsyncIterable } from '../archive/process/block-fixtures.ts';
-import { entryAfter } from '../store/support.ts';
+import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { writeHangingDuckDb } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -34,7 +34,7 @@ afterAll(async () => reader.close());
 
 async function writeArchiveFile(exports: readonly Uint8Array[]): Promise<ArchivedFile> {
   const entries = exports.map((request, position) => ({
-    ...entryAfter(emptyLog, { payload: buildBlock(request, position) }),
+    ...makeEntryAfter(emptyLog, { payload: buildBlock(request, position) }),
     index: asIndex(position + 1),
   }));
   const range = { epoch: '687f40c2', keep: [], first: asIndex(1), last: asIndex(entries.length), cleanTo: asIndex(0) };

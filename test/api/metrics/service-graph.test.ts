@@ -12,7 +12,7 @@ import { asTerm, emptyLog, type EntryKind, type LogPosition, type Term } from '.
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
-import { entryAfter } from '../../store/support.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { OneNode } from '../one-node.ts';
 
 const inputs = readFileSync(new URL('../tempo/inputs.jsonl', import.meta.url), 'utf8')
@@ -57,7 +57,7 @@ test('counts each span on exactly one node, across a leader change', async () =>
     spans += walked.spanCount;
     builder.add(request, walked);
     leader = index < 8 ? 1 : 2;
-    const entry = entryAfter(last, { term: leader, payload: builder.seal(index, 0).payload });
+    const entry = makeEntryAfter(last, { term: leader, payload: builder.seal(index, 0).payload });
     last = entry;
     for (const { graph } of nodes) graph.apply(entry);
   }
@@ -88,7 +88,7 @@ test('counts calls without a server span by their address, like the service map'
     const { request } = decodeJsonExport(Buffer.from(JSON.stringify(input)), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
     builder.add(request, walkExportSync(request, limits));
-    last = entryAfter(last, { term: 1, payload: builder.seal(0, 0).payload });
+    last = makeEntryAfter(last, { term: 1, payload: builder.seal(0, 0).payload });
     graph.apply(last as Parameters<ServiceGraph['apply']>[0]);
   };
   const [clientSpanId, serverSpanId] = ['a', 'b'].map((digit) => digit.repeat(16)) as [string, string];
@@ -132,7 +132,7 @@ test('a deletion removes the series whose labels came only from deleted traces',
     (await meters.registry.metrics()).match(/(?<=calls_total\{.*span_name=")[^"]+/g) ?? [];
   let last: LogPosition = emptyLog;
   const apply = (payload: Uint8Array, kind: EntryKind = 'block'): void => {
-    const entry = { ...entryAfter(last, { term: 1, payload }), kind };
+    const entry = { ...makeEntryAfter(last, { term: 1, payload }), kind };
     graph.apply(entry);
     last = entry;
   };

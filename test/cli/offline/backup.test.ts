@@ -19,7 +19,7 @@ import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { bootSimPlatform } from '../../sim/platform/platform.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
-import { chain, entryAfter } from '../../store/support.ts';
+import { makeChain, makeEntryAfter } from '../../store/entry-fixtures.ts';
 
 const clusterId = 'abc';
 const base = (before: Entry | undefined): LogBase => ({
@@ -31,12 +31,12 @@ const base = (before: Entry | undefined): LogBase => ({
 });
 
 /** Ten entries. The eighth trims the first five. */
-const entries = chain(7);
+const entries = makeChain(7);
 const payload = encodeTrim(base(entries[4]));
-const trim = entryAfter(entries[6] ?? emptyLog);
+const trim = makeEntryAfter(entries[6] ?? emptyLog);
 entries.push(sealEntry({ ...trim, kind: 'trim', payload, payloadHash: hashPayload(payload) }));
-entries.push(entryAfter(entries[7] ?? emptyLog));
-entries.push(entryAfter(entries[8] ?? emptyLog));
+entries.push(makeEntryAfter(entries[7] ?? emptyLog));
+entries.push(makeEntryAfter(entries[8] ?? emptyLog));
 
 /** The file with the entries [first, last]; `spoil` may change its bytes. */
 function fileOf(first: number, last: number, spoil = (bytes: Buffer): Buffer => bytes): BackupFile {

@@ -16,7 +16,7 @@ import {
 } from '../../../src/store/log/deletion-list.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
-import { traceIdOf } from '../../store/exports.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { ClusterNode, StoreCluster, type StoreClusterOptions } from '../../service/store-cluster.ts';
 import { alone, backup, fileOf, machineFor } from './simulated-recovery.ts';
 
@@ -32,7 +32,7 @@ async function erase(
   { opened }: ClusterNode,
   ...traces: readonly number[]
 ): Promise<DeletionList> {
-  const traceIds = Buffer.concat(traces.map((trace) => traceIdOf(trace)));
+  const traceIds = Buffer.concat(traces.map((trace) => makeTraceId(trace)));
   await cluster.scheduler.complete(opened.deletions.deleteTraces({ traceIds, spans: 1, ticket: 'DSR-812', by: 'ada' }));
   const list = await cluster.scheduler.complete(opened.cluster.copyDeletions());
   expect(() => decodeDeletions(encodeDeletions(list).subarray(0, -1), 'the list')).toThrow('is damaged');

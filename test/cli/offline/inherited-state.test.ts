@@ -12,12 +12,12 @@ import { journalKey } from '../../../src/store/log/log-keys.ts';
 import { MemoryLocation } from '../../archive/memory-location.ts';
 import { hasTrace } from '../../archive/memory-worker.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
-import { traceIdOf } from '../../store/exports.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 import { alone, backup, machineFor } from './simulated-recovery.ts';
 
 const everyMs = 1_000;
-const idOf = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
+const idOf = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
 
 type Backup = Pick<RestoreOptions, 'files' | 'journal' | 'deletions'>;
 
@@ -76,7 +76,7 @@ class Disaster extends StoreCluster {
 
   erase({ opened }: ClusterNode, trace: number): Promise<number> {
     return this.scheduler.complete(
-      opened.deletions.deleteTraces({ traceIds: traceIdOf(trace), spans: 1, ticket: null, by: null }),
+      opened.deletions.deleteTraces({ traceIds: makeTraceId(trace), spans: 1, ticket: null, by: null }),
     );
   }
 

@@ -11,7 +11,7 @@ import { MemoryLocation } from '../../archive/memory-location.ts';
 import { ClockSkew } from '../../sim/platform/clock.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform, type SimPlatform } from '../../sim/platform/platform.ts';
-import { entriesAfter } from '../../store/support.ts';
+import { makeEntriesAfter } from '../../store/entry-fixtures.ts';
 import { isDeep } from '../../support/depth.ts';
 import { ClusterNode, StoreCluster, type StoreClusterOptions } from '../../service/store-cluster.ts';
 
@@ -102,7 +102,7 @@ describe('a cluster of which one disk is left', () => {
     await cluster.scheduler.complete(
       (async () => {
         const log = await BlockLog.open({ keyValue: await machineOf(cluster, node).disk.openKeyValue('log') });
-        log.stage({ sequence: 1, truncateFrom: null, entries: entriesAfter(end, [end.term]) });
+        log.stage({ sequence: 1, truncateFrom: null, entries: makeEntriesAfter(end, [end.term]) });
         await log.flush();
         await log.close();
       })(),

@@ -8,7 +8,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { entryAfter } from '../../store/support.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { recorded, type Write } from './history.ts';
 
 export interface RealStore {
@@ -83,7 +83,7 @@ async function buildLog(
       for (let count = random.between(1, 3); count > 0; count -= 1) {
         const large = random.fraction() < shape.largeChance;
         const payload = random.bytes(large ? random.between(25_000, 45_000) : random.between(20, 900));
-        const entry = entryAfter(before, { term, payload });
+        const entry = makeEntryAfter(before, { term, payload });
         entries.push(entry);
         before = getPosition(entry);
       }

@@ -10,7 +10,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import { randomExport } from '../../store/blocks/random-spans.ts';
-import { bitsOf, nameOf, scannedRows } from '../../store/blocks/scanned-rows.ts';
+import { formatLabelBits, getRowKey, computeReferenceRows } from '../../store/blocks/reference-rollups.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -34,10 +34,10 @@ test('matches the reference for random exports with versions, called addresses a
     const { labels, rows } = scanRollups(request);
     const actual = Array.from(rows, ({ series, minute, buckets, counts }) => {
       const { kind, status, isRoot, ...names } = labels[series] as RollupLabels;
-      const name = nameOf({ ...names, minute, bits: bitsOf(kind, status, isRoot) });
+      const name = getRowKey({ ...names, minute, bits: formatLabelBits(kind, status, isRoot) });
       return [name, Array.from(buckets, (bucket, index) => [bucket, counts[index]])] as const;
     });
-    const expected = [...scannedRows([request])].map(
+    const expected = [...computeReferenceRows([request])].map(
       ([name, { buckets }]) => [name, [...buckets].toSorted(([a], [b]) => a - b)] as const,
     );
     expect(new Map(actual)).toEqual(new Map(expected));

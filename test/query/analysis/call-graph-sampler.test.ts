@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { CallGraphSampler, type SampledCallGraph } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { traceSamplingInterval } from '../../../src/query/analysis/call-graph.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
+import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
@@ -63,7 +63,7 @@ function createCall(from: string, to: string, traceId: Buffer): Encoded[] {
 
 test('estimates call counts closely, even after large imports, and independently of window boundaries', async () => {
   const nodes = [6_000, 50_000].map(
-    (windowBytes) => new CountedNode(1, { windowBytes, flushWindows: 1, flushEntries: 1_000 }),
+    (windowBytes) => new IndexedNode(1, { windowBytes, flushWindows: 1, flushEntries: 1_000 }),
   );
   for (const node of nodes) await node.start();
   for (let block = 0; block < blocks; block += 1) {
@@ -73,7 +73,7 @@ test('estimates call counts closely, even after large imports, and independently
       const { from, to } = isImport ? { from: `import ${block}`, to: `parser ${block}` } : random.pick(regularCalls);
       return createCall(from, to, isImport ? trace : generateId(16));
     });
-    for (const node of nodes) await node.take(spans.flat());
+    for (const node of nodes) await node.append(spans.flat());
   }
   const time = { fromNs: 0n, toNs: BigInt(nowMs) * 1_000_000n };
   const results: SampledCallGraph[] = [];
@@ -98,10 +98,10 @@ test('estimates call counts closely, even after large imports, and independently
 });
 
 test('samples only the blocks read before the deadline, and resumes with the next request', async () => {
-  const node = new CountedNode(1, { windowBytes: 50_000, flushWindows: 1, flushEntries: 1_000 });
+  const node = new IndexedNode(1, { windowBytes: 50_000, flushWindows: 1, flushEntries: 1_000 });
   await node.start();
   for (let block = 0; block < 60; block += 1)
-    await node.take(Array.from({ length: callsPerBlock }, () => createCall('busy', 'bee', generateId(16))).flat());
+    await node.append(Array.from({ length: callsPerBlock }, () => createCall('busy', 'bee', generateId(16))).flat());
   const time = { fromNs: 0n, toNs: BigInt(nowMs) * 1_000_000n };
   const windows = getRollupWindows(node, { hours: 0, blocks: 0 });
   for (const runBytes of [1e9, 4_000]) {

@@ -6,7 +6,7 @@ import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
-import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
+import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { getRollupWindows } from '../node-windows.ts';
@@ -32,12 +32,12 @@ function createExport(service: string, number: number): Encoded {
 }
 
 test('reads only the blocks that contain a service with an overlong name', async () => {
-  const node = new CountedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
+  const node = new IndexedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
   await node.start();
   const services = Array.from({ length: entries }, (_, index) =>
     index % 20 === 2 ? longName : index % 20 === 3 ? fittingName : 'cart',
   );
-  for (const [index, service] of services.entries()) await node.take([createExport(service, index)]);
+  for (const [index, service] of services.entries()) await node.append([createExport(service, index)]);
   const steps = createStepsBetween(nowMs - 60 * minuteMs, nowMs + minuteMs, minuteMs);
   const { platform } = node.machine;
   const countByService = (name: string): number => services.filter((candidate) => candidate === name).length;

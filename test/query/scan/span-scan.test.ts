@@ -1,7 +1,7 @@
 /** Scans read only the blocks that may contain a match. */
 import { expect, test } from 'vitest';
 import { scanSpans } from '../../../src/query/scan/span-scan.ts';
-import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
+import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
 import { countResentSpans } from '../../../src/query/aggregate/resent-spans.ts';
 import { createReadView } from '../../../src/query/read-view.ts';
@@ -19,11 +19,11 @@ const createExport = (id: number, startMs: number): Uint8Array =>
   ]);
 
 test('does not read resent exports that are outside the time range or cannot match', async () => {
-  const node = new CountedNode(35, { windowMs: 100 });
+  const node = new IndexedNode(35, { windowMs: 100 });
   await node.start();
   const hourMs = 3_600_000;
   // The first export comes from a client whose clock is behind.
-  for (const id of [1, 1, 2, 2, 3, 3]) await node.take([createExport(id, nowMs - (id === 1 ? 5 * hourMs : 0))]);
+  for (const id of [1, 1, 2, 2, 3, 3]) await node.append([createExport(id, nowMs - (id === 1 ? 5 * hourMs : 0))]);
   const blocksRead: number[] = [];
   const log = {
     ...{ name: '', above: node.base, upTo: node.log.last.index, windows: node.indexer.searchableAbove(node.base) },
@@ -49,9 +49,9 @@ test('does not read resent exports that are outside the time range or cannot mat
 });
 
 test("does not reveal the start times of other services' spans to a restricted client", async () => {
-  const node = new CountedNode(36, { windowMs: 100 });
+  const node = new IndexedNode(36, { windowMs: 100 });
   await node.start();
-  await node.take([createExport(1, nowMs - 90_500)]);
+  await node.append([createExport(1, nowMs - 90_500)]);
   const windows = node.indexer.searchableAbove(node.base);
   const log = { name: '', above: node.base, upTo: node.log.last.index, windows, lookup: () => Promise.resolve([]) };
   const logs = [{ ...log, read: (index: Parameters<typeof node.log.read>[0]) => node.log.read(index) }];

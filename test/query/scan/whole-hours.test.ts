@@ -8,7 +8,7 @@ import { MetricAggregator, toMinuteSteps } from '../../../src/query/traceql/metr
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import type { Metric } from '../../../src/query/traceql/ast.ts';
 import { isDeep } from '../../support/depth.ts';
-import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
+import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
 import { addRollups } from '../../../src/query/aggregate/aggregate.ts';
@@ -21,7 +21,7 @@ const everySpan = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
 async function countWithTraceql(
   windows: readonly RollupWindow[],
   { fromMs, stepMs, count }: TimeSteps,
-  platform: CountedNode['machine']['platform'],
+  platform: IndexedNode['machine']['platform'],
 ): Promise<number[]> {
   const [afterNs, stepNs] = [BigInt(fromMs) * 1_000_000n, BigInt(stepMs) * 1_000_000n];
   const grid = { firstNs: afterNs + stepNs, stepNs, count, afterNs };
@@ -39,16 +39,16 @@ async function countWithTraceql(
 }
 
 /** Returns the number of spans in each step, according to a full scan. */
-function countByFullScan(node: CountedNode, { fromMs, stepMs, count }: TimeSteps): number[] {
+function countByFullScan(node: IndexedNode, { fromMs, stepMs, count }: TimeSteps): number[] {
   const counts = Array.from({ length: count }, () => 0);
-  for (const { minute, spans } of node.scannedMinutes) {
+  for (const { minute, spans } of node.expectedMinutes) {
     const step = Math.floor((minute * minuteMs - fromMs) / stepMs);
     if (step >= 0 && step < count) counts[step] = (counts[step] ?? 0) + spans;
   }
   return counts;
 }
 
-async function waitForHourlyRollups(node: CountedNode): Promise<void> {
+async function waitForHourlyRollups(node: IndexedNode): Promise<void> {
   const { scheduler } = node.machine;
   for (let poll = 0; poll < 5; poll += 1) {
     void node.indexer.maybeFlush();
@@ -59,12 +59,12 @@ async function waitForHourlyRollups(node: CountedNode): Promise<void> {
 test('matches a full scan after late spans, trims, restarts and index rebuilds', async () => {
   const readCounts = { hours: 0, blocks: 0 };
   for (let seed = 1; seed <= (isDeep ? 100 : 4); seed += 1) {
-    const node = new CountedNode(seed, smallWindows);
+    const node = new IndexedNode(seed, smallWindows);
     node.everyMs = 600_000;
     await node.start();
     const { random, machine } = node;
     for (let round = 0; round < 4; round += 1) {
-      for (let block = 0; block < 12; block += 1) await node.take();
+      for (let block = 0; block < 12; block += 1) await node.append();
       await waitForHourlyRollups(node);
       if (random.below(3) === 0) await node.crash();
       if (random.below(3) === 0) await node.trimTo(node.base + 1 + random.below(5));

@@ -7,7 +7,7 @@ import { Replica } from '../../../src/replication/replica/replica.ts';
 import { entriesEnd, entryKey } from '../../../src/store/log/log-keys.ts';
 import type { TraceReadResult } from '../../../src/service/trace-store.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
-import { exportOf, spansIn, traceIdOf } from '../../store/exports.ts';
+import { encodeTestExport, decodeTestSpans, makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, smallExport, StoreCluster } from '../../service/store-cluster.ts';
 
 async function founded(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> {
@@ -28,13 +28,15 @@ async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly 
 }
 
 const read = (cluster: StoreCluster, node: ClusterNode, trace: number): Promise<TraceReadResult> =>
-  cluster.scheduler.complete(node.opened.read(traceIdOf(trace), null));
+  cluster.scheduler.complete(node.opened.read(makeTraceId(trace), null));
 
 /** The traces that a node shows, each with all its spans. */
 async function shown(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<string[]> {
   const found: string[] = [];
   for (const trace of traces)
-    found.push(...spansIn((await read(cluster, node, trace)).trace ?? new Uint8Array(0)).map(({ text }) => text));
+    found.push(
+      ...decodeTestSpans((await read(cluster, node, trace)).trace ?? new Uint8Array(0)).map(({ text }) => text),
+    );
   return found;
 }
 
@@ -97,7 +99,7 @@ describe('in mode ap', () => {
     const round = Promise.withResolvers<LogIndex>();
     const waits = vi.spyOn(Replica.prototype, 'linearize').mockReturnValueOnce(round.promise);
     onTestFinished(() => waits.mockRestore());
-    const answer = refusal(n1.opened.read(traceIdOf(1), 'linearizable'));
+    const answer = refusal(n1.opened.read(makeTraceId(1), 'linearizable'));
     await cluster.runFor(10);
     expect(waits).toHaveBeenCalledTimes(1);
     await switchTo(cluster, n1, 'ap');
@@ -207,7 +209,7 @@ describe('a switch', () => {
     await cluster.runFor(3_000);
     const text = Buffer.from(new SimRandom(1).bytes(20_000)).toString('base64');
     const span = { trace: 1, resource: 'r', scope: 's', text, startNs: 1, endNs: 2 };
-    await cluster.scheduler.complete(n3.opened.write(exportOf([span])));
+    await cluster.scheduler.complete(n3.opened.write(encodeTestExport([span])));
     await switchTo(cluster, n1, 'cp');
     // It hears of the switch, and its spans do not get through.
     cluster.network.heal();

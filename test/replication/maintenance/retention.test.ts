@@ -23,7 +23,7 @@ import {
   type RetentionOptions,
   computeWindowBounds,
 } from '../../../src/replication/maintenance/retention.ts';
-import { entryAfter } from '../../store/support.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 
 const votersNamed = (name: string | number): Configuration => createVoterConfiguration([asReplicaId(`n1#${name}`)]);
 const founding: LogBase = {
@@ -90,7 +90,7 @@ class Leader {
       const before = this.entries.at(-1);
       const position = before === undefined ? emptyLog : getPosition(before);
       const index = asIndex(position.index + 1);
-      const draft = entryAfter(position, {
+      const draft = makeEntryAfter(position, {
         timeMs: index * second,
         payload:
           typeof payload === 'number'

@@ -10,7 +10,7 @@ import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { Scrub } from '../../../src/replication/maintenance/scrub.ts';
 import { Machine } from '../../store/machine.ts';
-import { entryAfter } from '../../store/support.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { type ClusterNode, scrubRestMs, StoreCluster } from '../../service/store-cluster.ts';
 
@@ -96,7 +96,7 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
   const machine = new Machine(1);
   const entries: Entry[] = [];
   const end = (): LogPosition => entries.map(getPosition).at(-1) ?? emptyLog;
-  while (entries.length < 12) entries.push(entryAfter(end(), { payload: new Uint8Array(0) }));
+  while (entries.length < 12) entries.push(makeEntryAfter(end(), { payload: new Uint8Array(0) }));
   let base = 0;
   const read: number[] = [];
   const baseAt = (index: number): BaseRecord => ({

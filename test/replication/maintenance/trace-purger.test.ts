@@ -31,9 +31,9 @@ import { findHashError, getPosition, sealEntry } from '../../../src/store/log/en
 import { encodeTombstoneRecord, type TombstoneRecord } from '../../../src/store/log/tombstone-record.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
-import { exportOf, type SpanText, traceIdOf } from '../../store/exports.ts';
+import { encodeTestExport, type TestSpan, makeTraceId } from '../../store/export-fixtures.ts';
 import { Machine } from '../../store/machine.ts';
-import { entryAfter } from '../../store/support.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 
 const secret = 'Ada-Lovelace-4711';
@@ -43,17 +43,17 @@ const kept = 'Charles-Babbage-12';
 function entries(platform: Platform, count: number): Entry[] {
   const made: Entry[] = [];
   for (let at = 1; at <= count; at += 1) {
-    const spans = [at === 21 ? 5 : at, at + 1].map((trace): SpanText => ({
+    const spans = [at === 21 ? 5 : at, at + 1].map((trace): TestSpan => ({
       ...{ trace, startNs: at, endNs: at + 5, scope: 'http' },
       resource: trace === 5 ? `resource of ${secret}` : 'shop',
       text: trace === 5 ? secret : trace === 6 ? kept : `operation ${at}`,
     }));
-    const request = exportOf(spans);
+    const request = encodeTestExport(spans);
     const builder = new BlockBuilder({ codec: platform.codec, bootId: 'ab'.repeat(16) });
     builder.add(request, walkExportSync(request, limits));
     const last = made.at(-1);
     const { payload } = builder.seal(at, 1_000, 2);
-    made.push(entryAfter(last === undefined ? emptyLog : getPosition(last), { payload }));
+    made.push(makeEntryAfter(last === undefined ? emptyLog : getPosition(last), { payload }));
   }
   return made;
 }
@@ -100,10 +100,10 @@ test.each([
     const blocks = reversed.toReversed();
     const record: TombstoneRecord = {
       ...{ previous: emptyLog, deletion: 1, isLast: true, ticket: null, by: null, atMs: 0, spans: 2 },
-      traceIds: traceIdOf(5),
+      traceIds: makeTraceId(5),
     };
     const payload = encodeTombstoneRecord(record);
-    const draft = entryAfter(getPosition(blocks[19] as Entry), { payload, term: 2 });
+    const draft = makeEntryAfter(getPosition(blocks[19] as Entry), { payload, term: 2 });
     const erase = sealEntry({ ...draft, kind: 'erase' });
     const written = [...blocks, erase];
     // The leader of an entry died, and the next one has never seen it.
@@ -120,7 +120,7 @@ test.each([
       node = await openNode(dataDir);
     }
     const tombstones = new TombstoneTable();
-    const fingerprint = computeFingerprint(traceIdOf(5));
+    const fingerprint = computeFingerprint(makeTraceId(5));
     const cleaned = new Set<LogIndex>();
     const cleaner = new TracePurger({
       ...node,
@@ -141,7 +141,7 @@ test.each([
     expect(cleaner.state.cleanTo).toBe(21);
     expect(cleaned).toEqual(new Set([4, 5]));
     expect(await node.index.lookup(fingerprint)).toEqual([]);
-    expect(await node.index.lookup(computeFingerprint(traceIdOf(6)))).toEqual([5, 6]);
+    expect(await node.index.lookup(computeFingerprint(makeTraceId(6)))).toEqual([5, 6]);
     expect(await node.log.compactor.readPurgeRecord()).toMatchObject({ cleanTo: 21, blocks: [] });
     await node.index.close();
     await node.log.close();
@@ -162,7 +162,7 @@ function cleanerOf(
   const erase = (deletion: number): void =>
     tombstones.apply({
       ...{ previous: emptyLog, deletion, isLast: true, ticket: null, by: null, atMs: 0, spans: 1 },
-      ...{ traceIds: traceIdOf(deletion), index: asIndex(10 + deletion) },
+      ...{ traceIds: makeTraceId(deletion), index: asIndex(10 + deletion) },
     });
   const unclean = new Set(stored.keys());
   const disk = {

@@ -1,6 +1,6 @@
 /** A leader with a slow disk makes room, once, and only for one that is better off (rule G3). */
 import { describe, expect, test } from 'vitest';
-import { exportOf } from '../../store/exports.ts';
+import { encodeTestExport } from '../../store/export-fixtures.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 
@@ -32,7 +32,9 @@ async function writeFor({ cluster }: Stage, durationMs: number): Promise<void> {
     traces += 1;
     const span = { trace: traces, resource: 'r', scope: 's', text: 'span', startNs: 1, endNs: 2 };
     const node = cluster.nodes[traces % 3];
-    await cluster.scheduler.complete(Promise.resolve(node?.opened.write(exportOf([span])).catch(() => undefined)));
+    await cluster.scheduler.complete(
+      Promise.resolve(node?.opened.write(encodeTestExport([span])).catch(() => undefined)),
+    );
     await cluster.runFor(50);
   }
 }

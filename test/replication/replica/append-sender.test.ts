@@ -6,9 +6,9 @@ import type { AppendRange } from '../../../src/raft/message.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { asBootId, asIndex, asReplicaId, asTerm, type Entry, type ReplicaId } from '../../../src/raft/types.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
-import { chain } from '../../store/support.ts';
+import { makeChain } from '../../store/entry-fixtures.ts';
 
-const entries = chain(6);
+const entries = makeChain(6);
 const peer = asReplicaId('n2#b');
 
 /** What the log is asked for and what it gives, by hand. */

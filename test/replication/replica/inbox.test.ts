@@ -8,7 +8,7 @@ import { asIndex, asReplicaId, asTerm, emptyLog, type Term } from '../../../src/
 import { type ReceivedBlock, Inbox } from '../../../src/replication/replica/inbox.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { readBlockId, setLocalBlockId, readLocalBlockId } from '../../../src/store/blocks/block-format.ts';
-import { exportOf } from '../../store/exports.ts';
+import { encodeTestExport } from '../../store/export-fixtures.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
@@ -46,7 +46,7 @@ beforeEach(() => {
 });
 
 function payloadOf(number: number): Uint8Array {
-  const request = exportOf([{ trace: number, resource: 'r', scope: 's', text: 't', startNs: 1, endNs: 2 }]);
+  const request = encodeTestExport([{ trace: number, resource: 'r', scope: 's', text: 't', startNs: 1, endNs: 2 }]);
   const blocks = new BlockBuilder({ codec: realCodec, bootId: '0'.repeat(32) });
   blocks.add(request, walkExportSync(request, limits), 0);
   return blocks.seal(number, 0).payload;

@@ -8,7 +8,7 @@ import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { emptyLog } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
-import { entryAfter } from '../../store/support.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 
 const nowMs = 1_766_000_000_000;
 
@@ -48,7 +48,7 @@ function watched(spans: readonly Sent[], times = 1): WatchState {
   let last = emptyLog;
   // Only the time of the log says that no more spans of a trace are to come.
   for (const afterMs of [...Array<number>(times).fill(0), 60_000]) {
-    const entry = entryAfter(last, { payload, timeMs: nowMs + afterMs });
+    const entry = makeEntryAfter(last, { payload, timeMs: nowMs + afterMs });
     runSync(found.addEntry(entry, realCodec));
     last = entry;
   }

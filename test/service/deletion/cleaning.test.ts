@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { IndexScanner } from '../../../src/store/index/index-scanner.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { traceIdOf } from '../../store/exports.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, readyStage, smallExport, StoreCluster } from '../store-cluster.ts';
 
 const secret = 7;
@@ -19,7 +19,7 @@ function storesWith({ disk }: ClusterNode, trace: number): string[] {
 
 const deleteSecret = (cluster: StoreCluster, node: ClusterNode): Promise<number> =>
   cluster.scheduler.complete(
-    node.opened.deletions.deleteTraces({ traceIds: traceIdOf(secret), spans: 1, ticket: null, by: null }),
+    node.opened.deletions.deleteTraces({ traceIds: makeTraceId(secret), spans: 1, ticket: null, by: null }),
   );
 
 const areClean = (node: ClusterNode): boolean =>
@@ -78,7 +78,7 @@ test('hundreds of traces are found by reading the whole index, in memory and on 
   await send(late);
   const walks = vi.spyOn(IndexScanner.prototype, 'findBlocks');
   onTestFinished(() => walks.mockRestore());
-  const traceIds = Buffer.concat([...early, ...late].map(traceIdOf));
+  const traceIds = Buffer.concat([...early, ...late].map(makeTraceId));
   await cluster.scheduler.complete(
     leader.opened.deletions.deleteTraces({ traceIds, spans: 800, ticket: null, by: null }),
   );

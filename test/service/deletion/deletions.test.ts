@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest';
 import type { DeletionCommand } from '../../../src/service/deletion/deletions.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { traceIdOf } from '../../store/exports.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, readyStage, StoreCluster, type StoreClusterOptions } from '../store-cluster.ts';
 
 const orderFor = (...traces: readonly number[]): DeletionCommand => ({
-  traceIds: Buffer.concat(traces.map((trace) => traceIdOf(trace))),
+  traceIds: Buffer.concat(traces.map((trace) => makeTraceId(trace))),
   spans: traces.length,
   ticket: 'DSR-812',
   by: 'ada',

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { toError } from '../../../src/common/errors.ts';
 import { MemoryWorker } from '../../archive/memory-worker.ts';
-import { traceIdOf } from '../../store/exports.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { StoreCluster } from '../store-cluster.ts';
 
 test('a deletion of a held trace refuses with its ticket, hides nothing, and works once the trace is released', async () => {
@@ -14,11 +14,11 @@ test('a deletion of a held trace refuses with its ticket, hides nothing, and wor
   await cluster.runFor(2_000);
   const [{ opened: node }, { opened: other }] = cluster.nodes;
   await cluster.write(cluster.nodes[0], [1, 2]);
-  const traceId = Buffer.from(traceIdOf(1)).toString('hex');
+  const traceId = Buffer.from(makeTraceId(1)).toString('hex');
   const hold = { what: 'hold', traceId, ticket: 'case 12', by: 'ada', seen: node.archive.latestEntryIndex } as const;
   await cluster.scheduler.complete(node.archive.change(hold));
 
-  const order = { traceIds: Buffer.concat([traceIdOf(1), traceIdOf(2)]), spans: 2, ticket: null, by: 'bob' };
+  const order = { traceIds: Buffer.concat([makeTraceId(1), makeTraceId(2)]), spans: 2, ticket: null, by: 'bob' };
   const erase = (): Promise<number | string> =>
     cluster.scheduler.complete(other.deletions.deleteTraces(order).catch((error: unknown) => toError(error).message));
   expect(await erase()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);

@@ -12,7 +12,7 @@ import { createNodeDeletionBackend } from '../../../src/api/deletion/node-deleti
 import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import type { DeletionPreview, DeletionGap, DeletionResult } from '../../../src/common/api-types.ts';
 import type { Mode } from '../../../src/raft/types.ts';
-import { traceIdOf } from '../../store/exports.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, smallExport, type Stage, StoreCluster } from '../store-cluster.ts';
 
 const admin: Principal = { name: 'ada', services: null, quota: null };
@@ -45,7 +45,7 @@ function find({ cluster }: Stage, node: ClusterNode): Promise<DeletionPreview> {
 }
 
 function erase({ cluster }: Stage, node: ClusterNode): Promise<DeletionResult> {
-  const order = { traceIds: traceIdOf(1), spans: 1, ticket: null, by: null };
+  const order = { traceIds: makeTraceId(1), spans: 1, ticket: null, by: null };
   return cluster.scheduler.complete(deletingOn(node).deleteTraces(order, admin));
 }
 
@@ -124,7 +124,7 @@ test.each([
   expect(found).toMatchObject({ traces: 0, complete: false, uncopied: [away.id] });
   expect(formatGaps(found)).toEqual([`uncopied-spans! ${away.id}`]);
 
-  const traceId = Buffer.from(traceIdOf(2)).toString('hex');
+  const traceId = Buffer.from(makeTraceId(2)).toString('hex');
   const byId = resolveDeletion(parseDeletionRequest({ traceId }, 0), (wanted) =>
     deletingOn(leader).find(wanted, admin, signal),
   );

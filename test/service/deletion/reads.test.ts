@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Mode } from '../../../src/raft/types.ts';
 import { byService } from '../../../src/query/aggregate/call-rates.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
-import { traceIdOf } from '../../store/exports.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, smallExport, StoreCluster } from '../store-cluster.ts';
 
 async function founded(mode: Mode, traces: readonly number[]): Promise<StoreCluster> {
@@ -23,7 +23,12 @@ async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly 
 
 const erase = (cluster: StoreCluster, { opened }: ClusterNode, traces: readonly number[]): Promise<number> =>
   cluster.scheduler.complete(
-    opened.deletions.deleteTraces({ traceIds: Buffer.concat(traces.map(traceIdOf)), spans: 0, ticket: null, by: null }),
+    opened.deletions.deleteTraces({
+      traceIds: Buffer.concat(traces.map(makeTraceId)),
+      spans: 0,
+      ticket: null,
+      by: null,
+    }),
   );
 
 /** How many spans the node counts. */
@@ -46,7 +51,7 @@ test('in mode ap, a node that has spans alone hides them as soon as it knows tha
   await erase(cluster, n1, [1, 4]);
   await cluster.start(n3);
   await cluster.until(() => n3.opened.deletions.all.length === 1);
-  const looked = await cluster.scheduler.complete(n3.opened.read(traceIdOf(4), 'stale'));
+  const looked = await cluster.scheduler.complete(n3.opened.read(makeTraceId(4), 'stale'));
   expect(looked.trace).toBeNull();
   expect(await counted(cluster, n3)).toBe(3);
   await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);

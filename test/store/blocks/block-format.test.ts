@@ -12,18 +12,18 @@ import { none, ScopeTable } from '../../../src/store/blocks/scope-table.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { writeChecksum } from '../../../src/store/record.ts';
-import { anyExports, exportOf, type SpanText, spansInSlices, traceIdOf } from '../exports.ts';
+import { anyExports, encodeTestExport, type TestSpan, decodeSliceSpans, makeTraceId } from '../export-fixtures.ts';
 
 const bootId = '0123456789abcdef'.repeat(2);
 const walkLimits = { ...limits, spanBytesMax: 1 << 20 };
 const targets = { blockRawBytesTarget: 3_000, frameRawBytesTarget: 600 };
 
-/** The blocks that these exports become, one builder after the other. */
-function build(exports: readonly (readonly SpanText[])[], options = targets): SealedBlock[] {
+/** Packs the exports into blocks, starting a new block whenever the current one is full. */
+function buildBlocks(exports: readonly (readonly TestSpan[])[], options = targets): SealedBlock[] {
   const blocks: SealedBlock[] = [];
   let current = new BlockBuilder({ codec: realCodec, bootId, ...options });
   for (const spans of exports) {
-    const request = exportOf(spans);
+    const request = encodeTestExport(spans);
     const walked = walkExportSync(request, walkLimits);
     let from = 0;
     for (;;) {
@@ -37,9 +37,9 @@ function build(exports: readonly (readonly SpanText[])[], options = targets): Se
   return blocks;
 }
 
-const sorted = (spans: readonly SpanText[]): string[] => spans.map((span) => JSON.stringify(span)).toSorted();
+const toSortedJson = (spans: readonly TestSpan[]): string[] => spans.map((span) => JSON.stringify(span)).toSorted();
 
-const oneTrace = (count: number, text = 'x'): SpanText[] =>
+const makeTraceSpans = (count: number, text = 'x'): TestSpan[] =>
   Array.from({ length: count }, (_, number) => ({
     trace: 1,
     resource: 'r',
@@ -49,65 +49,67 @@ const oneTrace = (count: number, text = 'x'): SpanText[] =>
     endNs: 9,
   }));
 
-const onlyBlock = (spans: readonly SpanText[]): Uint8Array => {
-  const [block] = build([spans], { blockRawBytesTarget: 1e6, frameRawBytesTarget: 600 });
+const buildSingleBlock = (spans: readonly TestSpan[]): Uint8Array => {
+  const [block] = buildBlocks([spans], { blockRawBytesTarget: 1e6, frameRawBytesTarget: 600 });
   if (block === undefined) throw new Error('there is no block');
   return block.payload;
 };
 
-const slicesOf = (reader: BlockReader, trace: number): SliceRange[] => [
-  ...reader.traceSlices(computeFingerprint(traceIdOf(trace))),
+const readTraceSlices = (reader: BlockReader, trace: number): SliceRange[] => [
+  ...reader.traceSlices(computeFingerprint(makeTraceId(trace))),
 ];
 
 describe('block', () => {
-  test('every span comes back by its trace, under its resource and scope, once, however exports and blocks are cut', () => {
+  test('returns every span exactly once under its trace, resource and scope, for any export and block boundaries', () => {
     fc.assert(
       fc.property(anyExports, (exports) => {
-        const readers = build(exports).map(({ payload }) => new BlockReader(payload, realCodec));
-        const all = exports.flat();
-        for (const trace of new Set(all.map((span) => span.trace))) {
-          const slices = readers.flatMap((reader) => slicesOf(reader, trace));
-          expect(sorted(slices.flatMap(spansInSlices))).toEqual(sorted(all.filter((span) => span.trace === trace)));
+        const readers = buildBlocks(exports).map(({ payload }) => new BlockReader(payload, realCodec));
+        const allSpans = exports.flat();
+        for (const trace of new Set(allSpans.map((span) => span.trace))) {
+          const slices = readers.flatMap((reader) => readTraceSlices(reader, trace));
+          expect(toSortedJson(slices.flatMap(decodeSliceSpans))).toEqual(
+            toSortedJson(allSpans.filter((span) => span.trace === trace)),
+          );
         }
-        expect(readers.reduce((sum, { header }) => sum + header.spanCount, 0)).toBe(all.length);
+        expect(readers.reduce((sum, { header }) => sum + header.spanCount, 0)).toBe(allSpans.length);
       }),
       { numRuns: 60 },
     );
   });
 
-  test('walking a block slice by slice gives the same, with the fingerprint of each', () => {
+  test('iterating over all slices returns every span, with the fingerprint of its trace', () => {
     fc.assert(
       fc.property(anyExports, (exports) => {
-        const spans: SpanText[] = [];
-        for (const { payload } of build(exports)) {
+        const spans: TestSpan[] = [];
+        for (const { payload } of buildBlocks(exports)) {
           const reader = new BlockReader(payload, realCodec);
-          const named: number[] = [];
+          const fingerprints: number[] = [];
           for (const slice of reader.slices()) {
-            named.push(slice.fingerprint);
-            for (const span of spansInSlices(slice)) {
-              expect(computeFingerprint(traceIdOf(span.trace))).toBe(slice.fingerprint);
+            fingerprints.push(slice.fingerprint);
+            for (const span of decodeSliceSpans(slice)) {
+              expect(computeFingerprint(makeTraceId(span.trace))).toBe(slice.fingerprint);
               spans.push(span);
             }
           }
-          expect(named).toEqual([...reader.fingerprints()]);
-          expect(new Set(named).size).toBe(reader.header.traceCount);
+          expect(fingerprints).toEqual([...reader.fingerprints()]);
+          expect(new Set(fingerprints).size).toBe(reader.header.traceCount);
         }
-        expect(sorted(spans)).toEqual(sorted(exports.flat()));
+        expect(toSortedJson(spans)).toEqual(toSortedJson(exports.flat()));
       }),
       { numRuns: 40 },
     );
   });
 
-  test('the header names boot id, counter, counts and time bounds', () => {
+  test('the header contains the boot ID, counter, counts and time bounds', () => {
     const spans = [
       { trace: 1, resource: 'r', scope: 's', text: 'a', startNs: 70, endNs: 80 },
       { trace: 2, resource: 'r', scope: 's', text: 'b', startNs: 50, endNs: 60 },
       { trace: 1, resource: 'r', scope: 's', text: 'c', startNs: 60, endNs: 99 },
     ];
-    const request = exportOf(spans);
-    const started = new BlockBuilder({ codec: realCodec, bootId });
-    started.add(request, walkExportSync(request, walkLimits));
-    const { id, payload, spanCount } = started.seal(2 ** 33 + 7, 0);
+    const request = encodeTestExport(spans);
+    const builder = new BlockBuilder({ codec: realCodec, bootId });
+    builder.add(request, walkExportSync(request, walkLimits));
+    const { id, payload, spanCount } = builder.seal(2 ** 33 + 7, 0);
     expect([id, spanCount]).toEqual([`${bootId}:8589934599`, 3]);
     expect(readBlockId(payload)).toBe(id);
     expect(readBlockHeader(payload)).toMatchObject({
@@ -119,73 +121,77 @@ describe('block', () => {
     });
   });
 
-  test('several exports share a block; spans of one trace lie together', () => {
-    const [block, ...others] = build([oneTrace(2, 'first'), oneTrace(3, 'second')]);
+  test('several exports share a block, and the spans of a trace are adjacent', () => {
+    const [block, ...others] = buildBlocks([makeTraceSpans(2, 'first'), makeTraceSpans(3, 'second')]);
     expect(others).toEqual([]);
-    const slices = slicesOf(new BlockReader(block?.payload ?? new Uint8Array(0), realCodec), 1);
-    expect(slices.map((slice) => spansInSlices(slice).length)).toEqual([5]);
+    const slices = readTraceSlices(new BlockReader(block?.payload ?? new Uint8Array(0), realCodec), 1);
+    expect(slices.map((slice) => decodeSliceSpans(slice).length)).toEqual([5]);
   });
 
-  test('a trace larger than a frame is cut into slices and frames of that size, each with its resource', () => {
+  test('splits a large trace across frames of the target size, and keeps the resource of each span', () => {
     const frameBytes: number[] = [];
-    const measuring: Codec = {
+    const measuringCodec: Codec = {
       ...realCodec,
       compress: (raw) => {
         frameBytes.push(raw.length);
         return realCodec.compress(raw);
       },
     };
-    const spans = oneTrace(20, 'y'.repeat(100));
-    const request = exportOf(spans);
-    const started = new BlockBuilder({ codec: measuring, bootId, frameRawBytesTarget: 600 });
-    started.add(request, walkExportSync(request, walkLimits));
-    const slices = slicesOf(new BlockReader(started.seal(1, 0).payload, realCodec), 1);
+    const spans = makeTraceSpans(20, 'y'.repeat(100));
+    const request = encodeTestExport(spans);
+    const builder = new BlockBuilder({ codec: measuringCodec, bootId, frameRawBytesTarget: 600 });
+    builder.add(request, walkExportSync(request, walkLimits));
+    const slices = readTraceSlices(new BlockReader(builder.seal(1, 0).payload, realCodec), 1);
     expect(slices.length).toBeGreaterThan(3);
-    // The last one is the summary.
+    // The last call compresses the summary.
     expect(Math.max(...frameBytes.slice(0, -1))).toBeLessThanOrEqual(600);
-    expect(sorted(slices.flatMap(spansInSlices))).toEqual(sorted(spans));
+    expect(toSortedJson(slices.flatMap(decodeSliceSpans))).toEqual(toSortedJson(spans));
   });
 
-  test('a trace of many frames is read in a step for each', () => {
-    const payload = onlyBlock(oneTrace(40, 'y'.repeat(100)));
-    let opened = 0;
-    const counting = {
+  test('reads a multi-frame trace one frame per step', () => {
+    const payload = buildSingleBlock(makeTraceSpans(40, 'y'.repeat(100)));
+    let decompressedFrames = 0;
+    const countingCodec = {
       ...realCodec,
       decompress: (frame: Uint8Array, rawBytes: number) => {
-        opened += 1;
+        decompressedFrames += 1;
         return realCodec.decompress(frame, rawBytes);
       },
     };
-    const job = new BlockReader(payload, counting).traceSlices(computeFingerprint(traceIdOf(1)));
-    for (let before = opened, step = job.next(); step.done !== true; before = opened, step = job.next()) {
-      // The first step also opens the frame with the parts.
-      expect(opened - before).toBeLessThanOrEqual(before === 0 ? 2 : 1);
+    const job = new BlockReader(payload, countingCodec).traceSlices(computeFingerprint(makeTraceId(1)));
+    for (
+      let before = decompressedFrames, step = job.next();
+      step.done !== true;
+      before = decompressedFrames, step = job.next()
+    ) {
+      // The first step also decompresses the frame that holds the resources and scopes.
+      expect(decompressedFrames - before).toBeLessThanOrEqual(before === 0 ? 2 : 1);
     }
-    expect(opened).toBeGreaterThan(5);
+    expect(decompressedFrames).toBeGreaterThan(5);
   });
 
-  test('only the frames of the trace asked for are opened', () => {
-    let opened = 0;
-    const counting = {
+  test('decompresses only the frames of the requested trace', () => {
+    let decompressedFrames = 0;
+    const countingCodec = {
       ...realCodec,
       decompress: (frame: Uint8Array, rawBytes: number) => {
-        opened += 1;
+        decompressedFrames += 1;
         return realCodec.decompress(frame, rawBytes);
       },
     };
     const spans = Array.from({ length: 30 }, (_, trace) => ({
-      ...(oneTrace(1, 'z'.repeat(90))[0] as SpanText),
+      ...(makeTraceSpans(1, 'z'.repeat(90))[0] as TestSpan),
       trace: trace + 1,
     }));
-    const reader = new BlockReader(onlyBlock(spans), counting);
-    expect(slicesOf(reader, 17)).toHaveLength(1);
-    // Its own frame, and the one with the parts.
-    expect(opened).toBe(2);
-    expect(slicesOf(reader, 999)).toEqual([]);
-    expect(opened).toBe(2);
+    const reader = new BlockReader(buildSingleBlock(spans), countingCodec);
+    expect(readTraceSlices(reader, 17)).toHaveLength(1);
+    // The trace's frame, and the frame that holds the resources and scopes.
+    expect(decompressedFrames).toBe(2);
+    expect(readTraceSlices(reader, 999)).toEqual([]);
+    expect(decompressedFrames).toBe(2);
   });
 
-  test('scopes of one resource are told apart without a look at the resource for each', () => {
+  test('distinguishes the scopes of a resource without comparing the resource for each', () => {
     const scopes = 2_000;
     const resource = Buffer.alloc(500_000, 7);
     const groups = Array.from({ length: scopes }, (_, n) => ({
@@ -193,65 +199,65 @@ describe('block', () => {
       scopeBytes: Buffer.of(n % 3),
     }));
     const table = new ScopeTable();
-    const numbers = groups.map((group) => {
-      const found = table.find(group);
-      return found === none ? table.add(group) : found;
+    const scopeIds = groups.map((group) => {
+      const existing = table.find(group);
+      return existing === none ? table.add(group) : existing;
     });
-    expect(new Set(numbers)).toEqual(new Set([0, 1, 2]));
+    expect(new Set(scopeIds)).toEqual(new Set([0, 1, 2]));
     expect(table.scopes.map(({ resourceBytes }) => resourceBytes === resource)).toEqual([true, true, true]);
-    // Equal bytes in another object are the same resource; other bytes are not.
+    // Resources are compared by content, not by identity.
     expect(table.find({ resourceBytes: Buffer.from(resource), scopeBytes: Buffer.of(1) })).toBe(1);
     expect(table.find({ resourceBytes: resource.subarray(1), scopeBytes: Buffer.of(1) })).toBe(none);
   });
 
-  test('a large resource over many equal scopes fills one block, not one for each', () => {
-    const span = messageField(2, [bytesField(1, traceIdOf(1)), bytesField(2, 'spanspan')]);
+  test('a large resource with many identical scopes fits in one block', () => {
+    const span = messageField(2, [bytesField(1, makeTraceId(1)), bytesField(2, 'spanspan')]);
     const scopes = Array.from({ length: 300 }, () => messageField(2, [bytesField(3, 's'), span]));
     const request = messageField(1, [bytesField(3, 'r'.repeat(1_000_000)), ...scopes]);
-    const started = new BlockBuilder({ codec: realCodec, bootId });
+    const builder = new BlockBuilder({ codec: realCodec, bootId });
     const unbounded = { ...walkLimits, sharedRatioMax: Number.POSITIVE_INFINITY };
-    expect(started.add(request, walkExportSync(request, unbounded))).toBe(300);
-    expect(started.rawBytes).toBeLessThan(1_100_000);
+    expect(builder.add(request, walkExportSync(request, unbounded))).toBe(300);
+    expect(builder.rawBytes).toBeLessThan(1_100_000);
   });
 
-  test('what spans share is stored once, however many traces and exports share it', () => {
+  test('stores a resource once, even if many traces and exports share it', () => {
     const spans = Array.from({ length: 20 }, (_, trace) => ({
-      ...(oneTrace(1)[0] as SpanText),
+      ...(makeTraceSpans(1)[0] as TestSpan),
       trace: trace + 1,
       resource: 'r'.repeat(500),
     }));
-    const [block, ...others] = build([spans, spans]);
+    const [block, ...others] = buildBlocks([spans, spans]);
     expect(others).toEqual([]);
     expect(block?.rawBytes).toBeLessThan(targets.blockRawBytesTarget);
   });
 
-  test('a span larger than a block is a block of its own', () => {
-    const blocks = build([[...oneTrace(3), ...oneTrace(1, 'y'.repeat(5_000)), ...oneTrace(3)]]);
+  test('a span larger than the target size gets its own block', () => {
+    const blocks = buildBlocks([[...makeTraceSpans(3), ...makeTraceSpans(1, 'y'.repeat(5_000)), ...makeTraceSpans(3)]]);
     expect(blocks.map(({ spanCount }) => spanCount)).toEqual([3, 1, 3]);
   });
 
-  test('any changed byte and any cut is damage, found before or at the frame it hits', () => {
-    const payload = onlyBlock(oneTrace(20, 'y'.repeat(100)));
+  test('detects any changed byte and any truncation as corruption', () => {
+    const payload = buildSingleBlock(makeTraceSpans(20, 'y'.repeat(100)));
     const readAll = (bytes: Uint8Array) => () => new BlockReader(bytes, realCodec).verifyFrames();
     readAll(payload)();
-    for (let at = 0; at < payload.length; at += 1) {
+    for (let offset = 0; offset < payload.length; offset += 1) {
       const flipped = payload.slice();
-      flipped[at] = (flipped[at] ?? 0) ^ 0x10;
+      flipped[offset] = (flipped[offset] ?? 0) ^ 0x10;
       expect(readAll(flipped)).toThrow(CorruptionError);
-      expect(readAll(payload.subarray(0, at))).toThrow(CorruptionError);
+      expect(readAll(payload.subarray(0, offset))).toThrow(CorruptionError);
     }
   });
 
-  test('a block of a newer version is refused, and not called damage (rule B4)', () => {
-    const payload = onlyBlock(oneTrace(1)).slice();
+  test('reports a block of a newer version as unsupported, not corrupt (rule B4)', () => {
+    const payload = buildSingleBlock(makeTraceSpans(1)).slice();
     const { headBytes } = readBlockHeader(payload);
     payload[8] = 2;
     writeChecksum(payload.subarray(0, headBytes));
     expect(() => readBlockHeader(payload)).toThrow(UnsupportedFormatError);
   });
 
-  test('a section that a reader does not know is skipped', () => {
-    const payload = onlyBlock(oneTrace(3));
+  test('skips an unknown section', () => {
+    const payload = buildSingleBlock(makeTraceSpans(3));
     const { headBytes } = readBlockHeader(payload);
     const extra = Uint8Array.of(200, 0, 0, 0, 3, 1, 2, 3);
     const longer = new Uint8Array(payload.length + extra.length);
@@ -261,6 +267,6 @@ describe('block', () => {
     const view = new DataView(longer.buffer);
     view.setUint32(60, view.getUint32(60) + extra.length);
     writeChecksum(longer.subarray(0, headBytes + extra.length));
-    expect(slicesOf(new BlockReader(longer, realCodec), 1).flatMap(spansInSlices)).toHaveLength(3);
+    expect(readTraceSlices(new BlockReader(longer, realCodec), 1).flatMap(decodeSliceSpans)).toHaveLength(3);
   });
 });

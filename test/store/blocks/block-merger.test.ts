@@ -1,4 +1,4 @@
-/** Small blocks of several nodes, joined to one (rules C1, C2). */
+/** Merging small blocks from several nodes into one (rules C1, C2). */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -8,68 +8,70 @@ import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-
 import { readBlockHeader } from '../../../src/store/blocks/block-format.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { BlockMerger, readAllBlockIds } from '../../../src/store/blocks/block-merger.ts';
-import { anyExports, exportOf, type SpanText, spansInSlices } from '../exports.ts';
+import { anyExports, encodeTestExport, type TestSpan, decodeSliceSpans } from '../export-fixtures.ts';
 
-const joiner = new BlockMerger(realCodec);
+const merger = new BlockMerger(realCodec);
 
-/** One block for each export, each of another node. */
-const blocksOf = (exports: readonly (readonly SpanText[])[]): SealedBlock[] =>
+/** Builds one block per export, each as if on a different node. */
+const buildBlocks = (exports: readonly (readonly TestSpan[])[]): SealedBlock[] =>
   exports.map((spans, node) => {
-    const request = exportOf(spans);
+    const request = encodeTestExport(spans);
     const builder = new BlockBuilder({ codec: realCodec, bootId: `${node}`.padStart(32, 'a') });
     builder.add(request, walkExportSync(request, limits));
     return builder.seal(7 + node, 0);
   });
 
-/** The spans of every slice, by trace. */
-function spansOf(payloads: readonly Uint8Array[]): Map<number, string[]> {
+/** Returns the sorted spans of the blocks, keyed by trace fingerprint. */
+function groupSpansByTrace(payloads: readonly Uint8Array[]): Map<number, string[]> {
   const byTrace = new Map<number, string[]>();
   for (const payload of payloads)
     for (const slice of new BlockReader(payload, realCodec).slices())
       byTrace.set(slice.fingerprint, [
         ...(byTrace.get(slice.fingerprint) ?? []),
-        ...spansInSlices(slice).map((span) => JSON.stringify(span)),
+        ...decodeSliceSpans(slice).map((span) => JSON.stringify(span)),
       ]);
   for (const spans of byTrace.values()) spans.sort();
   return byTrace;
 }
 
-test('hold the same spans under the same traces, and name all blocks', () => {
+test('a merged block has the same spans under the same traces, and keeps all block IDs', () => {
   fc.assert(
     fc.property(anyExports, (exports) => {
       fc.pre(exports.length > 0);
-      const blocks = blocksOf(exports);
+      const blocks = buildBlocks(exports);
       const payloads = blocks.map(({ payload }) => payload);
-      const joined = joiner.merge(payloads) ?? expect.fail('the blocks are small');
-      const reader = new BlockReader(joined, realCodec);
-      expect(spansOf([joined])).toEqual(spansOf(payloads));
+      const merged = merger.merge(payloads) ?? expect.fail('the blocks are small');
+      const reader = new BlockReader(merged, realCodec);
+      expect(groupSpansByTrace([merged])).toEqual(groupSpansByTrace(payloads));
       expect(new Set(reader.fingerprints()).size).toBe([...reader.fingerprints()].length);
-      expect(readAllBlockIds(joined)).toEqual(blocks.map(({ id }) => id));
+      expect(readAllBlockIds(merged)).toEqual(blocks.map(({ id }) => id));
       const headers = payloads.map((payload) => readBlockHeader(payload));
-      const least = headers.map(({ minStartUnixNano }) => minStartUnixNano).toSorted((a, b) => (a < b ? -1 : 1))[0];
-      const most = headers.map(({ maxEndUnixNano }) => maxEndUnixNano).toSorted((a, b) => (a > b ? -1 : 1))[0];
+      const minStartNs = headers
+        .map(({ minStartUnixNano }) => minStartUnixNano)
+        .toSorted((a, b) => (a < b ? -1 : 1))[0];
+      const maxEndNs = headers.map(({ maxEndUnixNano }) => maxEndUnixNano).toSorted((a, b) => (a > b ? -1 : 1))[0];
       expect(reader.header).toMatchObject({
         spanCount: exports.flat().length,
-        traceCount: spansOf(payloads).size,
-        minStartUnixNano: least,
-        maxEndUnixNano: most,
+        traceCount: groupSpansByTrace(payloads).size,
+        minStartUnixNano: minStartNs,
+        maxEndUnixNano: maxEndNs,
       });
     }),
   );
 });
 
-test('are left apart when they do not fit into one frame', () => {
+test('does not merge blocks that exceed one frame together', () => {
   const text = 'x'.repeat(limits.frameRawBytesTarget * 0.6);
-  const span: SpanText = { trace: 1, resource: 'r', scope: 's', text, startNs: 1, endNs: 2 };
-  const payloads = blocksOf([[span], [span]]).map(({ payload }) => payload);
-  expect(joiner.merge(payloads)).toBeNull();
+  const span: TestSpan = { trace: 1, resource: 'r', scope: 's', text, startNs: 1, endNs: 2 };
+  const payloads = buildBlocks([[span], [span]]).map(({ payload }) => payload);
+  expect(merger.merge(payloads)).toBeNull();
   expect(payloads.map((payload) => readAllBlockIds(payload).length)).toEqual([1, 1]);
 });
 
-test('are left apart when one of them cannot be read: its builder must not stop the leader', () => {
-  const span: SpanText = { trace: 1, resource: 'r', scope: 's', text: 'x', startNs: 1, endNs: 2 };
-  const payloads = blocksOf([[span], [span]]).map(({ payload }) => payload);
-  const damaged = payloads[1] as Uint8Array;
-  damaged[damaged.length - 1] = (damaged.at(-1) as number) ^ 1;
-  expect(joiner.merge(payloads)).toBeNull();
+test('returns null for a corrupt block, so that its sender cannot crash the leader', () => {
+  const span: TestSpan = { trace: 1, resource: 'r', scope: 's', text: 'x', startNs: 1, endNs: 2 };
+  const payloads = buildBlocks([[span], [span]]).map(({ payload }) => payload);
+  const corrupt = payloads[1] as Uint8Array;
+  corrupt[corrupt.length - 1] = (corrupt.at(-1) as number) ^ 1;
+  expect(merger.merge(payloads)).toBeNull();
 });

@@ -1,4 +1,4 @@
-/** The rows of a block against a full scan of its spans (acceptance test 1 of issue 35). */
+/** Compares the rollups of a block with a full scan of its spans. */
 import { describe, expect, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -17,12 +17,18 @@ import { bytesField, messageField, varintField } from '../../support/protobuf-wr
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { randomExport, type RandomSpansOptions } from './random-spans.ts';
-import { bitsOf, nameOf, type ScannedRow, scannedBucket, scannedRows } from './scanned-rows.ts';
+import {
+  formatLabelBits,
+  getRowKey,
+  type ReferenceRow,
+  computeReferenceBucket,
+  computeReferenceRows,
+} from './reference-rollups.ts';
 
 const nowMs = 1_750_000_000_000;
-const summariser = new Summarizer();
+const summarizer = new Summarizer();
 
-function blockOf(requests: readonly Uint8Array[], frameRawBytesTarget = limits.frameRawBytesTarget): Uint8Array {
+function buildBlock(requests: readonly Uint8Array[], frameRawBytesTarget = limits.frameRawBytesTarget): Uint8Array {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
   for (const request of requests) {
     const walked = walkExportSync(request, limits);
@@ -31,106 +37,118 @@ function blockOf(requests: readonly Uint8Array[], frameRawBytesTarget = limits.f
   return builder.seal(1, nowMs, 2).payload;
 }
 
-function rowsIn(payload: Uint8Array): Rollups {
-  const { rollups } = new BlockReader(payload, realCodec).summary(summariser, nowMs);
+function readRollups(payload: Uint8Array): Rollups {
+  const { rollups } = new BlockReader(payload, realCodec).summary(summarizer, nowMs);
   if (rollups === null) throw new Error('the summary has no rows');
   return rollups;
 }
 
-interface FoundRow extends ScannedRow {
+interface ActualRow extends ReferenceRow {
   readonly isOverflow: boolean;
 }
 
-function foundRows({ labels, rows }: Rollups): FoundRow[] {
+function toActualRows({ labels, rows }: Rollups): ActualRow[] {
   return Array.from(rows, ({ minute, series, longestUs, buckets, counts }) => {
     const { service, version, operation, to, kind, status, isRoot, isOverflow } = labels[series] as RollupLabels;
-    const counted = new Map(Array.from(buckets, (bucket, at) => [bucket, counts[at] as number]));
-    const bits = bitsOf(kind, status, isRoot);
-    return { service, version, operation, to, bits, minute, longestUs, buckets: counted, isOverflow };
+    const countsByBucket = new Map(Array.from(buckets, (bucket, i) => [bucket, counts[i] as number]));
+    const bits = formatLabelBits(kind, status, isRoot);
+    return { service, version, operation, to, bits, minute, longestUs, buckets: countsByBucket, isOverflow };
   });
 }
 
-/** Rows joined to those of whole services. */
-function totals(rows: Iterable<ScannedRow>): Map<string, ScannedRow> {
-  const sums = new Map<string, ScannedRow>();
+/** Sums the rows across versions, operations and addresses. */
+function sumByService(rows: Iterable<ReferenceRow>): Map<string, ReferenceRow> {
+  const sums = new Map<string, ReferenceRow>();
   for (const row of rows) {
-    const name = { ...row, version: '', operation: '', to: '' };
-    const sum = sums.get(nameOf(name)) ?? { ...name, longestUs: 0, buckets: new Map<number, number>() };
-    sums.set(nameOf(name), sum);
+    const serviceRow = { ...row, version: '', operation: '', to: '' };
+    const sum = sums.get(getRowKey(serviceRow)) ?? { ...serviceRow, longestUs: 0, buckets: new Map<number, number>() };
+    sums.set(getRowKey(serviceRow), sum);
     sum.longestUs = Math.max(sum.longestUs, row.longestUs);
     for (const [bucket, count] of row.buckets) sum.buckets.set(bucket, (sum.buckets.get(bucket) ?? 0) + count);
   }
   return new Map(
-    [...sums].map(([name, { longestUs, buckets, ...row }]) => [name, plain({ ...row, longestUs, buckets })]),
+    [...sums].map(([serviceRow, { longestUs, buckets, ...row }]) => [
+      serviceRow,
+      normalize({ ...row, longestUs, buckets }),
+    ]),
   );
 }
 
-const plain = ({ service, version, operation, to, bits, minute, longestUs, buckets }: ScannedRow): ScannedRow => ({
+const normalize = ({
+  service,
+  version,
+  operation,
+  to,
+  bits,
+  minute,
+  longestUs,
+  buckets,
+}: ReferenceRow): ReferenceRow => ({
   ...{ service, version, operation, to, bits, minute, longestUs },
-  buckets: new Map([...buckets].toSorted(([one], [other]) => one - other)),
+  buckets: new Map([...buckets].toSorted(([a], [b]) => a - b)),
 });
 
-/** Checks a block against the scan, and returns its "others". */
-function expectRight(payload: Uint8Array, requests: readonly Uint8Array[]): FoundRow[] {
-  const scanned = scannedRows(requests);
-  const found = foundRows(rowsIn(payload));
-  const named = found.filter(({ isOverflow }) => !isOverflow);
-  for (const row of named) {
-    const due = scanned.get(nameOf(row));
-    expect(plain(row)).toEqual(due === undefined ? undefined : plain(due));
+/** Checks a block's rollups against a full scan, and returns its overflow rows. */
+function expectMatchesScan(payload: Uint8Array, requests: readonly Uint8Array[]): ActualRow[] {
+  const expectedRows = computeReferenceRows(requests);
+  const actualRows = toActualRows(readRollups(payload));
+  const regularRows = actualRows.filter(({ isOverflow }) => !isOverflow);
+  for (const row of regularRows) {
+    const expected = expectedRows.get(getRowKey(row));
+    expect(normalize(row)).toEqual(expected === undefined ? undefined : normalize(expected));
   }
-  expect(new Set(named.map(nameOf)).size).toBe(named.length);
-  expect(totals(found)).toEqual(totals(scanned.values()));
-  const others = found.filter(({ isOverflow }) => isOverflow);
-  if (others.length === 0) expect(named).toHaveLength(scanned.size);
-  return others;
+  expect(new Set(regularRows.map(getRowKey)).size).toBe(regularRows.length);
+  expect(sumByService(actualRows)).toEqual(sumByService(expectedRows.values()));
+  const overflowRows = actualRows.filter(({ isOverflow }) => isOverflow);
+  if (overflowRows.length === 0) expect(regularRows).toHaveLength(expectedRows.size);
+  return overflowRows;
 }
 
-const few: RandomSpansOptions = { nowMs, services: 3, versions: 3, operations: 4, addresses: 12 };
-const many: RandomSpansOptions = { nowMs, services: 5, versions: 2, operations: 2_000, addresses: 300 };
+const lowCardinality: RandomSpansOptions = { nowMs, services: 3, versions: 3, operations: 4, addresses: 12 };
+const highCardinality: RandomSpansOptions = { nowMs, services: 5, versions: 2, operations: 2_000, addresses: 300 };
 
-const exportsOf = (random: SeededRandom, count: number, spans: number, options: RandomSpansOptions): Uint8Array[] =>
+const randomExports = (random: SeededRandom, count: number, spans: number, options: RandomSpansOptions): Uint8Array[] =>
   Array.from({ length: count }, () => randomExport(random, 1 + random.below(spans), options));
 
-describe('rows are those of a full scan', () => {
-  test('few series, in blocks of one frame and of many', () => {
+describe('rollups match a full scan', () => {
+  test('with few series, in single-frame and multi-frame blocks', () => {
     const random = new SeededRandom(1);
     for (let block = 0; block < (isDeep ? 2_000 : 60); block += 1) {
-      const requests = exportsOf(random, 6, 20, few);
-      expect(expectRight(blockOf(requests, random.pick([1_000, 4_000, 100_000])), requests)).toEqual([]);
+      const requests = randomExports(random, 6, 20, lowCardinality);
+      expect(expectMatchesScan(buildBlock(requests, random.pick([1_000, 4_000, 100_000])), requests)).toEqual([]);
     }
   });
 
-  test('2,000 operations and 300 addresses: "others" of each service have the rest', () => {
+  test("with 2,000 operations and 300 addresses, which spill into each service's overflow series", () => {
     const random = new SeededRandom(2);
     for (let block = 0; block < (isDeep ? 100 : 4); block += 1) {
-      const requests = exportsOf(random, 20, 400, many);
-      expect(expectRight(blockOf(requests), requests).length).toBeGreaterThan(0);
+      const requests = randomExports(random, 20, 400, highCardinality);
+      expect(expectMatchesScan(buildBlock(requests), requests).length).toBeGreaterThan(0);
     }
   });
 
-  test('blocks that were joined', () => {
+  test('in merged blocks', () => {
     const random = new SeededRandom(3);
-    const requests = exportsOf(random, 3, 20, few);
-    const joined = new BlockMerger(realCodec).merge(requests.map((request) => blockOf([request])));
-    expect(expectRight(joined ?? new Uint8Array(0), requests)).toEqual([]);
+    const requests = randomExports(random, 3, 20, lowCardinality);
+    const merged = new BlockMerger(realCodec).merge(requests.map((request) => buildBlock([request])));
+    expect(expectMatchesScan(merged ?? new Uint8Array(0), requests)).toEqual([]);
   });
 });
 
-test('the buckets of the scan are those of `fineBucketOf`', () => {
+test('the reference buckets match `toFineBucket`', () => {
   for (let power = 0n; power < 52n; power += 1n)
-    for (let place = 0n; place <= 16n; place += 1n)
-      for (const near of [-1n, 0n, 1n]) {
-        const ns = 2n ** power + (place * 2n ** power) / 16n + near;
-        expect([ns, toFineBucket(Number(ns))]).toEqual([ns, scannedBucket(ns)]);
+    for (let subBucket = 0n; subBucket <= 16n; subBucket += 1n)
+      for (const delta of [-1n, 0n, 1n]) {
+        const ns = 2n ** power + (subBucket * 2n ** power) / 16n + delta;
+        expect([ns, toFineBucket(Number(ns))]).toEqual([ns, computeReferenceBucket(ns)]);
       }
 });
 
-/** A client span of `service` that called `address`. */
-const call = (operation: string, address: string): Uint8Array =>
+/** Encodes a client span that called `address`. */
+const encodeCall = (operation: string, address: string): Uint8Array =>
   spanFields(bytesField(5, operation), varintField(6, 3), encodeAttribute(9, 'server.address', address));
 
-const exportFrom = (service: string, version: string, ...spans: readonly Uint8Array[]): Uint8Array =>
+const encodeServiceExport = (service: string, version: string, ...spans: readonly Uint8Array[]): Uint8Array =>
   messageField(1, [
     messageField(1, [encodeAttribute(1, 'service.name', service), encodeAttribute(1, 'service.version', version)]),
     messageField(
@@ -139,86 +157,97 @@ const exportFrom = (service: string, version: string, ...spans: readonly Uint8Ar
     ),
   ]);
 
-describe('what has no place in the table', () => {
-  test('the 65th address of a service and all later ones are others of it, and other services keep theirs', () => {
+describe('series limits', () => {
+  test('addresses after the 64th of a service go to its overflow series, without affecting other services', () => {
     const addresses = Array.from({ length: 70 }, (_, number) => `host-${number}`);
     const calls = (times: number): Uint8Array[] =>
-      Array.from({ length: times }, () => addresses.map((address) => call('GET', address))).flat();
-    const requests = [exportFrom('cart', '1', ...calls(2)), exportFrom('shop', '1', call('GET', 'host-69'))];
-    const payload = blockOf(requests);
-    const others = expectRight(payload, requests);
-    expect(others.map(({ service, buckets }) => [service, buckets.get(0)])).toEqual([['cart', 12]]);
-    expect(foundRows(rowsIn(payload)).filter(({ service }) => service === 'shop')).toMatchObject([{ to: 'host-69' }]);
-    // Searches still know the operation of all of them.
-    const { columns } = new BlockReader(payload, realCodec).summary(summariser, nowMs);
+      Array.from({ length: times }, () => addresses.map((address) => encodeCall('GET', address))).flat();
+    const requests = [
+      encodeServiceExport('cart', '1', ...calls(2)),
+      encodeServiceExport('shop', '1', encodeCall('GET', 'host-69')),
+    ];
+    const payload = buildBlock(requests);
+    const overflowRows = expectMatchesScan(payload, requests);
+    expect(overflowRows.map(({ service, buckets }) => [service, buckets.get(0)])).toEqual([['cart', 12]]);
+    expect(toActualRows(readRollups(payload)).filter(({ service }) => service === 'shop')).toMatchObject([
+      { to: 'host-69' },
+    ]);
+    // Searches can still filter all these spans by operation.
+    const { columns } = new BlockReader(payload, realCodec).summary(summarizer, nowMs);
     expect([1, 2].map((series) => getSeriesLabels(columns, series)?.operation)).toEqual(['GET', 'GET']);
     expect(columns.frames).toHaveLength(3);
   });
 
-  test('more services than series: each has its total', () => {
+  test("keeps each service's total when there are more services than series", () => {
     const requests = Array.from({ length: 1_100 }, (_, number) =>
-      exportFrom(`service ${number}`, '1', ...Array.from({ length: 1 + (number % 3) }, () => call('GET', 'host'))),
+      encodeServiceExport(
+        `service ${number}`,
+        '1',
+        ...Array.from({ length: 1 + (number % 3) }, () => encodeCall('GET', 'host')),
+      ),
     );
-    expect(expectRight(blockOf(requests), requests)).toHaveLength(1_100 - 1_024);
+    expect(expectMatchesScan(buildBlock(requests), requests)).toHaveLength(1_100 - 1_024);
   });
 
-  test('versions and addresses that are too long to be kept', () => {
+  test('oversized versions and addresses go to the overflow series', () => {
     const long = 'x'.repeat(129);
     const requests = [
-      exportFrom('one', long, call('GET', 'host')),
-      exportFrom('two', '1', call('GET', long)),
-      exportFrom('three', long.slice(1), call('GET', long.slice(1))),
+      encodeServiceExport('one', long, encodeCall('GET', 'host')),
+      encodeServiceExport('two', '1', encodeCall('GET', long)),
+      encodeServiceExport('three', long.slice(1), encodeCall('GET', long.slice(1))),
     ];
-    expect(expectRight(blockOf(requests), requests).map(({ service }) => service)).toEqual(['one', 'two']);
+    expect(expectMatchesScan(buildBlock(requests), requests).map(({ service }) => service)).toEqual(['one', 'two']);
   });
 
-  test('a service whose name is too long has spans with any labels', () => {
-    const { labels, rows } = rowsIn(blockOf([exportFrom('s'.repeat(129), '1', call('GET', 'host'))]));
+  test('an oversized service name goes to the wildcard series', () => {
+    const { labels, rows } = readRollups(
+      buildBlock([encodeServiceExport('s'.repeat(129), '1', encodeCall('GET', 'host'))]),
+    );
     expect(Array.from(rows, ({ series }) => labels[series])).toEqual([null]);
   });
 });
 
-test('a damaged table is refused, or still makes sense', () => {
+test('a corrupt table is either rejected or structurally valid', () => {
   const random = new SeededRandom(4);
-  const requests = [randomExport(random, 12, few)];
-  const { table, filter } = new BlockReader(blockOf(requests), realCodec).summary(summariser, nowMs);
-  let refused = 0;
-  for (let at = 40; at < table.length; at += 1)
-    for (const change of [1, random.below(256)]) {
-      const damaged = Uint8Array.from(table);
-      damaged[at] = (damaged[at] as number) ^ change;
+  const requests = [randomExport(random, 12, lowCardinality)];
+  const { table, filter } = new BlockReader(buildBlock(requests), realCodec).summary(summarizer, nowMs);
+  let rejected = 0;
+  for (let offset = 40; offset < table.length; offset += 1)
+    for (const mask of [1, random.below(256)]) {
+      const corrupt = Uint8Array.from(table);
+      corrupt[offset] = (corrupt[offset] as number) ^ mask;
       try {
-        const { labels, rows } = new BlockSummary(2, damaged, filter).rollups as Rollups;
+        const { labels, rows } = new BlockSummary(2, corrupt, filter).rollups as Rollups;
         for (const { series, buckets, counts } of rows) {
           expect(labels[series]).toBeDefined();
           expect(buckets.length).toBe(counts.length);
         }
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
-        refused += 1;
+        rejected += 1;
       }
     }
-  expect(refused).toBeGreaterThan(table.length / 4);
+  expect(rejected).toBeGreaterThan(table.length / 4);
   for (let end = 0; end < table.length; end += 1)
     expect(() => new BlockSummary(2, table.subarray(0, end), filter).rollups).toThrow(CorruptionError);
 });
 
-test.each([1, 2] as const)('the summary of a block in format %i is compared with its spans', (format) => {
+test.each([1, 2] as const)('verifies the summary of a format %i block against its spans', (format) => {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 1_000 });
-  const payloadOf = (requests: readonly Uint8Array[]): Uint8Array => {
+  const buildPayload = (requests: readonly Uint8Array[]): Uint8Array => {
     for (const request of requests) builder.add(request, walkExportSync(request, limits));
     const { payload } = builder.seal(1, nowMs, format);
     builder.tryReset();
     return payload;
   };
-  const isRight = (payload: Uint8Array): boolean =>
-    runSync(new BlockReader(payload, realCodec).verifySummary(summariser));
-  const requests = exportsOf(new SeededRandom(5), 6, 20, few);
-  expect(isRight(payloadOf(requests))).toBe(true);
-  // A summariser that overlooks the last frame.
+  const isSummaryValid = (payload: Uint8Array): boolean =>
+    runSync(new BlockReader(payload, realCodec).verifySummary(summarizer));
+  const requests = randomExports(new SeededRandom(5), 6, 20, lowCardinality);
+  expect(isSummaryValid(buildPayload(requests))).toBe(true);
+  // Simulate a summarizer that skips a frame.
   const add = vi.spyOn(Summarizer.prototype, 'add');
   add.mockImplementationOnce(() => undefined);
-  const wrong = payloadOf(requests);
+  const wrong = buildPayload(requests);
   add.mockRestore();
-  expect(isRight(wrong)).toBe(false);
+  expect(isSummaryValid(wrong)).toBe(false);
 });

@@ -1,6 +1,6 @@
 /**
- * The summary of a block: the same from every maker, and never a "no" for a span that the block has. The spans are read back
- * from the frames as JSON, which has nothing in common with how a summary is made.
+ * A block summary must be the same wherever it is computed, and must have no false negatives. The tests read the spans
+ * back from the frames as JSON, which shares no code with the summarizer.
  */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -56,8 +56,8 @@ interface FramedSpan {
   readonly span: NaiveSpan;
 }
 
-/** Notes the spans of each frame that it summarises. */
-class NotingSummariser extends Summarizer {
+/** Records the spans of each frame that it summarizes. */
+class RecordingSummarizer extends Summarizer {
   readonly spans: FramedSpan[] = [];
   #frame = 0;
 
@@ -75,10 +75,10 @@ class NotingSummariser extends Summarizer {
 }
 
 const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
-const summariser = new Summarizer();
+const summarizer = new Summarizer();
 
-/** Builds a block, and checks that the summary in it is the one that its spans give. */
-function summaryOf(
+/** Builds a block, and checks that its stored summary equals the one computed from its spans. */
+function buildSummary(
   requests: readonly Uint8Array[],
   format: SummaryFormat,
 ): { summary: BlockSummary; spans: readonly FramedSpan[] } {
@@ -89,22 +89,22 @@ function summaryOf(
   const { payload } = builder.seal(1, blockTimeMs, format);
   expect(builder.tryReset()).toBe(true);
   const reader = new BlockReader(payload, realCodec);
-  const noting = new NotingSummariser();
-  const made = reader.summarize(noting, blockTimeMs, format);
+  const recorder = new RecordingSummarizer();
+  const expected = reader.summarize(recorder, blockTimeMs, format);
   expect(reader.hasSummary).toBe(reader.frameCount > 1);
-  // One that served other blocks before gives the same.
-  const again = reader.summarize(summariser, blockTimeMs, format);
-  for (const other of [reader.storedSummary ?? again, again]) {
-    expect(other.format).toBe(format);
-    expect(Buffer.compare(other.table, made.table)).toBe(0);
-    expect(other.filter.salt).toBe(made.filter.salt);
-    expect(Buffer.compare(other.filter.bytes, made.filter.bytes)).toBe(0);
-    expect(other.columns).toEqual(made.columns);
+  // A summarizer that has processed other blocks must produce the same result.
+  const recomputed = reader.summarize(summarizer, blockTimeMs, format);
+  for (const candidate of [reader.storedSummary ?? recomputed, recomputed]) {
+    expect(candidate.format).toBe(format);
+    expect(Buffer.compare(candidate.table, expected.table)).toBe(0);
+    expect(candidate.filter.salt).toBe(expected.filter.salt);
+    expect(Buffer.compare(candidate.filter.bytes, expected.filter.bytes)).toBe(0);
+    expect(candidate.columns).toEqual(expected.columns);
   }
-  return { summary: made, spans: noting.spans };
+  return { summary: expected, spans: recorder.spans };
 }
 
-interface ReadableColumns {
+interface DecodedColumns {
   readonly near: TimeRange;
   readonly far: TimeRange;
   readonly labels: readonly (SeriesLabels | null)[];
@@ -116,16 +116,16 @@ interface ReadableColumns {
   readonly hasMoreNames: boolean;
 }
 
-const decoded = new WeakMap<BlockSummary, ReadableColumns>();
+const decodedCache = new WeakMap<BlockSummary, DecodedColumns>();
 
-function readable(summary: BlockSummary): ReadableColumns {
-  const known = decoded.get(summary) ?? readableColumns(summary);
-  decoded.set(summary, known);
-  return known;
+function getDecodedColumns(summary: BlockSummary): DecodedColumns {
+  const cached = decodedCache.get(summary) ?? decodeColumns(summary);
+  decodedCache.set(summary, cached);
+  return cached;
 }
 
-/** The columns of the series that are there, with all texts decoded. */
-function readableColumns({ columns, spanCounts }: BlockSummary): ReadableColumns {
+/** Decodes all strings, and drops series 0 if it is unused. */
+function decodeColumns({ columns, spanCounts }: BlockSummary): DecodedColumns {
   const { frames, longest, names } = columns;
   const first = frames[0] === 0 ? 1 : 0;
   return {
@@ -138,30 +138,30 @@ function readableColumns({ columns, spanCounts }: BlockSummary): ReadableColumns
   };
 }
 
-/** Spans of any operation. */
-const isOthers = ({ operation, isTruncated }: SeriesLabels): boolean => isTruncated && operation === '';
+/** Whether the series can contain spans of any operation. */
+const isOverflowSeries = ({ operation, isTruncated }: SeriesLabels): boolean => isTruncated && operation === '';
 
-/** The rows whose labels fit the span. */
-function seriesOf({ labels }: ReadableColumns, span: NaiveSpan): number[] {
+/** Returns the series whose labels match the span. */
+function findMatchingSeries({ labels }: DecodedColumns, span: NaiveSpan): number[] {
   const kind = span.kind ?? 0;
   const status = span.status?.code ?? 0;
   const service = naiveService(span);
   const name = Buffer.from(span.name ?? '');
   return labels.flatMap((row, series) => {
-    const fits =
+    const matches =
       row === null ||
       (row.service === service &&
-        (isOthers(row) ||
+        (isOverflowSeries(row) ||
           (row.operation === name.subarray(0, 128).toString() && row.isTruncated === name.length > 128)) &&
         row.kind === (kind < 0 || kind > 7 ? 7 : kind) &&
         row.status === (status < 0 || status > 3 ? 3 : status) &&
         row.isRoot === /^0*$/.test(span.parentSpanId ?? ''));
-    return fits ? [series] : [];
+    return matches ? [series] : [];
   });
 }
 
-/** The single values of an attribute: their types, and their canonical encoding. */
-function valuesIn(value: AnyValue): { type: number; encoded: Uint8Array | null }[] {
+/** Returns the type and canonical encoding of each scalar in an attribute value. */
+function flattenValues(value: AnyValue): { type: number; encoded: Uint8Array | null }[] {
   if (value.stringValue !== undefined)
     return [{ type: valueTypes.text, encoded: encodeCanonicalString(Buffer.from(value.stringValue)) }];
   if (value.boolValue !== undefined) return [{ type: valueTypes.bool, encoded: encodeCanonicalBool(value.boolValue) }];
@@ -169,41 +169,41 @@ function valuesIn(value: AnyValue): { type: number; encoded: Uint8Array | null }
     return [{ type: valueTypes.integer, encoded: encodeCanonicalInteger(BigInt(value.intValue)) }];
   if (value.doubleValue !== undefined)
     return [{ type: valueTypes.double, encoded: encodeCanonicalDouble(Number(value.doubleValue)) }];
-  const elements = (value.arrayValue?.values ?? []).flatMap(valuesIn);
+  const elements = (value.arrayValue?.values ?? []).flatMap(flattenValues);
   return elements.length > 0 ? elements : [{ type: valueTypes.other, encoded: null }];
 }
 
-/** Whether the filter may have the attribute, with this service or, for 0, with any. */
-function mayHave({ filter: { salt, bytes } }: BlockSummary, message: Uint8Array, service: number): boolean {
+/** Whether the Bloom filter may contain the attribute for a service hash. A hash of 0 means any service. */
+function mayContain({ filter: { salt, bytes } }: BlockSummary, message: Uint8Array, service: number): boolean {
   const hash = computeFilterHash(message);
   const shardBytes = bytes.length / filterShards;
   return new ValueFilter(bytes, shardBytes, salt).mayContain(getFilterShard(hash) * shardBytes, hash, service);
 }
 
-/** What the bytes were cannot be told from the text any more. */
+/** Whether the string came from invalid UTF-8, so that its original bytes are lost. */
 const isUndecodable = (text: string): boolean => text.includes('\ufffd');
 
-/** What the summary denies of a span of its block. Must be nothing. */
-function denied(summary: BlockSummary, { frame, span }: FramedSpan): string[] {
-  const columns = readable(summary);
-  const ms = Number(BigInt(span.startTimeUnixNano ?? 0) / nsPerMs);
-  const duration = Number(naiveDuration(span));
-  const isNear = ms >= blockTimeMs - nearRangeMs.before && ms <= blockTimeMs + nearRangeMs.after;
+/** Lists the properties of a span that the summary of its block wrongly rules out. */
+function findFalseNegatives(summary: BlockSummary, { frame, span }: FramedSpan): string[] {
+  const columns = getDecodedColumns(summary);
+  const startMs = Number(BigInt(span.startTimeUnixNano ?? 0) / nsPerMs);
+  const durationNs = Number(naiveDuration(span));
+  const isNear = startMs >= blockTimeMs - nearRangeMs.before && startMs <= blockTimeMs + nearRangeMs.after;
   const { min, max } = isNear ? columns.near : columns.far;
   const names = [span.name ?? '', naiveService(span)];
-  const hasSeries = seriesOf(columns, span).some((series) => {
+  const hasSeries = findMatchingSeries(columns, span).some((series) => {
     const isInFrame = (((columns.frames[series] as number) >>> (frame % 8)) & 1) === 1;
-    return isInFrame && getStepLimitNs(columns.longest[series] as number) >= duration;
+    return isInFrame && getStepLimitNs(columns.longest[series] as number) >= durationNs;
   });
   return [
-    ...(ms < min || ms > max ? [`its start ${ms}`] : []),
+    ...(startMs < min || startMs > max ? [`its start ${startMs}`] : []),
     ...(hasSeries || names.some(isUndecodable) ? [] : [`its labels or duration: ${JSON.stringify(span)}`]),
-    ...deniedAttributes(summary, span),
+    ...findAttributeFalseNegatives(summary, span),
   ];
 }
 
-function deniedAttributes(summary: BlockSummary, span: NaiveSpan): string[] {
-  const { names, nameFlags, hasMoreNames } = readable(summary);
+function findAttributeFalseNegatives(summary: BlockSummary, span: NaiveSpan): string[] {
+  const { names, nameFlags, hasMoreNames } = getDecodedColumns(summary);
   const service = naiveService(span);
   return naiveAttributes(span).flatMap(({ key = '', value = {} }) => {
     if (isUndecodable(key)) return [];
@@ -211,66 +211,68 @@ function deniedAttributes(summary: BlockSummary, span: NaiveSpan): string[] {
     if (name < 0 && !hasMoreNames) return [`attribute name ${key}`];
     const flags = name < 0 ? null : (nameFlags[name] as number);
     const isByService = flags !== null && (flags & highCardinalityFlag) === 0 && !isUndecodable(service);
-    return valuesIn(value).flatMap(({ type, encoded }) => {
+    return flattenValues(value).flatMap(({ type, encoded }) => {
       if (flags !== null && (flags & type) === 0) return [`type ${type} of ${key}`];
       if (encoded === null || isUndecodable(value.stringValue ?? JSON.stringify(value))) return [];
       const message = encodeCanonicalKeyValue(Buffer.from(key), encoded);
       const services = isByService ? [0, hashServiceName(Buffer.from(service))] : [0];
-      return services.every((each) => mayHave(summary, message, each)) ? [] : [`${key} = ${JSON.stringify(value)}`];
+      return services.every((serviceHash) => mayContain(summary, message, serviceHash))
+        ? []
+        : [`${key} = ${JSON.stringify(value)}`];
     });
   });
 }
 
 function expectComplete(requests: readonly Uint8Array[]): BlockSummary {
-  const { summary, spans } = summaryOf(requests, 1);
-  expectNothingDenied(summary, spans);
-  const { summary: withRows } = summaryOf(requests, 2);
-  expect(Buffer.compare(withRows.filter.bytes, summary.filter.bytes)).toBe(0);
-  // An index must not tell which format its blocks had. Only blocks with too many series differ.
-  const hasMore = readable(withRows).labels.some((row) => row === null || isOthers(row));
-  if (hasMore) expectNothingDenied(withRows, spans);
-  else expect(said(withRows)).toEqual(said(summary));
+  const { summary, spans } = buildSummary(requests, 1);
+  expectNoFalseNegatives(summary, spans);
+  const { summary: withRollups } = buildSummary(requests, 2);
+  expect(Buffer.compare(withRollups.filter.bytes, summary.filter.bytes)).toBe(0);
+  // Both formats must look the same to a search, unless the block has too many series.
+  const hasOverflow = getDecodedColumns(withRollups).labels.some((row) => row === null || isOverflowSeries(row));
+  if (hasOverflow) expectNoFalseNegatives(withRollups, spans);
+  else expect(getSearchColumns(withRollups)).toEqual(getSearchColumns(summary));
   return summary;
 }
 
-function expectNothingDenied(summary: BlockSummary, spans: readonly FramedSpan[]): void {
-  for (const span of spans) expect(denied(summary, span)).toEqual([]);
-  expect(readable(summary).spans.reduce((sum, count) => sum + count, 0)).toBe(spans.length);
+function expectNoFalseNegatives(summary: BlockSummary, spans: readonly FramedSpan[]): void {
+  for (const span of spans) expect(findFalseNegatives(summary, span)).toEqual([]);
+  expect(getDecodedColumns(summary).spans.reduce((sum, count) => sum + count, 0)).toBe(spans.length);
 }
 
-/** What a summary says to searches. */
-function said(summary: BlockSummary): object {
-  const { near, far, labels, longest, frames, spans, names, nameFlags, hasMoreNames } = readable(summary);
+/** Returns the columns that searches use. */
+function getSearchColumns(summary: BlockSummary): object {
+  const { near, far, labels, longest, frames, spans, names, nameFlags, hasMoreNames } = getDecodedColumns(summary);
   return { near, far, labels, longest, frames, spans, names, nameFlags, hasMoreNames };
 }
 
-/** A block of these spans, all at the block time. */
-function blockOf(spans: readonly Uint8Array[]): BlockSummary {
+/** Summarizes and checks a block of these spans, all timestamped with the block time. */
+function summarizeSpans(spans: readonly Uint8Array[]): BlockSummary {
   const start = fixed64Field(7, BigInt(blockTimeMs) * nsPerMs);
   const end = fixed64Field(8, BigInt(blockTimeMs) * nsPerMs);
   return expectComplete([exportOf(...spans.map((span) => spanFields(start, end, span)))]);
 }
 
-const numbered = (count: number, make: (number: number) => Uint8Array): Uint8Array[] =>
+const generate = (count: number, make: (number: number) => Uint8Array): Uint8Array[] =>
   Array.from({ length: count }, (_, number) => make(number));
 
 describe('random blocks', () => {
-  test('usual spans: nothing is denied, and what is absent mostly is', () => {
+  test('typical spans have no false negatives and few false positives', () => {
     const workload = new OtlpWorkload({ seed: 3, batches: 4, spansPerBatch: 512, startMs: blockTimeMs });
     for (const exports of [[0], [1, 2, 3]]) {
       const summary = expectComplete(exports.map((number) => workload.body(number)));
-      const { labels, names, hasMoreNames } = readable(summary);
+      const { labels, names, hasMoreNames } = getDecodedColumns(summary);
       expect(labels).not.toContain(null);
       expect(hasMoreNames).toBe(false);
       expect(new Set(names).size).toBe(names.length);
       const absent = Array.from({ length: 1_000 }, (_, id) =>
         encodeCanonicalKeyValue(Buffer.from('user.id'), encodeCanonicalString(Buffer.from(`nobody-${id}`))),
       );
-      expect(absent.filter((message) => mayHave(summary, message, 0)).length).toBeLessThan(60);
+      expect(absent.filter((message) => mayContain(summary, message, 0)).length).toBeLessThan(60);
     }
   });
 
-  test('odd encodings', () => {
+  test('unusual encodings have no false negatives', () => {
     const random = new SeededRandom(11);
     for (let block = 0; block < (isDeep ? 2_000 : 40); block += 1) {
       const requests: Uint8Array[] = [];
@@ -290,49 +292,53 @@ describe('random blocks', () => {
   });
 });
 
-describe('odd blocks', () => {
-  test('more operations than the summary has room for', () => {
-    const { labels } = readable(blockOf(numbered(1_100, (number) => bytesField(5, `operation ${number}`))));
+describe('edge cases', () => {
+  test('operations beyond the limit go to the wildcard series', () => {
+    const { labels } = getDecodedColumns(
+      summarizeSpans(generate(1_100, (number) => bytesField(5, `operation ${number}`))),
+    );
     expect(labels).toHaveLength(1_025);
     expect(labels).toContain(null);
   });
 
-  test('more attribute names than the summary has room for', () => {
-    const { names, hasMoreNames } = readable(
-      blockOf(numbered(1_100, (number) => encodeAttribute(9, `name ${number}`, 'a'))),
+  test('flags attribute names beyond the limit', () => {
+    const { names, hasMoreNames } = getDecodedColumns(
+      summarizeSpans(generate(1_100, (number) => encodeAttribute(9, `name ${number}`, 'a'))),
     );
     expect([names.length, hasMoreNames]).toEqual([1_024, true]);
   });
 
-  test('long names and no names', () => {
+  test('lists empty attribute names, and flags oversized ones', () => {
     const lengths = [0, 127, 128, 129, 500];
     const long = (length: number): string => 'long'.repeat(length).slice(0, length);
-    const columns = readable(
-      blockOf(lengths.flatMap((length) => [bytesField(5, long(length)), encodeAttribute(9, long(length), 'value')])),
+    const columns = getDecodedColumns(
+      summarizeSpans(
+        lengths.flatMap((length) => [bytesField(5, long(length)), encodeAttribute(9, long(length), 'value')]),
+      ),
     );
-    expect(columns.names.map(({ length }) => length).toSorted((one, other) => one - other)).toEqual([0, 127, 128]);
+    expect(columns.names.map(({ length }) => length).toSorted((a, b) => a - b)).toEqual([0, 127, 128]);
     expect(columns.hasMoreNames).toBe(true);
   });
 
-  test('a long name of a service', () => {
+  test('an oversized service name goes to the wildcard series', () => {
     const span = bytesField(2, spanFields());
     const resource = messageField(1, [encodeAttribute(1, 'service.name', 's'.repeat(129))]);
-    const columns = readable(expectComplete([messageField(1, [resource, messageField(2, [span])])]));
+    const columns = getDecodedColumns(expectComplete([messageField(1, [resource, messageField(2, [span])])]));
     expect(columns.labels).toEqual([null]);
   });
 
-  test('kinds and statuses that do not exist', () => {
+  test('handles unknown span kinds and status codes', () => {
     const codes = [0, 1, 2, 3, 4, 5, 6, 7, 8, 127, 128, 0xffff_ffff];
-    blockOf(codes.flatMap((code) => [varintField(6, code), messageField(15, [varintField(3, code)])]));
+    summarizeSpans(codes.flatMap((code) => [varintField(6, code), messageField(15, [varintField(3, code)])]));
   });
 
-  test('start times from 1970 to the end of time', () => {
-    const at = (ns: bigint, end = ns): Uint8Array => spanFields(fixed64Field(7, ns), fixed64Field(8, end));
+  test('splits start times across the whole 64-bit range into near and far ranges', () => {
+    const encodeSpanAt = (ns: bigint, end = ns): Uint8Array => spanFields(fixed64Field(7, ns), fixed64Field(8, end));
     const now = BigInt(blockTimeMs) * nsPerMs;
     const near = [now - 600_000n * nsPerMs, now + 999_999n, now + 60_000n * nsPerMs + 999_999n];
     const far = [0n, now - 600_000n * nsPerMs - 1n, now + 60_001n * nsPerMs, 2n ** 64n - 6n];
     const { columns } = expectComplete([
-      exportOf(...[...near, ...far].map((ns) => at(ns, ns + 5n)), at(now, now - 1n)),
+      exportOf(...[...near, ...far].map((ns) => encodeSpanAt(ns, ns + 5n)), encodeSpanAt(now, now - 1n)),
     ]);
     const range = (times: readonly bigint[]): object => ({
       min: Number((times[0] as bigint) / nsPerMs),
@@ -341,20 +347,20 @@ describe('odd blocks', () => {
     expect([columns.near, columns.far]).toEqual([range(near), range(far)]);
   });
 
-  test('long attributes with equal ends', () => {
+  test('distinguishes long attributes with a common prefix and suffix', () => {
     const text = (middle: string): string => `${'begin'.repeat(20)}${middle}${'end'.repeat(20)}`;
-    const { names } = blockOf([
-      ...numbered(10, (number) => encodeAttribute(9, text(`${number}`).slice(0, 125), text(''))),
-      ...numbered(10, (number) => encodeAttribute(9, 'key', text(`${number}`))),
+    const { names } = summarizeSpans([
+      ...generate(10, (number) => encodeAttribute(9, text(`${number}`).slice(0, 125), text(''))),
+      ...generate(10, (number) => encodeAttribute(9, 'key', text(`${number}`))),
       encodeAttribute(9, 'huge', 'x'.repeat(20_000)),
     ]).columns;
     expect(names).toHaveLength(12);
   });
 
-  test('all doubles of a key count as one value', () => {
+  test('all double values of a key count as one value', () => {
     const double = (key: string, value: number): Uint8Array =>
       messageField(9, [bytesField(1, key), messageField(2, [doubleField(4, value)])]);
-    const summary = blockOf(numbered(200, (number) => double(`k${number % 2}`, number / 7)));
+    const summary = summarizeSpans(generate(200, (number) => double(`k${number % 2}`, number / 7)));
     expect([...summary.columns.nameFlags]).toEqual([valueTypes.double, valueTypes.double]);
   });
 });

@@ -1,4 +1,7 @@
-/** Exports for rows: clocks of all kinds, names made of ids, many operations and addresses, and fields in any order. */
+/**
+ * Random exports for testing rollups. They have skewed clocks, span names that contain IDs, many operations and
+ * addresses, and fields in any order.
+ */
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 
@@ -7,7 +10,7 @@ export interface RandomSpansOptions {
   readonly services: number;
   readonly versions: number;
   readonly operations: number;
-  /** Of each service. */
+  /** Number of distinct called addresses per service. */
   readonly addresses: number;
 }
 
@@ -15,8 +18,8 @@ const addressKeys = [
   ...['server.service.name', 'service.peer.name', 'peer.service', 'server.address', 'messaging.destination.name'],
   ...['rpc.service', 'net.peer.name', 'http.host', 'server.address'],
 ];
-/** As long as keys of addresses, and begin like them. */
-const otherKeys = [
+/** Keys that resemble address keys in their length or prefix. */
+const decoyKeys = [
   'server.service.hash',
   'peer.servant',
   'server.addresss',
@@ -26,58 +29,65 @@ const otherKeys = [
 ];
 
 export function randomExport(random: SeededRandom, spans: number, options: RandomSpansOptions): Uint8Array {
-  const resource = shuffled(random, [
-    attribute(random, 1, 'service.name', `service ${random.below(options.services)}`),
-    ...some(random, 2, () => attribute(random, 1, 'service.version', `7.${random.below(options.versions)}.0`)),
-    attribute(random, 1, 'service.namex', 'another key'),
+  const resource = maybeShuffle(random, [
+    randomAttribute(random, 1, 'service.name', `service ${random.below(options.services)}`),
+    ...sometimes(random, 2, () =>
+      randomAttribute(random, 1, 'service.version', `7.${random.below(options.versions)}.0`),
+    ),
+    randomAttribute(random, 1, 'service.namex', 'another key'),
   ]);
-  const made = Array.from({ length: spans }, () => messageField(2, shuffled(random, spanFields(random, options))));
-  return messageField(1, shuffled(random, [messageField(1, resource), messageField(2, made)]));
+  const encodedSpans = Array.from({ length: spans }, () =>
+    messageField(2, maybeShuffle(random, randomSpanFields(random, options))),
+  );
+  return messageField(1, maybeShuffle(random, [messageField(1, resource), messageField(2, encodedSpans)]));
 }
 
-function spanFields(random: SeededRandom, options: RandomSpansOptions): Encoded[] {
-  const startNs = startOf(random, BigInt(options.nowMs) * 1_000_000n);
+function randomSpanFields(random: SeededRandom, options: RandomSpansOptions): Encoded[] {
+  const startNs = randomStartNs(random, BigInt(options.nowMs) * 1_000_000n);
   const kind = random.below(7);
   return [
     bytesField(1, random.bytes(16)),
     bytesField(2, random.bytes(8)),
-    ...some(random, 2, () => bytesField(4, random.below(4) === 0 ? Buffer.alloc(8) : random.bytes(8))),
-    bytesField(5, operationOf(random, options.operations)),
+    ...sometimes(random, 2, () => bytesField(4, random.below(4) === 0 ? Buffer.alloc(8) : random.bytes(8))),
+    bytesField(5, randomOperation(random, options.operations)),
     varintField(6, kind),
-    ...some(random, 9, () => fixed64Field(7, startNs)),
-    ...some(random, 9, () => fixed64Field(8, startNs + durationOf(random))),
-    ...some(random, 1, () => messageField(15, [varintField(3, random.below(5))])),
-    ...some(random, 3, () => attribute(random, 9, random.pick(otherKeys), 'no address')),
-    ...some(random, 3, () => attribute(random, 9, 'text', 'long '.repeat(random.below(80)))),
+    ...sometimes(random, 9, () => fixed64Field(7, startNs)),
+    ...sometimes(random, 9, () => fixed64Field(8, startNs + randomDurationNs(random))),
+    ...sometimes(random, 1, () => messageField(15, [varintField(3, random.below(5))])),
+    ...sometimes(random, 3, () => randomAttribute(random, 9, random.pick(decoyKeys), 'no address')),
+    ...sometimes(random, 3, () => randomAttribute(random, 9, 'text', 'long '.repeat(random.below(80)))),
     ...Array.from({ length: random.below(3) }, () =>
-      attribute(random, 9, random.pick(addressKeys), addressOf(random, options.addresses)),
+      randomAttribute(random, 9, random.pick(addressKeys), randomAddress(random, options.addresses)),
     ),
   ];
 }
 
-function operationOf(random: SeededRandom, operations: number): string {
+function randomOperation(random: SeededRandom, operations: number): string {
   if (random.below(50) === 0) return `GET /orders/${random.bytes(8).toString('hex')}`;
   return random.below(50) === 0 ? '' : `operation ${random.below(operations)}`;
 }
 
-function addressOf(random: SeededRandom, addresses: number): string {
+function randomAddress(random: SeededRandom, addresses: number): string {
   const number = random.below(addresses);
   if (number % 10 === 0) return `10.0.${number % 256}.7`;
   if (number % 10 === 1) return `fe80::${number.toString(16)}`;
   return random.below(20) === 0 ? '' : `host-${number}.example`;
 }
 
-/** Around `nowNs`; late, early, at the ends of minutes, or nonsense. */
-function startOf(random: SeededRandom, nowNs: bigint): bigint {
+/**
+ * Returns a time that is usually shortly before `nowNs`, but may be hours late, in the future, on a minute boundary or
+ * an extreme value.
+ */
+function randomStartNs(random: SeededRandom, nowNs: bigint): bigint {
   const minuteNs = 60_000_000_000n;
-  const thisMinute = nowNs - (nowNs % minuteNs);
+  const minuteStartNs = nowNs - (nowNs % minuteNs);
   switch (random.below(12)) {
     case 0:
       return nowNs - BigInt(random.below(7_200)) * 1_000_000_000n;
     case 1:
       return nowNs + BigInt(random.below(86_400)) * 1_000_000_000n;
     case 2:
-      return random.pick([thisMinute, thisMinute - 1n, thisMinute + minuteNs, thisMinute + minuteNs - 1n]);
+      return random.pick([minuteStartNs, minuteStartNs - 1n, minuteStartNs + minuteNs, minuteStartNs + minuteNs - 1n]);
     case 3:
       return random.pick([0n, 1n, minuteNs, 2n ** 63n - 1n]);
     default:
@@ -85,27 +95,27 @@ function startOf(random: SeededRandom, nowNs: bigint): bigint {
   }
 }
 
-/** Of all lengths up to some hours, and often at the limit of a bucket. */
-function durationOf(random: SeededRandom): bigint {
+/** Returns a duration of up to several hours, at or next to a bucket boundary. */
+function randomDurationNs(random: SeededRandom): bigint {
   const power = 2n ** BigInt(random.below(45));
   const sixteenth = (power * BigInt(random.below(17))) / 16n;
   return power + sixteenth + BigInt(random.below(3)) - 1n;
 }
 
-/** In `tenths` of 10 cases. */
-function some(random: SeededRandom, tenths: number, make: () => Encoded): Encoded[] {
+/** Returns one field with a probability of `tenths` / 10, and otherwise none. */
+function sometimes(random: SeededRandom, tenths: number, make: () => Encoded): Encoded[] {
   return random.below(10) < tenths ? [make()] : [];
 }
 
-function attribute(random: SeededRandom, field: number, key: string, text: string): Encoded {
+function randomAttribute(random: SeededRandom, field: number, key: string, text: string): Encoded {
   const keyField = bytesField(1, key);
   const value = messageField(2, [random.below(30) === 0 ? varintField(3, 7) : bytesField(1, text)]);
   return messageField(field, random.below(10) === 0 ? [value, keyField] : [keyField, value]);
 }
 
-function shuffled(random: SeededRandom, fields: readonly Encoded[]): Encoded[] {
+function maybeShuffle(random: SeededRandom, fields: readonly Encoded[]): Encoded[] {
   // Most clients write fields in order.
   if (random.below(3) > 0) return [...fields];
-  const left = [...fields];
-  return fields.map(() => left.splice(random.below(left.length), 1)[0] as Encoded);
+  const remaining = [...fields];
+  return fields.map(() => remaining.splice(random.below(remaining.length), 1)[0] as Encoded);
 }

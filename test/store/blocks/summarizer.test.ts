@@ -1,4 +1,4 @@
-/** A summary is the same, whoever makes it (invariant Q2). */
+/** A summary is the same regardless of which component computes it (invariant Q2). */
 import { expect, test } from 'vitest';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { encodeSummary } from '../../../src/store/blocks/block-summary.ts';
@@ -7,8 +7,8 @@ import { RandomLog } from '../../query/random-log.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-test('the builder and the index make equal summaries', () => {
-  const summariser = new Summarizer();
+test('the builder and the index compute identical summaries', () => {
+  const summarizer = new Summarizer();
   const { entries } = new RandomLog(new SeededRandom(1), { entries: 80, includesEdgeCases: true });
   let compared = 0;
   const formats = new Set<number>();
@@ -16,9 +16,9 @@ test('the builder and the index make equal summaries', () => {
     if (kind !== 'block') continue;
     const reader = new BlockReader(payload, simCodec);
     if (!reader.hasSummary) continue;
-    const stored = reader.summary(summariser, timeMs);
+    const stored = reader.summary(summarizer, timeMs);
     formats.add(stored.format);
-    const job = reader.summarizeIncrementally(summariser, timeMs, stored.format);
+    const job = reader.summarizeIncrementally(summarizer, timeMs, stored.format);
     let step = job.next();
     while (step.done !== true) step = job.next();
     expect(encodeSummary(step.value, simCodec)).toEqual(encodeSummary(stored, simCodec));

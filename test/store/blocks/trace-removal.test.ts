@@ -1,4 +1,4 @@
-/** Traces are taken out of stored blocks, and all else stays (deletion). */
+/** Removing deleted traces from stored blocks must preserve everything else. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -12,80 +12,80 @@ import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { BlockMerger, readAllBlockIds } from '../../../src/store/blocks/block-merger.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { type TraceSet, withoutTraces } from '../../../src/store/blocks/trace-removal.ts';
-import { anyExports, exportOf, type SpanText, spansInSlices, traceIdOf } from '../exports.ts';
+import { anyExports, encodeTestExport, type TestSpan, decodeSliceSpans, makeTraceId } from '../export-fixtures.ts';
 
-/** `alsoSuspects`: traces that share a fingerprint with one of them. */
-function setOf(traces: readonly number[], alsoSuspects: readonly number[] = []): TraceSet {
-  const ids = new Set(traces.map((trace) => Buffer.from(traceIdOf(trace)).toString('hex')));
-  const fingerprints = new Set([...traces, ...alsoSuspects].map((trace) => computeFingerprint(traceIdOf(trace))));
+/** The set also matches the fingerprints of `collidingTraces`, but not their IDs, to simulate a collision. */
+function createTraceSet(traces: readonly number[], collidingTraces: readonly number[] = []): TraceSet {
+  const ids = new Set(traces.map((trace) => Buffer.from(makeTraceId(trace)).toString('hex')));
+  const fingerprints = new Set([...traces, ...collidingTraces].map((trace) => computeFingerprint(makeTraceId(trace))));
   return {
-    has: (bytes, at = 0) => ids.has(Buffer.from(bytes.subarray(at, at + 16)).toString('hex')),
+    has: (bytes, offset = 0) => ids.has(Buffer.from(bytes.subarray(offset, offset + 16)).toString('hex')),
     hasFingerprint: (fingerprint) => fingerprints.has(fingerprint),
   };
 }
 
-/** Small frames, so that a block has several. */
-function blockOf(exports: readonly (readonly SpanText[])[], frameRawBytesTarget = 1_000): Uint8Array {
+/** Uses small frames by default, so that a block has several. */
+function buildBlock(exports: readonly (readonly TestSpan[])[], frameRawBytesTarget = 1_000): Uint8Array {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
   for (const spans of exports) {
-    const request = exportOf(spans);
+    const request = encodeTestExport(spans);
     builder.add(request, walkExportSync(request, limits));
   }
   return builder.seal(7, 1_000, 2).payload;
 }
 
-const spansOf = (payload: Uint8Array): string[] =>
+const readSpans = (payload: Uint8Array): string[] =>
   [...new BlockReader(payload, realCodec).slices()]
-    .flatMap((slice) => spansInSlices(slice))
+    .flatMap((slice) => decodeSliceSpans(slice))
     .map((span) => JSON.stringify(span));
 
-const without = (payload: Uint8Array, traces: readonly number[]): Uint8Array =>
-  withoutTraces(payload, setOf(traces, [6]), realCodec);
+const removeTraces = (payload: Uint8Array, traces: readonly number[]): Uint8Array =>
+  withoutTraces(payload, createTraceSet(traces, [6]), realCodec);
 
 const anyTraces = fc.subarray([1, 2, 3, 4, 5]);
 
-test('a block keeps exactly the spans of all other traces, in their order, and its names, exports and summary', () => {
+test("keeps the spans of all other traces in order, with the block's ID and export list and a valid summary", () => {
   fc.assert(
     fc.property(anyExports, anyTraces, (exports, traces) => {
       fc.pre(exports.length > 0);
-      const before = blockOf(exports);
-      const after = without(before, traces);
-      const isKept = (span: string): boolean => !traces.includes((JSON.parse(span) as SpanText).trace);
-      const kept = spansOf(before).filter(isKept);
-      expect(spansOf(after)).toEqual(kept);
-      expect(after === before).toBe(kept.length === exports.flat().length);
-      const [reader, was] = [new BlockReader(after, realCodec), new BlockReader(before, realCodec)];
+      const before = buildBlock(exports);
+      const after = removeTraces(before, traces);
+      const isKept = (span: string): boolean => !traces.includes((JSON.parse(span) as TestSpan).trace);
+      const remaining = readSpans(before).filter(isKept);
+      expect(readSpans(after)).toEqual(remaining);
+      expect(after === before).toBe(remaining.length === exports.flat().length);
+      const [reader, originalReader] = [new BlockReader(after, realCodec), new BlockReader(before, realCodec)];
       reader.verifyFrames();
-      expect(reader.header).toMatchObject({ id: was.header.id, spanCount: kept.length });
+      expect(reader.header).toMatchObject({ id: originalReader.header.id, spanCount: remaining.length });
       expect(reader.header.traceCount).toBe(new Set(reader.fingerprints()).size);
-      expect(reader.exportList).toEqual(was.exportList);
-      expect(reader.hasSummary).toBe(was.hasSummary);
+      expect(reader.exportList).toEqual(originalReader.exportList);
+      expect(reader.hasSummary).toBe(originalReader.hasSummary);
       expect(runSync(reader.verifySummary(new Summarizer()))).toBe(true);
     }),
     { numRuns: 30 },
   );
 });
 
-test('traces can be taken out in any parts: the bytes are the same', () => {
+test('removing traces in several steps produces the same bytes as removing them at once', () => {
   fc.assert(
-    fc.property(anyExports, anyTraces, anyTraces, (exports, some, others) => {
+    fc.property(anyExports, anyTraces, anyTraces, (exports, firstTraces, secondTraces) => {
       fc.pre(exports.length > 0);
-      const block = blockOf(exports);
-      const atOnce = without(block, [...some, ...others]);
-      expect(Buffer.compare(without(without(block, some), others), atOnce)).toBe(0);
-      expect(without(atOnce, some)).toBe(atOnce);
+      const block = buildBlock(exports);
+      const inOneStep = removeTraces(block, [...firstTraces, ...secondTraces]);
+      expect(Buffer.compare(removeTraces(removeTraces(block, firstTraces), secondTraces), inOneStep)).toBe(0);
+      expect(removeTraces(inOneStep, firstTraces)).toBe(inOneStep);
     }),
     { numRuns: 30 },
   );
 });
 
-const spanOf = (trace: number, resource: string): SpanText => ({
+const makeSpan = (trace: number, resource: string): TestSpan => ({
   ...{ trace, resource, scope: `scope of ${resource}`, text: `text of ${resource}`.repeat(20), startNs: 1, endNs: 2 },
 });
 
-test('nothing is left of what only these traces had, also in their resource and scope', () => {
-  const block = blockOf([[spanOf(1, 'kept')], [spanOf(2, 'gone')], [spanOf(3, 'kept')]], 100);
-  const after = without(block, [2]);
+test('also removes resources and scopes that only the removed traces used', () => {
+  const block = buildBlock([[makeSpan(1, 'kept')], [makeSpan(2, 'gone')], [makeSpan(3, 'kept')]], 100);
+  const after = removeTraces(block, [2]);
   const reader = new BlockReader(after, realCodec);
   const raw = Array.from({ length: reader.frameCount }, (_, frame) => Buffer.from(reader.frame(frame).raw));
   expect(Buffer.concat(raw).includes('gone')).toBe(false);
@@ -94,14 +94,15 @@ test('nothing is left of what only these traces had, also in their resource and 
   expect(summary.spanCounts.reduce((sum, spans) => sum + spans, 0)).toBe(2);
 });
 
-test('a block without any spans left can be read, and keeps the names by which its nodes know it', () => {
-  const own = blockOf([[spanOf(1, 'gone')]]);
-  const name = { origin: 'cd'.repeat(8), start: 3, number: 4 };
-  setLocalBlockId(own, name);
-  const empty = without(own, [1]);
-  expect(spansOf(empty)).toEqual([]);
-  expect(readLocalBlockId(empty)).toEqual(name);
-  const joined =
-    new BlockMerger(realCodec).merge([own, blockOf([[spanOf(2, 'kept')]])]) ?? expect.fail('they are small');
-  expect(readAllBlockIds(without(joined, [1, 2]))).toEqual(readAllBlockIds(joined));
+test('a block with no spans left is readable and keeps its block IDs', () => {
+  const localBlock = buildBlock([[makeSpan(1, 'gone')]]);
+  const localId = { origin: 'cd'.repeat(8), start: 3, number: 4 };
+  setLocalBlockId(localBlock, localId);
+  const empty = removeTraces(localBlock, [1]);
+  expect(readSpans(empty)).toEqual([]);
+  expect(readLocalBlockId(empty)).toEqual(localId);
+  const merged =
+    new BlockMerger(realCodec).merge([localBlock, buildBlock([[makeSpan(2, 'kept')]])]) ??
+    expect.fail('they are small');
+  expect(readAllBlockIds(removeTraces(merged, [1, 2]))).toEqual(readAllBlockIds(merged));
 });

@@ -1,27 +1,33 @@
-/** Sums of hours hold what a node can keep in memory, whatever the names of operations are made of. */
+/** Hourly rollups must fit in memory, regardless of the cardinality of operation names. */
 import { expect, test } from 'vitest';
 import { HourlyDownsampler } from '../../../src/store/index/hourly-rollups.ts';
 import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.ts';
-import { rowsOf, scanned, spanOf, toldBy } from './plain-rows.ts';
+import { buildBlockRollups, countByScan, makeRollupSpan, toRollupCounts } from './rollup-fixtures.ts';
 
 const hourMs = 3_600_000;
 const fromMs = 490_000 * hourMs;
 
-test('of names that are made of ids, some are told apart, and the total of each service is exact', () => {
+test("caps the series for operation names that contain IDs, and keeps each service's total exact", () => {
   const windows = Array.from({ length: 4 }, (_, window) =>
-    Array.from({ length: 2_000 }, (__, at) => [
-      spanOf({ service: 'shop', operation: `GET /orders/${window}-${at}`, startMs: fromMs + at * 1_000 }),
-      spanOf({ service: 'desk', operation: `offers ${at % 50}`, startMs: fromMs + at * 1_000, kind: 3, status: 2 }),
+    Array.from({ length: 2_000 }, (__, i) => [
+      makeRollupSpan({ service: 'shop', operation: `GET /orders/${window}-${i}`, startMs: fromMs + i * 1_000 }),
+      makeRollupSpan({
+        service: 'desk',
+        operation: `offers ${i % 50}`,
+        startMs: fromMs + i * 1_000,
+        kind: 3,
+        status: 2,
+      }),
     ]).flat(),
   );
-  const [sums, hourRows] = [new RollupAccumulator(), new HourlyDownsampler()];
-  for (const spans of windows) sums.add(hourRows.downsample(rowsOf(spans)));
+  const [accumulator, downsampler] = [new RollupAccumulator(), new HourlyDownsampler()];
+  for (const spans of windows) accumulator.add(downsampler.downsample(buildBlockRollups(spans)));
   const inHour = windows.flat().map((span) => ({ ...span, startMs: fromMs }));
-  const due = scanned(
-    inHour.map((span, at) => ({ ...span, isOverflow: span.service === 'shop' && Math.floor(at / 2) >= 4_096 })),
+  const expected = countByScan(
+    inHour.map((span, i) => ({ ...span, isOverflow: span.service === 'shop' && Math.floor(i / 2) >= 4_096 })),
   );
-  const sum = sums.snapshot()();
-  expect(toldBy(sum)).toEqual(due);
-  // Spans of any labels, and the others of the shop.
-  expect(sum.labels).toHaveLength(1 + 4_096 + 1 + 50);
+  const rollups = accumulator.snapshot()();
+  expect(toRollupCounts(rollups)).toEqual(expected);
+  // The wildcard series, the shop's 4,096 series and its overflow series, and the desk's 50 series.
+  expect(rollups.labels).toHaveLength(1 + 4_096 + 1 + 50);
 });

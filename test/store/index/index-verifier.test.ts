@@ -1,4 +1,4 @@
-/** What verify says of an index whose log was trimmed. */
+/** Verification of an index whose log was trimmed. */
 import { expect, test } from 'vitest';
 import { crc32 } from '../../../src/platform/digest.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
@@ -9,19 +9,19 @@ import { windowKey } from '../../../src/store/index/index-records.ts';
 import { setUint64, toDataView, writeChecksum } from '../../../src/store/record.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { traceIdOf } from '../exports.ts';
+import { makeTraceId } from '../export-fixtures.ts';
 import { Machine } from '../machine.ts';
-import { chain } from '../support.ts';
+import { makeChain } from '../entry-fixtures.ts';
 
-const entries = chain(30);
-const tracesOf = (entry: Entry): Fingerprint[] =>
-  [entry.index % 7, 24].map((trace) => computeFingerprint(traceIdOf(trace)));
+const entries = makeChain(30);
+const getFingerprints = (entry: Entry): Fingerprint[] =>
+  [entry.index % 7, 24].map((trace) => computeFingerprint(makeTraceId(trace)));
 
-/** Thirty entries in windows of three, of which those up to `base` are trimmed. */
-async function trimmed(base: number): Promise<Machine> {
+/** Indexes 30 entries in windows of three, and trims the index up to `base`. */
+async function createTrimmedIndex(base: number): Promise<Machine> {
   const machine = new Machine(1);
   const { disk, executor, clock, codec } = machine.platform;
-  await machine.tell(async () => {
+  await machine.run(async () => {
     const index = await TraceIndex.open({
       openStore: () => disk.openKeyValue('index'),
       destroyStore: () => disk.destroyKeyValue('index'),
@@ -34,7 +34,12 @@ async function trimmed(base: number): Promise<Machine> {
       expiredWindows: 1,
     });
     for (const entry of entries)
-      index.apply(entry.index, entry.hash, { fingerprints: tracesOf(entry), summary: null }, getEntryStats(entry));
+      index.apply(
+        entry.index,
+        entry.hash,
+        { fingerprints: getFingerprints(entry), summary: null },
+        getEntryStats(entry),
+      );
     await index.flush();
     index.trimTo(asIndex(base));
     await index.maybeFlush();
@@ -43,45 +48,50 @@ async function trimmed(base: number): Promise<Machine> {
   return machine;
 }
 
-/** What a check finds that takes the entries from `first` on. */
-async function findings(machine: Machine, first: number): Promise<string[]> {
-  const found: string[] = [];
-  await machine.tell(async () => {
+/** Verifies the index against the entries from `first` on, and returns the findings. */
+async function verifyFrom(machine: Machine, first: number): Promise<string[]> {
+  const findings: string[] = [];
+  await machine.run(async () => {
     const keyValue = await machine.platform.disk.openKeyValue('index');
-    const check = await IndexVerifier.open({
+    const verifier = await IndexVerifier.open({
       keyValue,
       codec: machine.platform.codec,
-      onFinding: ({ where, what }) => found.push(`${where}: ${what}`),
+      onFinding: ({ where, what }) => findings.push(`${where}: ${what}`),
     });
     for (const entry of entries.slice(first - 1))
-      await check?.addEntry(entry.index, entry, { fingerprints: tracesOf(entry), summary: null });
+      await verifier?.addEntry(entry.index, entry, { fingerprints: getFingerprints(entry), summary: null });
     await keyValue.close();
   });
-  return found;
+  return findings;
 }
 
-test.each([0, 1, 8, 9, 20, 29, 30])('is sound with a base of %s, also where that cuts a window', async (base) => {
-  expect(await findings(await trimmed(base), base + 1)).toEqual([]);
+test.each([0, 1, 8, 9, 20, 29, 30])(
+  'reports nothing with a base of %s, even if the base is inside a window',
+  async (base) => {
+    expect(await verifyFrom(await createTrimmedIndex(base), base + 1)).toEqual([]);
+  },
+);
+
+test('reports an index that starts after the log', async () => {
+  expect(await verifyFrom(await createTrimmedIndex(20), 10)).toEqual([
+    'window 5: it begins with entry 16, the log with entry 10',
+  ]);
 });
 
-test('lacks nothing of what the log still has', async () => {
-  expect(await findings(await trimmed(20), 10)).toEqual(['window 5: it begins with entry 16, the log with entry 10']);
-});
-
-test('weighs what its entries weigh, where all of them are there', async () => {
-  const machine = await trimmed(16);
-  const spoil = (window: number): void => {
+test('checks the size of a window only if none of its entries is trimmed', async () => {
+  const machine = await createTrimmedIndex(16);
+  const corruptWindowStats = (window: number): void => {
     const key = windowKey(window);
     const record = Uint8Array.from(machine.disk.peek('index', key) ?? []);
-    for (const at of [24, 32]) setUint64(toDataView(record), at, 7);
+    for (const offset of [24, 32]) setUint64(toDataView(record), offset, 7);
     writeChecksum(record, crc32(key));
     machine.disk.keyValue('index').apply([{ key: toByteKey(key), value: record }], true);
   };
-  // The base cuts window 5: what it weighs cannot be told any more.
-  spoil(5);
-  expect(await findings(machine, 17)).toEqual([]);
-  spoil(6);
-  expect(await findings(machine, 17)).toEqual([
+  // The base is inside window 5, so its size can no longer be checked.
+  corruptWindowStats(5);
+  expect(await verifyFrom(machine, 17)).toEqual([]);
+  corruptWindowStats(6);
+  expect(await verifyFrom(machine, 17)).toEqual([
     expect.stringMatching(/^window 6: it weighs 7 bytes up to 7, its entries/),
   ]);
 });

@@ -1,4 +1,4 @@
-/** Rows of a window of which only a part counts are made from the log, which can be damaged. */
+/** The rollups of a partial window are computed from the log, which may be corrupt. */
 import { expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -6,21 +6,21 @@ import { asIndex } from '../../../src/raft/types.ts';
 import type { RollupSource } from '../../../src/store/index/rollup-source.ts';
 import { PartialRollups } from '../../../src/store/index/partial-rollups.ts';
 
-test('an answer does not wait for ever for a block that no other node has', async () => {
-  const asked: number[] = [];
+test('reads with a deadline, so that a block that no peer can repair does not block forever', async () => {
+  const deadlines: number[] = [];
   const log = {
     platform: { clock: { monotonicMs: () => 1_000 } },
     entries: {
-      // As `LogReader` does: without a time, it waits until the block is repaired.
+      // Like `LogReader`, which waits indefinitely for a repair unless it is given a deadline.
       readRange: (_: number, __: number, ___: number, deadlineMs = Infinity): Promise<never> => {
-        asked.push(deadlineMs);
+        deadlines.push(deadlineMs);
         return Promise.reject(new QuorateError('unavailable', 'the entry is damaged'));
       },
     },
   } as unknown as RollupSource;
-  const rows = new PartialRollups(log);
-  const between = (): Promise<unknown> => rows.getRange(asIndex(1), asIndex(2));
-  await expect(between()).rejects.toMatchObject({ code: 'unavailable' });
-  await expect(between()).rejects.toMatchObject({ code: 'unavailable' });
-  expect(asked).toEqual([1_000 + limits.readDeadlineMs, 1_000 + limits.readDeadlineMs]);
+  const partialRollups = new PartialRollups(log);
+  const readRollups = (): Promise<unknown> => partialRollups.getRange(asIndex(1), asIndex(2));
+  await expect(readRollups()).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(readRollups()).rejects.toMatchObject({ code: 'unavailable' });
+  expect(deadlines).toEqual([1_000 + limits.readDeadlineMs, 1_000 + limits.readDeadlineMs]);
 });

@@ -3,12 +3,12 @@ import { getStartUpperBound } from '../../../src/query/time-range.ts';
 import { timesKey } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { CountedNode, nowMs } from './counted-node.ts';
+import { IndexedNode, nowMs } from './indexed-node.ts';
 
 test('a window that lost its time record still matches spans from a clock that is ahead (rule S1)', async () => {
-  const node = new CountedNode(1, { flushEntries: 1 });
+  const node = new IndexedNode(1, { flushEntries: 1 });
   await node.start();
-  await node.take();
+  await node.append();
   await node.machine.wait(node.indexer.maybeFlush());
   node.machine.disk.keyValue('index').apply([{ key: toByteKey(timesKey(0)), value: undefined }], true);
   await node.crash();

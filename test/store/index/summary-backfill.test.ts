@@ -1,10 +1,10 @@
-/** When a node looks for index windows that it has to summarise, count or mark. */
+/** Scheduling of the background scan for index windows that lack summaries, rollups or trace signatures. */
 import { expect, test } from 'vitest';
 import { asIndex, zeroHash } from '../../../src/raft/types.ts';
 import { SummaryBackfill, type SummaryBackfillOptions } from '../../../src/store/index/summary-backfill.ts';
 
-test('it looks through all windows after a flush, and not each time that it is woken', async () => {
-  let [looks, summed] = [0, 0];
+test('scans the windows after a flush, not on every wakeup', async () => {
+  let [scans, rolledUp] = [0, 0];
   let flushed = { applied: asIndex(1), hash: zeroHash };
   let hours: object[] = [];
   const updater = {
@@ -12,12 +12,12 @@ test('it looks through all windows after a flush, and not each time that it is w
     nextUnsummarizedWindow: null,
     nextSignatureGroup: null,
     get nextHourToRollUp() {
-      looks += 1;
+      scans += 1;
       return hours.at(0) ?? null;
     },
     rollUpHour: async () => {
       hours = [];
-      summed += 1;
+      rolledUp += 1;
     },
   };
   const index = {
@@ -28,16 +28,16 @@ test('it looks through all windows after a flush, and not each time that it is w
   };
   const options = { index, platform: {} } as unknown as SummaryBackfillOptions;
   const backfill = new SummaryBackfill(options);
-  const wakeOften = async (): Promise<void> => {
-    for (let times = 0; times < 10; times += 1) {
+  const wakeRepeatedly = async (): Promise<void> => {
+    for (let i = 0; i < 10; i += 1) {
       backfill.wake();
       await backfill.idle();
     }
   };
-  await wakeOften();
-  expect([looks, summed]).toEqual([1, 0]);
+  await wakeRepeatedly();
+  expect([scans, rolledUp]).toEqual([1, 0]);
   hours = [{}];
   flushed = { applied: asIndex(2), hash: zeroHash };
-  await wakeOften();
-  expect([looks, summed]).toEqual([3, 1]);
+  await wakeRepeatedly();
+  expect([scans, rolledUp]).toEqual([3, 1]);
 });

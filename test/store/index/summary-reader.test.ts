@@ -1,4 +1,4 @@
-/** The summaries of windows are read once for all who ask at the same time. */
+/** Window summaries are cached, and concurrent requests for one share a single read. */
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
@@ -7,80 +7,80 @@ import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 
-/** A reader of a disk on which the first reads fail, and how often it was asked. */
-function readerOf({ failures }: { readonly failures: number }): {
+/** Creates a reader whose first `failures` disk reads fail. */
+function createFailingReader({ failures }: { readonly failures: number }): {
   readonly reader: SummaryReader;
-  readonly reads: () => number;
+  readonly getReadCount: () => number;
 } {
   const record = sealRecord(summaryKey(7), new WindowSummary().encode(realCodec));
-  let reads = 0;
+  let readCount = 0;
   const get = async (): Promise<Uint8Array[]> => {
-    reads += 1;
-    if (reads <= failures) throw new Error('the disk is gone');
+    readCount += 1;
+    if (readCount <= failures) throw new Error('the disk is gone');
     return [record];
   };
-  return { reader: new SummaryReader({ codec: realCodec, get }), reads: () => reads };
+  return { reader: new SummaryReader({ codec: realCodec, get }), getReadCount: () => readCount };
 }
 const window = { number: 7 };
 
-test('questions at the same time share a read', async () => {
-  const { reader, reads } = readerOf({ failures: 0 });
+test('concurrent requests share one read', async () => {
+  const { reader, getReadCount } = createFailingReader({ failures: 0 });
   const [first, ...others] = await Promise.all([1, 2, 3, 4].map(() => reader.summary(window, unlimited)));
-  expect(reads()).toBe(1);
+  expect(getReadCount()).toBe(1);
   for (const other of others) expect(other).toBe(first);
 });
 
-test('a read that fails only fails for the one who began it', async () => {
-  const { reader, reads } = readerOf({ failures: 1 });
-  const answers = await Promise.allSettled([1, 2, 3].map(() => reader.summary(window, unlimited)));
-  expect(answers.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled']);
-  expect(reads()).toBe(2);
+test('a failed read fails only the request that started it', async () => {
+  const { reader, getReadCount } = createFailingReader({ failures: 1 });
+  const results = await Promise.allSettled([1, 2, 3].map(() => reader.summary(window, unlimited)));
+  expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled']);
+  expect(getReadCount()).toBe(2);
 });
 
-/** A reader of a disk with every window, and the windows that it asked for, oldest question first. */
-function readerOfAll({ keptWindows }: { readonly keptWindows: number }): {
+/** Creates a reader over a disk that has every window. `readWindows` records the windows read from disk, in order. */
+function createCachingReader({ cachedWindows }: { readonly cachedWindows: number }): {
   readonly reader: SummaryReader;
   readonly asked: number[];
 } {
   const record = new WindowSummary().encode(realCodec);
   const { memoryBytes } = WindowSummary.decode(record, realCodec);
-  const asked: number[] = [];
+  const readWindows: number[] = [];
   const reader = new SummaryReader({
     codec: realCodec,
-    maxCacheBytes: keptWindows * memoryBytes,
+    maxCacheBytes: cachedWindows * memoryBytes,
     get: async ([key = new Uint8Array()]) => {
-      asked.push(parseWindowNumber(key));
+      readWindows.push(parseWindowNumber(key));
       return [sealRecord(key, record)];
     },
   });
-  return { reader, asked };
+  return { reader, asked: readWindows };
 }
 
-test('a search through more windows than fit into memory finds most of them there the next time', async () => {
-  const { reader, asked } = readerOfAll({ keptWindows: 3 });
+test('a repeated scan that exceeds the cache still hits it for most windows', async () => {
+  const { reader, asked: readWindows } = createCachingReader({ cachedWindows: 3 });
   const search = async (): Promise<void> => {
     for (const number of [4, 3, 2, 1]) await reader.summary({ number }, unlimited);
   };
   await search();
-  asked.length = 0;
+  readWindows.length = 0;
   await search();
-  expect(asked).toEqual([1]);
+  expect(readWindows).toEqual([1]);
 });
 
-test('questions at the same time share a read, even if the summary is not kept', async () => {
-  const { reader, asked } = readerOfAll({ keptWindows: 1 });
+test('concurrent requests share one read, even if the summary is not cached', async () => {
+  const { reader, asked: readWindows } = createCachingReader({ cachedWindows: 1 });
   await reader.summary({ number: 2 }, unlimited);
   await Promise.all([1, 1, 1].map((number) => reader.summary({ number }, unlimited)));
-  expect(asked).toEqual([2, 1]);
+  expect(readWindows).toEqual([2, 1]);
 });
 
-test('a summary of 0.3, which ends with counts, is read without them', () => {
+test('ignores the trailing counts of a summary written by version 0.3', () => {
   const summary = new WindowSummary();
   summary.addUnknown(asIndex(7), 1_000);
   const columns = summary.encodeColumns();
-  // One row: minute 5, series 0, and from bucket 3 on one number: 9 spans.
-  const old = Buffer.concat([columns.subarray(0, -1), Buffer.from([1, 5, 0, 3, 1, 9])]);
-  const head = Buffer.from([1, 0, 0, 0, old.length]);
-  const read = WindowSummary.decode(Buffer.concat([head, realCodec.compress(old)]), realCodec);
-  expect(read.encodeColumns()).toEqual(columns);
+  // One row: minute 5, series 0, and a single count of 9 spans in bucket 3.
+  const legacyColumns = Buffer.concat([columns.subarray(0, -1), Buffer.from([1, 5, 0, 3, 1, 9])]);
+  const header = Buffer.from([1, 0, 0, 0, legacyColumns.length]);
+  const decoded = WindowSummary.decode(Buffer.concat([header, realCodec.compress(legacyColumns)]), realCodec);
+  expect(decoded.encodeColumns()).toEqual(columns);
 });

@@ -1,4 +1,4 @@
-/** The index of one node over its log, when what it stands on breaks. */
+/** The indexer must keep the index consistent with the log through corruption, trims and snapshots. */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -13,33 +13,33 @@ import { getPosition } from '../../../src/store/log/entry.ts';
 import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
 import { isDeep } from '../../support/depth.ts';
-import { exportOf, traceIdOf } from '../exports.ts';
+import { encodeTestExport, makeTraceId } from '../export-fixtures.ts';
 import { Machine } from '../machine.ts';
-import { entryAfter } from '../support.ts';
+import { makeEntryAfter } from '../entry-fixtures.ts';
 
-const traceOf = (number: number): Fingerprint => computeFingerprint(traceIdOf(number));
+const fingerprintTrace = (number: number): Fingerprint => computeFingerprint(makeTraceId(number));
 
-/** A block of one trace per entry: entry n holds trace n mod 3. */
-function blocks(machine: Machine, count: number): Entry[] {
+/** Builds entries of one span each. Entry n contains trace n mod 3 + 1. */
+function buildEntries(machine: Machine, count: number): Entry[] {
   const entries: Entry[] = [];
-  for (let at = 1; at <= count; at += 1) {
-    const span = { trace: at % 3, resource: 'r', scope: 's', text: `${at}`, startNs: at, endNs: at };
-    const request = exportOf([{ ...span, trace: span.trace + 1 }]);
+  for (let i = 1; i <= count; i += 1) {
+    const span = { trace: i % 3, resource: 'r', scope: 's', text: `${i}`, startNs: i, endNs: i };
+    const request = encodeTestExport([{ ...span, trace: span.trace + 1 }]);
     const builder = new BlockBuilder({ codec: machine.platform.codec, bootId: 'ab'.repeat(16) });
     builder.add(request, walkExportSync(request, limits));
     const last = entries.at(-1);
     entries.push(
-      entryAfter(last === undefined ? emptyLog : getPosition(last), { payload: builder.seal(at, 0).payload }),
+      makeEntryAfter(last === undefined ? emptyLog : getPosition(last), { payload: builder.seal(i, 0).payload }),
     );
   }
   return entries;
 }
 
-async function indexed(count: number): Promise<{ machine: Machine; indexer: TraceIndexer; next: Entry }> {
+async function createIndexer(count: number): Promise<{ machine: Machine; indexer: TraceIndexer; next: Entry }> {
   const machine = new Machine(1);
   const { platform } = machine;
-  const entries = blocks(machine, count + 1);
-  const indexer = await machine.tell(async () => {
+  const entries = buildEntries(machine, count + 1);
+  const indexer = await machine.run(async () => {
     const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
     await log.bootstrap({
       clusterId: 'c1',
@@ -67,27 +67,27 @@ async function indexed(count: number): Promise<{ machine: Machine; indexer: Trac
   return { machine, indexer, next };
 }
 
-/** Flips bits all over the index, so that the next lookup finds it damaged. */
-function damage(machine: Machine): void {
+/** Flips bits throughout the index, so that the next lookup detects corruption. */
+function corruptIndex(machine: Machine): void {
   for (let flips = 0; flips < 200; flips += 1) machine.disk.flipBit('index');
 }
 
-describe('an index found damaged', () => {
-  test('is rebuilt while entries go on being applied, and then answers for all of them', async () => {
-    const { machine, indexer, next } = await indexed(30);
-    damage(machine);
-    await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
+describe('corrupt index', () => {
+  test('is rebuilt while new entries are applied, and then covers all of them', async () => {
+    const { machine, indexer, next } = await createIndexer(30);
+    corruptIndex(machine);
+    await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     indexer.apply(next);
     await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
-    expect(await machine.wait(indexer.lookup(traceOf(1)))).toEqual([3, 6, 9, 12, 15, 18, 21, 24, 27, 30]);
-    expect(await machine.wait(indexer.lookup(traceOf(2)))).toContain(next.index);
+    expect(await machine.wait(indexer.lookup(fingerprintTrace(1)))).toEqual([3, 6, 9, 12, 15, 18, 21, 24, 27, 30]);
+    expect(await machine.wait(indexer.lookup(fingerprintTrace(2)))).toContain(next.index);
   });
 
-  test('is rebuilt while a search is under way: the search fails, and misses nothing silently', async () => {
-    const { machine, indexer } = await indexed(30);
+  test('fails a search that spans the rebuild instead of returning partial results', async () => {
+    const { machine, indexer } = await createIndexer(30);
     const [window] = indexer.searchableAbove(emptyLog.index);
-    damage(machine);
-    await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
+    corruptIndex(machine);
+    await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
     await expect(machine.wait(window?.summary(unlimited) ?? Promise.resolve(null))).rejects.toMatchObject({
       code: 'not-ready',
@@ -98,54 +98,54 @@ describe('an index found damaged', () => {
     expect(summary?.blocks.length).toBeGreaterThan(0);
   });
 
-  test('is rebuilt while a search reads a summary: no later search takes it for one of the new index', async () => {
-    const { machine, indexer } = await indexed(30);
+  test('does not reuse a summary that a search was reading during the rebuild', async () => {
+    const { machine, indexer } = await createIndexer(30);
     const rebuilt = Promise.withResolvers<void>();
-    const late = indexer.searchableAbove(emptyLog.index)[0]?.summary(async (read) => {
+    const pendingSummary = indexer.searchableAbove(emptyLog.index)[0]?.summary(async (read) => {
       const record = await read();
       await rebuilt.promise;
       return record;
     });
     await machine.events(50);
-    damage(machine);
-    await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
+    corruptIndex(machine);
+    await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
     rebuilt.resolve();
-    await expect(machine.wait(late ?? Promise.resolve(null))).rejects.toMatchObject({ code: 'not-ready' });
+    await expect(machine.wait(pendingSummary ?? Promise.resolve(null))).rejects.toMatchObject({ code: 'not-ready' });
     const [window] = indexer.searchableAbove(emptyLog.index);
     const summary = await machine.wait(window?.summary(unlimited) ?? Promise.resolve(null));
     expect(summary?.blocks.map(({ index }) => index)).toEqual(
-      Array.from({ length: window?.last ?? 0 }, (_, at) => at + 1),
+      Array.from({ length: window?.last ?? 0 }, (_, i) => i + 1),
     );
   });
 
-  test('and not rebuilt for want of space: nobody is answered from it, and the node goes on (rule A5)', async () => {
-    const { machine, indexer, next } = await indexed(30);
-    damage(machine);
+  test('rejects lookups but keeps the node running if a full disk prevents the rebuild (rule A5)', async () => {
+    const { machine, indexer, next } = await createIndexer(30);
+    corruptIndex(machine);
     machine.disk.fail('index', 'full');
-    await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
+    await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000 });
     indexer.apply(next);
     expect(indexer.rebuilding).toBe(true);
-    await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
+    await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.wait(indexer.close());
   });
 });
 
-describe('a log that begins later (invariant X11)', () => {
-  /** A log in memory whose base moves, and what a node says of its index. */
-  class Trimmed {
+describe('log base (invariant X11)', () => {
+  /** An in-memory log with a movable base. It records the indexer's warnings and errors. */
+  class TrimmedLog {
     readonly machine = new Machine(1);
     readonly entries: Entry[];
     readonly told: string[] = [];
     base: LogPosition = emptyLog;
-    /** It is not on the disk yet. */
+    /** Whether the base has yet to reach the disk. */
     isBaseStaged = false;
-    /** Entries that this node never had. */
+    /** A range of entries that this node never received. */
     lacking: readonly [from: number, to: number] = [0, 0];
 
     constructor(count: number) {
-      this.entries = blocks(this.machine, count);
+      this.entries = buildEntries(this.machine, count);
     }
 
     at(index: number): LogPosition {
@@ -155,8 +155,8 @@ describe('a log that begins later (invariant X11)', () => {
 
     async open(): Promise<TraceIndexer> {
       const { machine } = this;
-      const baseOf = (): LogPosition => this.base;
-      const staged = (): boolean => this.isBaseStaged;
+      const getBase = (): LogPosition => this.base;
+      const isBaseStaged = (): boolean => this.isBaseStaged;
       const configuration = createVoterConfiguration([asReplicaId('n1#i1')]);
       const indexer = await machine.wait(
         TraceIndexer.open({
@@ -165,7 +165,7 @@ describe('a log that begins later (invariant X11)', () => {
             get base() {
               return {
                 clusterId: 'c1',
-                position: baseOf(),
+                position: getBase(),
                 timeMs: 0,
                 configuration,
                 configurationIndex: emptyLog.index,
@@ -173,7 +173,7 @@ describe('a log that begins later (invariant X11)', () => {
               };
             },
             get durableBase() {
-              return staged() ? emptyLog.index : baseOf().index;
+              return isBaseStaged() ? emptyLog.index : getBase().index;
             },
             positionAt: async (index) => (index < this.base.index ? null : this.at(index)),
             getExpectedHash: async (index) => ({ hash: this.at(index).hash, sourceTerm: this.at(index).term }),
@@ -208,17 +208,19 @@ describe('a log that begins later (invariant X11)', () => {
       }
     }
 
-    /** What every trace leads to, above the base. */
-    async answers(indexer: TraceIndexer): Promise<number[]> {
-      const found = await this.machine.wait(Promise.all([1, 2, 3].map((trace) => indexer.lookup(traceOf(trace)))));
-      return found
+    /** Returns the entries above the base that the lookups of all three traces find. */
+    async lookUpAll(indexer: TraceIndexer): Promise<number[]> {
+      const results = await this.machine.wait(
+        Promise.all([1, 2, 3].map((trace) => indexer.lookup(fingerprintTrace(trace)))),
+      );
+      return results
         .flat()
         .filter((index) => index > this.base.index)
-        .sort((one, other) => one - other);
+        .sort((a, b) => a - b);
     }
 
-    expected(to: number): number[] {
-      return Array.from({ length: to - this.base.index }, (_, at) => this.base.index + at + 1);
+    listEntriesUpTo(to: number): number[] {
+      return Array.from({ length: to - this.base.index }, (_, i) => this.base.index + i + 1);
     }
 
     async ready(indexer: TraceIndexer): Promise<void> {
@@ -227,21 +229,21 @@ describe('a log that begins later (invariant X11)', () => {
     }
   }
 
-  test('than the index ends, after a crash in a trim: it begins there, and nobody is told of another log', async () => {
-    const log = new Trimmed(30);
+  test('an index that ends below the base after a crash restarts at the base, without a warning', async () => {
+    const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 12);
     await log.machine.wait(indexer.maybeFlush());
     log.base = log.at(20);
     log.machine.crash('power');
-    const again = await log.open();
-    expect([again.applied, again.rebuilding, log.told]).toEqual([20, false, []]);
-    log.apply(again, 30);
-    expect(await log.answers(again)).toEqual(log.expected(30));
+    const reopened = await log.open();
+    expect([reopened.applied, reopened.rebuilding, log.told]).toEqual([20, false, []]);
+    log.apply(reopened, 30);
+    expect(await log.lookUpAll(reopened)).toEqual(log.listEntriesUpTo(30));
   });
 
-  test('by what is not on its disk yet: the index is not flushed past it, or the trim would be forgotten', async () => {
-    const log = new Trimmed(30);
+  test('the index is not flushed while the base is not durable, because a crash could undo the trim', async () => {
+    const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 12);
     await log.machine.wait(indexer.maybeFlush());
@@ -256,17 +258,17 @@ describe('a log that begins later (invariant X11)', () => {
     expect((await log.open()).applied).toBe(12);
   });
 
-  test('than an index that was never flushed: it begins there, too', async () => {
-    const log = new Trimmed(30);
+  test('an index that was never flushed starts at the base', async () => {
+    const log = new TrimmedLog(30);
     log.base = log.at(20);
     const indexer = await log.open();
     expect([indexer.applied, log.told]).toEqual([20, []]);
     log.apply(indexer, 30);
-    expect(await log.answers(indexer)).toEqual(log.expected(30));
+    expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
   });
 
-  test('than it did when windows of the index went: those that are lacking are made again', async () => {
-    const log = new Trimmed(30);
+  test('rebuilds the index if the base moves back below windows that were dropped', async () => {
+    const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 30);
     await log.machine.wait(indexer.maybeFlush());
@@ -275,74 +277,77 @@ describe('a log that begins later (invariant X11)', () => {
     await log.machine.wait(indexer.maybeFlush());
     expect(indexer.windows[0]?.first).toBe(19);
     log.machine.crash('power');
-    // Damage brought an older base record back.
+    // Corruption restored an older base record.
     log.base = log.at(10);
-    const again = await log.open();
+    const reopened = await log.open();
     expect(log.told).toEqual([
       'warn: the index is rebuilt from the log, because it begins with entry 19, the log with entry 11; no action is needed',
     ]);
-    log.apply(again, 30);
-    expect(await log.answers(again)).toEqual(log.expected(30));
+    log.apply(reopened, 30);
+    expect(await log.lookUpAll(reopened)).toEqual(log.listEntriesUpTo(30));
   });
 
-  test('a trim is no reason to make anything again, and the index loses what the log lost', async () => {
-    const log = new Trimmed(30);
+  test('a trim drops expired windows without a rebuild', async () => {
+    const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 30);
     log.base = log.at(20);
     indexer.trimTo(log.base.index);
     await log.machine.wait(indexer.maybeFlush());
     expect(indexer.rebuilding).toBe(false);
-    expect(await log.answers(indexer)).toEqual(log.expected(30));
+    expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
     await log.machine.wait(indexer.maybeFlush());
     expect(indexer.windows[0]?.first).toBe(19);
-    expect(await log.answers(indexer)).toEqual(log.expected(30));
+    expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
     await expect(indexer.digest(asIndex(5), asIndex(30))).rejects.toMatchObject({ code: 'not-ready' });
     expect((await log.machine.wait(indexer.digest(asIndex(20), asIndex(30)))).count).toBe(10);
     expect(log.told).toEqual([]);
   });
 
-  test.each(['nothing', 'a flush', 'a lookup', 'a rebuild', 'a rebuild with entries to come'])(
-    'a base installed past what was applied, during %s: not ready until all above it is found',
-    async (meanwhile) => {
+  test.each(['nothing', 'a flush', 'a lookup', 'a rebuild', 'a rebuild with pending entries'])(
+    'installing a base beyond the applied index during %s rejects lookups until the index has caught up',
+    async (activity) => {
       for (let events = 0; events < 40; events += 3) {
-        const log = new Trimmed(40);
+        const log = new TrimmedLog(40);
         const indexer = await log.open();
         log.apply(indexer, 12);
-        if (meanwhile === 'a flush') void indexer.maybeFlush();
-        const lookup = meanwhile === 'a lookup' ? indexer.lookup(traceOf(1)).catch((error: unknown) => error) : null;
-        if (meanwhile.startsWith('a rebuild')) {
+        if (activity === 'a flush') void indexer.maybeFlush();
+        const lookup =
+          activity === 'a lookup' ? indexer.lookup(fingerprintTrace(1)).catch((error: unknown) => error) : null;
+        if (activity.startsWith('a rebuild')) {
           await log.machine.wait(indexer.maybeFlush());
-          damage(log.machine);
-          await expect(log.machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
-          if (meanwhile.endsWith('to come')) log.apply(indexer, 15);
+          corruptIndex(log.machine);
+          await expect(log.machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({
+            code: 'not-ready',
+          });
+          if (activity.endsWith('pending entries')) log.apply(indexer, 15);
         }
-        const told = log.told.length;
+        const messageCount = log.told.length;
         await log.machine.events(events);
         log.base = log.at(25);
         indexer.installBase(log.base);
         expect([indexer.rebuilding, indexer.applied, indexer.windows]).toEqual([true, 25, []]);
-        await expect(indexer.lookup(traceOf(2))).rejects.toMatchObject({ code: 'not-ready' });
+        await expect(indexer.lookup(fingerprintTrace(2))).rejects.toMatchObject({ code: 'not-ready' });
         await expect(indexer.digest(asIndex(25), asIndex(25))).rejects.toMatchObject({ code: 'not-ready' });
         log.apply(indexer, 33);
         if (lookup !== null) {
-          const answer = await log.machine.wait(lookup);
-          expect(Array.isArray(answer) || (answer instanceof QuorateError && answer.code === 'not-ready')).toBe(true);
+          const result = await log.machine.wait(lookup);
+          expect(Array.isArray(result) || (result instanceof QuorateError && result.code === 'not-ready')).toBe(true);
         }
         await log.ready(indexer);
-        expect(log.told.slice(told)).toEqual([]);
-        expect(await log.answers(indexer)).toEqual(log.expected(33));
+        expect(log.told.slice(messageCount)).toEqual([]);
+        expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(33));
         log.apply(indexer, 40);
-        expect(await log.answers(indexer)).toEqual(log.expected(40));
+        expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(40));
         await log.machine.wait(indexer.close());
-        const again = await log.open();
-        expect([again.applied, await log.answers(again)]).toEqual([40, log.expected(40)]);
+        const reopened = await log.open();
+        expect([reopened.applied, await log.lookUpAll(reopened)]).toEqual([40, log.listEntriesUpTo(40)]);
       }
     },
   );
 
-  test('a base that the log itself does not know yet counts', async () => {
-    const log = new Trimmed(40);
+  test('honors an installed base before the log reports it', async () => {
+    const log = new TrimmedLog(40);
     const indexer = await log.open();
     log.apply(indexer, 12);
     log.lacking = [13, 25];
@@ -351,22 +356,22 @@ describe('a log that begins later (invariant X11)', () => {
     expect(log.told).toEqual([]);
     log.base = log.at(25);
     log.apply(indexer, 33);
-    expect(await log.answers(indexer)).toEqual(log.expected(33));
+    expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(33));
   });
 
-  test('a base at or below what was applied is a trim', async () => {
-    const log = new Trimmed(30);
+  test('treats a base at or below the applied index as a trim', async () => {
+    const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 30);
     log.base = log.at(20);
     indexer.installBase(log.base);
     expect([indexer.rebuilding, indexer.applied]).toEqual([false, 30]);
-    expect(await log.answers(indexer)).toEqual(log.expected(30));
+    expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
   });
 
-  test('a digest under way while the index begins anew is none, and no reason to make the index once more', async () => {
+  test('a digest that overlaps a base installation succeeds or fails without causing another rebuild', async () => {
     for (let events = 0; events < 80; events += isDeep ? 1 : 7) {
-      const log = new Trimmed(30);
+      const log = new TrimmedLog(30);
       const indexer = await log.open();
       log.apply(indexer, 20);
       await log.machine.wait(indexer.maybeFlush());

@@ -1,4 +1,4 @@
-/** The rows of many blocks, joined, are those of a full scan, also when they come back from the disk. */
+/** The merged rollups of many blocks must match a full scan, also after a round trip to disk. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -6,87 +6,98 @@ import { UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
 import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.ts';
 import { WindowRollups } from '../../../src/store/index/window-rollups.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { anySpan, type PlainSpan, rowsOf, scanned, spanOf, toldBy } from './plain-rows.ts';
+import {
+  anySpan,
+  type RollupSpan,
+  buildBlockRollups,
+  countByScan,
+  makeRollupSpan,
+  toRollupCounts,
+} from './rollup-fixtures.ts';
 
 const anyBlocks = fc.array(fc.array(anySpan, { maxLength: 40 }), { maxLength: 12 });
 
-function joined(blocks: readonly (readonly PlainSpan[])[]): WindowRollups {
-  const sums = new RollupAccumulator();
-  for (const spans of blocks) sums.add(rowsOf(spans));
-  return sums.snapshot()();
+function mergeBlocks(blocks: readonly (readonly RollupSpan[])[]): WindowRollups {
+  const accumulator = new RollupAccumulator();
+  for (const spans of blocks) accumulator.add(buildBlockRollups(spans));
+  return accumulator.snapshot()();
 }
 
-test('joined rows are those of a full scan, in memory and from the disk', () => {
+test('merged rollups match a full scan, in memory and after encoding', () => {
   fc.assert(
     fc.property(anyBlocks, (blocks) => {
-      const rows = joined(blocks);
-      expect(toldBy(rows)).toEqual(scanned(blocks.flat()));
-      expect(toldBy(WindowRollups.decode(rows.encode(realCodec), realCodec))).toEqual(scanned(blocks.flat()));
+      const rollups = mergeBlocks(blocks);
+      expect(toRollupCounts(rollups)).toEqual(countByScan(blocks.flat()));
+      expect(toRollupCounts(WindowRollups.decode(rollups.encode(realCodec), realCodec))).toEqual(
+        countByScan(blocks.flat()),
+      );
     }),
   );
 });
 
-test('rows of windows can be joined, too', () => {
+test('merges the rollups of several windows', () => {
   fc.assert(
-    fc.property(anyBlocks, anyBlocks, (some, others) => {
-      const sums = new RollupAccumulator();
-      for (const blocks of [some, others]) sums.add(joined(blocks));
-      expect(toldBy(sums.snapshot()())).toEqual(scanned([...some, ...others].flat()));
+    fc.property(anyBlocks, anyBlocks, (firstBlocks, secondBlocks) => {
+      const accumulator = new RollupAccumulator();
+      for (const blocks of [firstBlocks, secondBlocks]) accumulator.add(mergeBlocks(blocks));
+      expect(toRollupCounts(accumulator.snapshot()())).toEqual(countByScan([...firstBlocks, ...secondBlocks].flat()));
     }),
     { numRuns: 20 },
   );
 });
 
-test('thousands of operations and minutes have no limit', () => {
+test('handles thousands of operations and minutes without overflow', () => {
   const random = new SeededRandom(35);
   const thousand = [...Array(1_000).keys()];
   const blocks = [...Array(9).keys()].map((block) =>
-    thousand.map((at) =>
-      spanOf({ operation: `${block} ${at}`, startMs: random.below(1e9), durationNs: random.below(1e9) }),
+    thousand.map((i) =>
+      makeRollupSpan({ operation: `${block} ${i}`, startMs: random.below(1e9), durationNs: random.below(1e9) }),
     ),
   );
-  const rows = joined(blocks);
-  expect(rows.labels).toHaveLength(9_001);
-  expect(toldBy(WindowRollups.decode(rows.encode(realCodec), realCodec))).toEqual(scanned(blocks.flat()));
+  const rollups = mergeBlocks(blocks);
+  expect(rollups.labels).toHaveLength(9_001);
+  expect(toRollupCounts(WindowRollups.decode(rollups.encode(realCodec), realCodec))).toEqual(
+    countByScan(blocks.flat()),
+  );
 });
 
-test('what was noted stays, whatever comes later', () => {
+test('a snapshot is unaffected by later blocks', () => {
   fc.assert(
     fc.property(anyBlocks, anyBlocks, (before, after) => {
-      const sums = new RollupAccumulator();
-      for (const spans of before) sums.add(rowsOf(spans));
-      const noted = sums.snapshot();
-      for (const spans of after) sums.add(rowsOf(spans));
-      expect(toldBy(noted())).toEqual(scanned(before.flat()));
-      expect(toldBy(sums.snapshot()())).toEqual(scanned([...before, ...after].flat()));
+      const accumulator = new RollupAccumulator();
+      for (const spans of before) accumulator.add(buildBlockRollups(spans));
+      const snapshot = accumulator.snapshot();
+      for (const spans of after) accumulator.add(buildBlockRollups(spans));
+      expect(toRollupCounts(snapshot())).toEqual(countByScan(before.flat()));
+      expect(toRollupCounts(accumulator.snapshot()())).toEqual(countByScan([...before, ...after].flat()));
     }),
     { numRuns: 30 },
   );
 });
 
-test('no damage is taken for rows', () => {
-  const record = joined([[spanOf({}), spanOf({ to: 'ledger', startMs: 0 })]]).encode(realCodec);
-  const where = 'the rows of an index window';
+test('rejects a truncated record and a newer format', () => {
+  const record = mergeBlocks([[makeRollupSpan({}), makeRollupSpan({ to: 'ledger', startMs: 0 })]]).encode(realCodec);
+  const expectedMessage = 'the rows of an index window';
   for (let length = 0; length < record.length; length += 1)
-    expect(() => WindowRollups.decode(record.subarray(0, length), realCodec)).toThrow(where);
+    expect(() => WindowRollups.decode(record.subarray(0, length), realCodec)).toThrow(expectedMessage);
   const newer = Uint8Array.from(record);
   newer[0] = 2;
   expect(() => WindowRollups.decode(newer, realCodec)).toThrow(UnsupportedFormatError);
 });
 
-test('columns that do not fit together are refused, or read within their bounds', () => {
-  const plain = { compress: (bytes: Uint8Array) => bytes, decompress: (bytes: Uint8Array) => bytes };
-  const codec = { ...realCodec, ...plain };
-  const record = joined([[spanOf({}), spanOf({ to: 'ledger', startMs: 0 }), spanOf({ durationNs: 1e9 })]]).encode(
-    codec,
-  );
+test('inconsistent columns are either rejected or read within bounds', () => {
+  const noCompression = { compress: (bytes: Uint8Array) => bytes, decompress: (bytes: Uint8Array) => bytes };
+  const codec = { ...realCodec, ...noCompression };
+  const record = mergeBlocks([
+    [makeRollupSpan({}), makeRollupSpan({ to: 'ledger', startMs: 0 }), makeRollupSpan({ durationNs: 1e9 })],
+  ]).encode(codec);
   fc.assert(
-    fc.property(fc.integer({ min: 5, max: record.length - 1 }), fc.nat(255), (at, byte) => {
-      const damaged = Uint8Array.from(record);
-      damaged[at] = byte;
+    fc.property(fc.integer({ min: 5, max: record.length - 1 }), fc.nat(255), (offset, byte) => {
+      const corrupt = Uint8Array.from(record);
+      corrupt[offset] = byte;
       try {
-        const { labels, rows } = WindowRollups.decode(damaged, codec);
-        for (const { series, buckets } of rows) {
+        const { labels, rows: decodedRows } = WindowRollups.decode(corrupt, codec);
+        for (const { series, buckets } of decodedRows) {
           expect(series).toBeLessThan(labels.length);
           expect(Math.max(0, ...buckets)).toBeLessThan(1_024);
         }

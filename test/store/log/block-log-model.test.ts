@@ -17,7 +17,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { Machine } from '../machine.ts';
-import { entriesAfter } from '../support.ts';
+import { makeEntriesAfter } from '../entry-fixtures.ts';
 
 const founding = { clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 };
 const small = { maxCacheBytes: 250, maxBatchBytes: 450 };
@@ -115,7 +115,7 @@ describe('block log against a plain array', () => {
               const cuts = kept.length < staged.entries.length;
               if (cuts) term += 1;
               const before = { ...staged, entries: kept };
-              const entries = entriesAfter(endOf(before), Array<number>(step.count).fill(term), 'x'.repeat(30));
+              const entries = makeEntriesAfter(endOf(before), Array<number>(step.count).fill(term), 'x'.repeat(30));
               const write: LogWrite = {
                 sequence: (sequence += 1),
                 truncateFrom: cuts ? asIndex(endOf(before).index + 1) : null,
@@ -204,7 +204,7 @@ describe('block log against a plain array', () => {
           await machine.wait(log.bootstrap(founding));
           const all: Entry[] = [];
           for (let batch = 1; batch <= batches; batch += 1) {
-            const entries = entriesAfter(last(all), Array<number>(1 + machine.random.below(3)).fill(1));
+            const entries = makeEntriesAfter(last(all), Array<number>(1 + machine.random.below(3)).fill(1));
             log.stage({ sequence: batch, truncateFrom: null, entries });
             await machine.wait(log.flush());
             all.push(...entries);
@@ -234,7 +234,7 @@ describe('block log against a plain array', () => {
     const machine = new Machine(1);
     const log = await open(machine);
     await machine.wait(log.bootstrap(founding));
-    const all = entriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
+    const all = makeEntriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
     log.stage({ sequence: 1, truncateFrom: null, entries: all });
     while (log.hasStaged) await machine.wait(log.flush());
     const damageAndOpen = async (verifyBytes: number): Promise<BlockLog> => {
@@ -253,7 +253,7 @@ describe('block log against a plain array', () => {
     const machine = new Machine(1);
     const log = await open(machine);
     await machine.wait(log.bootstrap(founding));
-    const all = entriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
+    const all = makeEntriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
     log.stage({ sequence: 1, truncateFrom: null, entries: all });
     while (log.hasStaged) await machine.wait(log.flush());
     for (const index of [28, 23]) machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
@@ -268,7 +268,7 @@ describe('block log against a plain array', () => {
     const machine = new Machine(1);
     const log = await open(machine);
     await machine.wait(log.bootstrap(founding));
-    const all = entriesAfter(emptyLog, [1, 1, 1]);
+    const all = makeEntriesAfter(emptyLog, [1, 1, 1]);
     const forged = { ...(all[1] as Entry), payload: new Uint8Array(9) };
     log.stage({ sequence: 1, truncateFrom: null, entries: [all[0] as Entry, forged, all[2] as Entry] });
     await machine.wait(log.flush());
@@ -283,7 +283,7 @@ describe('block log against a plain array', () => {
     const machine = new Machine(2);
     const log = await open(machine);
     await machine.wait(log.bootstrap(founding));
-    const all = entriesAfter(emptyLog, [1, 1, 2]);
+    const all = makeEntriesAfter(emptyLog, [1, 1, 2]);
     log.stage({ sequence: 1, truncateFrom: null, entries: all });
     await machine.wait(log.flush());
     hurt(machine);

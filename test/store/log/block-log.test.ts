@@ -10,8 +10,8 @@ import { CorruptEntryError, CorruptionError } from '../../../src/store/storage-e
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { Machine, story } from '../machine.ts';
-import { chain, entriesAfter } from '../support.ts';
+import { Machine, withMachine } from '../machine.ts';
+import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const founding = {
   clusterId: 'c1',
@@ -51,7 +51,7 @@ const hashesOf = (entries: readonly Entry[]): string[] => entries.map((entry) =>
 describe('block log', () => {
   test(
     'a store that was never founded has no base and nothing wrong',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await BlockLog.open({ keyValue: await storeOf(machine) });
       expect([log.base, log.clusterId, log.last, log.opened.reason]).toEqual([null, null, emptyLog, null]);
     }),
@@ -59,13 +59,13 @@ describe('block log', () => {
 
   test(
     'what waits for the disk is counted until it is taken, also over batches that split a write',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const { log } = await logOf(machine, [], { maxBatchBytes: 400 });
-      log.stage({ sequence: 1, truncateFrom: null, entries: chain(5) });
+      log.stage({ sequence: 1, truncateFrom: null, entries: makeChain(5) });
       log.stage({
         sequence: 2,
         truncateFrom: asIndex(4),
-        entries: entriesAfter(getPosition(chain(3)[2] as Entry), [2]),
+        entries: makeEntriesAfter(getPosition(makeChain(3)[2] as Entry), [2]),
       });
       const seen = [log.stagedBytes];
       while (log.hasStaged) {
@@ -80,7 +80,7 @@ describe('block log', () => {
 
   test(
     'a founded log remembers its cluster and its voters',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const keyValue = await storeOf(machine);
       await foundedLog(keyValue);
       const log = await BlockLog.open({ keyValue });
@@ -90,10 +90,10 @@ describe('block log', () => {
 
   test(
     'a staged entry is read before it is durable, and is durable after the flush',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const keyValue = await storeOf(machine);
       const log = await foundedLog(keyValue);
-      const [first, second] = chain(2) as [Entry, Entry];
+      const [first, second] = makeChain(2) as [Entry, Entry];
       log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
       expect(await log.read(second.index)).toBe(second);
       expect([log.last, log.lastTimeMs, log.durable]).toEqual([getPosition(second), second.timeMs, emptyLog]);
@@ -104,10 +104,10 @@ describe('block log', () => {
 
   test(
     'what is staged during a flush leaves with the next one, in one batch',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const keyValue = await storeOf(machine);
       const log = await foundedLog(keyValue);
-      const entries = chain(5);
+      const entries = makeChain(5);
       log.stage({ sequence: 1, truncateFrom: null, entries: entries.slice(0, 1) });
       const first = log.flush();
       for (let at = 1; at < 5; at += 1)
@@ -121,10 +121,10 @@ describe('block log', () => {
 
   test(
     'a batch ends before the bytes it may have, between two entries of one write too',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const keyValue = await storeOf(machine);
       const log = await foundedLog(keyValue, { maxBatchBytes: 300 });
-      log.stage({ sequence: 1, truncateFrom: null, entries: chain(5) });
+      log.stage({ sequence: 1, truncateFrom: null, entries: makeChain(5) });
       const ends: number[] = [];
       while (log.hasStaged) ends.push((await log.flush()).position.index);
       expect(ends).toEqual([3, 5]);
@@ -133,13 +133,13 @@ describe('block log', () => {
 
   test(
     'cut, grown and cut again while a write is in flight: the disk ends as staged last (bug e9)',
-    story(async (machine) => {
-      const common = chain(2);
+    withMachine(async (machine) => {
+      const common = makeChain(2);
       const { log, keyValue } = await logOf(machine, common, { maxCacheBytes: 0 });
       const at2 = common.at(-1) as Entry;
-      const a = entriesAfter(at2, [2, 2]);
-      const b = entriesAfter(at2, [3]);
-      const again = entriesAfter(at2, [4, 4], 'again ');
+      const a = makeEntriesAfter(at2, [2, 2]);
+      const b = makeEntriesAfter(at2, [3]);
+      const again = makeEntriesAfter(at2, [4, 4], 'again ');
       log.stage({ sequence: 2, truncateFrom: null, entries: a });
       const first = log.flush();
       log.stage({ sequence: 3, truncateFrom: asIndex(3), entries: b });
@@ -153,10 +153,10 @@ describe('block log', () => {
 
   test(
     'an entry that is cut away while it is read is not the answer',
-    story(async (machine) => {
-      const entries = chain(5);
+    withMachine(async (machine) => {
+      const entries = makeChain(5);
       const { log } = await logOf(machine, entries, { maxCacheBytes: 0 });
-      const instead = entriesAfter(entries[1] as Entry, [2, 2]);
+      const instead = makeEntriesAfter(entries[1] as Entry, [2, 2]);
       const reading = [log.read(asIndex(3)), log.read(asIndex(5)), log.readRange(asIndex(1), asIndex(5), 1e6)] as const;
       await machine.events(1);
       log.stage({ sequence: 2, truncateFrom: asIndex(3), entries: instead });
@@ -168,10 +168,10 @@ describe('block log', () => {
 
   test(
     'an end that is cut and becomes shorter leaves nothing behind it',
-    story(async (machine) => {
-      const entries = chain(9);
+    withMachine(async (machine) => {
+      const entries = makeChain(9);
       const { log, keyValue } = await logOf(machine, entries);
-      log.stage({ sequence: 2, truncateFrom: asIndex(4), entries: entriesAfter(entries[2] as Entry, [2]) });
+      log.stage({ sequence: 2, truncateFrom: asIndex(4), entries: makeEntriesAfter(entries[2] as Entry, [2]) });
       await log.flush();
       const reopened = await BlockLog.open({ keyValue });
       expect([reopened.last.index, reopened.opened.dropped, reopened.opened.reason]).toEqual([4, 0, null]);
@@ -180,39 +180,39 @@ describe('block log', () => {
 
   test(
     'an entry that does not chain to what this disk holds is refused before anything is written',
-    story(async (machine) => {
-      const entries = chain(6);
+    withMachine(async (machine) => {
+      const entries = makeChain(6);
       const { keyValue } = await logOf(machine, entries);
       const log = await BlockLog.open({ keyValue });
-      const stranger = entriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
+      const stranger = makeEntriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: stranger });
       await expect(log.flush()).rejects.toThrow('the logs diverged');
       expect((await BlockLog.open({ keyValue })).last.index).toBe(6);
       expect(() =>
-        log.stage({ sequence: 2, truncateFrom: null, entries: entriesAfter(stranger[0] as Entry, [2]) }),
+        log.stage({ sequence: 2, truncateFrom: null, entries: makeEntriesAfter(stranger[0] as Entry, [2]) }),
       ).toThrow();
     }),
   );
 
   test(
     'staging asserts order, chain and terms',
-    story(async (machine) => {
-      const entries = chain(3);
+    withMachine(async (machine) => {
+      const entries = makeChain(3);
       const { log } = await logOf(machine, entries);
       const last = entries[2] as Entry;
       const stage = (entry: Entry) => () => log.stage({ sequence: 9, truncateFrom: null, entries: [entry] });
-      expect(stage(entriesAfter({ ...last, index: asIndex(4) }, [1])[0] as Entry)).toThrow('does not follow');
-      expect(stage(entriesAfter({ ...last, hash: emptyLog.hash }, [1])[0] as Entry)).toThrow('does not chain');
-      expect(stage(entriesAfter(last, [0])[0] as Entry)).toThrow('term');
+      expect(stage(makeEntriesAfter({ ...last, index: asIndex(4) }, [1])[0] as Entry)).toThrow('does not follow');
+      expect(stage(makeEntriesAfter({ ...last, hash: emptyLog.hash }, [1])[0] as Entry)).toThrow('does not chain');
+      expect(stage(makeEntriesAfter(last, [0])[0] as Entry)).toThrow('term');
     }),
   );
 
   test(
     'a failed write is final: the log refuses every later call (rule A5, invariant P7)',
-    story(async (machine) => {
-      const { log } = await logOf(machine, chain(2));
+    withMachine(async (machine) => {
+      const { log } = await logOf(machine, makeChain(2));
       machine.disk.fail('log', 'io');
-      log.stage({ sequence: 2, truncateFrom: null, entries: entriesAfter(chain(2)[1] as Entry, [1]) });
+      log.stage({ sequence: 2, truncateFrom: null, entries: makeEntriesAfter(makeChain(2)[1] as Entry, [1]) });
       await expect(log.flush()).rejects.toThrow('the log could not be written');
       await expect(log.flush()).rejects.toThrow('the log could not be written');
       await expect(log.read(asIndex(1))).rejects.toThrow('the log could not be written');
@@ -221,8 +221,8 @@ describe('block log', () => {
 
   test(
     'reading a range gives consecutive entries up to the bytes allowed, and at least one',
-    story(async (machine) => {
-      const entries = chain(10);
+    withMachine(async (machine) => {
+      const entries = makeChain(10);
       const { keyValue } = await logOf(machine, entries);
       const log = await BlockLog.open({ keyValue });
       const read = async (first: number, last: number, bytes: number) =>
@@ -238,8 +238,8 @@ describe('block log', () => {
 
   test(
     'positions: of the base, inside, and none outside',
-    story(async (machine) => {
-      const entries = chain(2);
+    withMachine(async (machine) => {
+      const entries = makeChain(2);
       const { log } = await logOf(machine, entries);
       const positions = await Promise.all([0, 1, 2, 3].map((index) => log.positionAt(asIndex(index))));
       expect(positions).toEqual([emptyLog, ...entries.map(getPosition), null]);
@@ -248,8 +248,8 @@ describe('block log', () => {
 
   test(
     'entries that are not durable are never evicted; durable ones leave oldest first',
-    story(async (machine) => {
-      const entries = entriesAfter(emptyLog, Array<number>(20).fill(1), 'x'.repeat(1_000));
+    withMachine(async (machine) => {
+      const entries = makeEntriesAfter(emptyLog, Array<number>(20).fill(1), 'x'.repeat(1_000));
       const keyValue = await storeOf(machine);
       const log = await foundedLog(keyValue, { maxCacheBytes: 5_000 });
       log.stage({ sequence: 1, truncateFrom: null, entries });
@@ -266,8 +266,8 @@ describe('block log', () => {
       fc.asyncProperty(fc.array(fc.nat(3), { maxLength: 60 }), async (steps) => {
         let term = 1;
         const terms = steps.map((step) => (term += step === 3 ? 1 : 0));
-        const runs = await new Machine(1).tell(async (machine) => {
-          const { keyValue } = await logOf(machine, entriesAfter(emptyLog, terms));
+        const runs = await new Machine(1).run(async (machine) => {
+          const { keyValue } = await logOf(machine, makeEntriesAfter(emptyLog, terms));
           return (await BlockLog.open({ keyValue })).readTermRuns();
         });
         const expected = terms.flatMap((of, at) =>
@@ -280,9 +280,9 @@ describe('block log', () => {
   });
 
   test('a damaged entry inside a term does not hide where terms begin; one at the edge is reported', async () => {
-    const entries = entriesAfter(emptyLog, [1, 1, 1, 1, 1, 1, 1, 1, 2, 2]);
+    const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 1, 1, 1, 1, 1, 2, 2]);
     const runsWithDamageAt = (index: number): Promise<unknown> =>
-      new Machine(1).tell(async (machine) => {
+      new Machine(1).run(async (machine) => {
         const { keyValue } = await logOf(machine, entries);
         const log = await BlockLog.open({ keyValue });
         machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
@@ -307,12 +307,12 @@ describe('a repair', () => {
   const flip = (machine: Machine, index: number): void => {
     machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
   };
-  const entries = chain(6);
+  const entries = makeChain(6);
   const [, second, third, , , sixth] = entries as [Entry, Entry, Entry, Entry, Entry, Entry];
 
   test(
     'puts back the entry that the one above it names, on the disk too',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 3);
       const met: unknown = await log.read(asIndex(3)).catch((error: unknown) => error);
@@ -328,7 +328,7 @@ describe('a repair', () => {
 
   test(
     'of the last entry takes the end of the log for its name',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 6);
       expect(await log.getExpectedHash(asIndex(6))).toEqual({ hash: sixth.hash, sourceTerm: sixth.term });
@@ -339,11 +339,11 @@ describe('a repair', () => {
 
   test(
     'is refused for an entry of another name, place or payload, and nothing is written',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 3);
       const before = machine.disk.entries('log');
-      const [stranger] = entriesAfter(second, [1], 'another ') as [Entry];
+      const [stranger] = makeEntriesAfter(second, [1], 'another ') as [Entry];
       await expect(log.repair(stranger)).rejects.toThrow('not the one that the log names');
       await expect(log.repair({ ...third, index: asIndex(4) })).rejects.toThrow('does not have the hash it names');
       await expect(log.repair({ ...third, payload: stranger.payload })).rejects.toThrow('its payload');
@@ -357,7 +357,7 @@ describe('a repair', () => {
 
   test(
     'waits for the entry above, where that one is damaged too',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 2);
       flip(machine, 3);
@@ -370,13 +370,13 @@ describe('a repair', () => {
 
   test(
     'runs beside a flush; the truncation of its entry is refused, and so is a second one',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 2);
-      log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: entriesAfter(entries[3] as Entry, [2, 2]) });
+      log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: makeEntriesAfter(entries[3] as Entry, [2, 2]) });
       const both = [log.flush(), log.repair(second)] as const;
       expect(() =>
-        log.stage({ sequence: 2, truncateFrom: asIndex(2), entries: entriesAfter(entries[0] as Entry, [3]) }),
+        log.stage({ sequence: 2, truncateFrom: asIndex(2), entries: makeEntriesAfter(entries[0] as Entry, [3]) }),
       ).toThrow('under repair');
       await expect(log.repair(third)).rejects.toThrow('one entry is repaired at a time');
       await Promise.all(both);
@@ -388,7 +388,7 @@ describe('a repair', () => {
 
   test(
     'that fails is final: the log refuses every later call (rule A5)',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 3);
       machine.disk.fail('log', 'io');
@@ -401,10 +401,10 @@ describe('a repair', () => {
     ['which the one above it names', [4]],
     ['which nothing on this disk names', [4, 5]],
   ])('that is still to come does not stop a truncation behind it: the hash there, %s', (_, hurt) =>
-    new Machine(1).tell(async (machine) => {
+    new Machine(1).run(async (machine) => {
       const log = await reopened(machine, entries);
       for (const index of hurt) flip(machine, index);
-      const instead = entriesAfter(entries[3] as Entry, [2]);
+      const instead = makeEntriesAfter(entries[3] as Entry, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: instead });
       await log.flush();
       expect((await log.getExpectedHash(asIndex(4))).hash).toBe(entries[3]?.hash);
@@ -413,10 +413,10 @@ describe('a repair', () => {
 
   test(
     'that is still to come: an end that does not chain is refused all the same, by the name',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 4);
-      const stranger = entriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
+      const stranger = makeEntriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: stranger });
       await expect(log.flush()).rejects.toThrow('the logs diverged');
     }),
@@ -424,7 +424,7 @@ describe('a repair', () => {
 
   test(
     'is not waited for by a range that begins before it: that ends there',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
       flip(machine, 4);
       expect(hashesOf(await log.readRange(asIndex(2), asIndex(6), 1e6))).toEqual(hashesOf(entries.slice(1, 3)));
@@ -434,7 +434,7 @@ describe('a repair', () => {
 
   test(
     'is due where the store itself says that it is damaged, not where the disk failed',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const { keyValue } = await logOf(machine, entries);
       const failing = new Map([
         [toByteKey(entryKey(3)), new DiskError('damaged', 'a block of the store has another checksum')],
@@ -461,9 +461,9 @@ describe('a repair', () => {
 
   test(
     'is due below an entry that names another one than stands there',
-    story(async (machine) => {
+    withMachine(async (machine) => {
       const log = await reopened(machine, entries);
-      const [stranger] = entriesAfter(second, [1], 'another ') as [Entry];
+      const [stranger] = makeEntriesAfter(second, [1], 'another ') as [Entry];
       const keyValue = machine.disk.keyValue('log');
       keyValue.apply([{ key: toByteKey(entryKey(3)), value: encodeEntry(stranger) }], true);
       await expect(log.readRange(asIndex(3), asIndex(6), 1e6)).rejects.toMatchObject({

@@ -2,17 +2,17 @@ import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { emptyLog } from '../../../src/raft/types.ts';
 import { decodeEntry, encodeEntry, getEntryRecord, attachRecord } from '../../../src/store/log/entry.ts';
-import { entriesAfter, entryAfter } from '../support.ts';
+import { makeEntriesAfter, makeEntryAfter } from '../entry-fixtures.ts';
 
 test('the record of an entry is what encoding it makes, and is made once', () => {
-  const entry = entryAfter(emptyLog);
+  const entry = makeEntryAfter(emptyLog);
   const record = getEntryRecord(entry);
   expect(Buffer.from(record).toString('hex')).toBe(Buffer.from(encodeEntry(entry)).toString('hex'));
   expect(getEntryRecord(entry)).toBe(record);
 });
 
 test('an entry that was received is written down as it came', () => {
-  const record = encodeEntry(entryAfter(emptyLog));
+  const record = encodeEntry(makeEntryAfter(emptyLog));
   const entry = decodeEntry(record);
   attachRecord(entry, record);
   expect(getEntryRecord(entry)).toBe(record);
@@ -22,7 +22,7 @@ test('an entry that was received is written down as it came', () => {
 
 test('of those that were encoded the newest are kept, as far as there is room', () => {
   const payload = new Uint8Array(limits.recordsBytesMax / 4);
-  const entries = entriesAfter(emptyLog, [1, 1, 1, 1, 1]).map((entry) => ({ ...entry, payload }));
+  const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 1, 1]).map((entry) => ({ ...entry, payload }));
   const records = entries.map((entry) => getEntryRecord(entry));
   expect(getEntryRecord(entries.at(-1) as (typeof entries)[0])).toBe(records.at(-1));
   expect(getEntryRecord(entries[0] as (typeof entries)[0]) === records[0]).toBe(false);

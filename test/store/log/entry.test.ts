@@ -13,7 +13,7 @@ import {
   verifyEntry,
 } from '../../../src/store/log/entry.ts';
 import { writeChecksum } from '../../../src/store/record.ts';
-import { anyPayload, bytesOf, entryAfter } from '../support.ts';
+import { anyPayload, toUtf8, makeEntryAfter } from '../entry-fixtures.ts';
 
 const anyHash = fc
   .uint8Array({ minLength: 16, maxLength: 16 })
@@ -63,7 +63,7 @@ describe('entry', () => {
   });
 
   test('an intact entry under another index is damage, and says which entry it is', () => {
-    const record = encodeEntry(entryAfter({ ...emptyLog, index: asIndex(7) }));
+    const record = encodeEntry(makeEntryAfter({ ...emptyLog, index: asIndex(7) }));
     expect(() => decodeEntry(record, asIndex(9))).toThrow('entry 9 of the log is damaged: it says it is entry 8');
   });
 
@@ -71,39 +71,39 @@ describe('entry', () => {
     ['version', 8],
     ['kind', 9],
   ])('an intact entry of an unknown %s is refused, and not called damage (rule B4)', (_, at) => {
-    const record = encodeEntry(entryAfter(emptyLog));
+    const record = encodeEntry(makeEntryAfter(emptyLog));
     record[at] = 77;
     writeChecksum(record);
     expect(() => decodeEntry(record)).toThrow(UnsupportedFormatError);
   });
 
   test('a rewritten payload leaves the hash of the entry, and must be the one that the mark names', () => {
-    const entry = entryAfter(emptyLog, { payload: bytesOf('spans of ada, spans of bob') });
-    const rewritten = withPurgedPayload(entry, bytesOf('spans of bob'), asIndex(9));
+    const entry = makeEntryAfter(emptyLog, { payload: toUtf8('spans of ada, spans of bob') });
+    const rewritten = withPurgedPayload(entry, toUtf8('spans of bob'), asIndex(9));
     expect(rewritten.hash).toBe(entry.hash);
     expect(findHashError(rewritten)).toBeNull();
-    expect(findHashError({ ...rewritten, payload: bytesOf('spans of eve') })).toContain('the hash in its mark');
+    expect(findHashError({ ...rewritten, payload: toUtf8('spans of eve') })).toContain('the hash in its mark');
     expect(findHashError({ ...entry, payload: rewritten.payload })).toContain('the hash in its header');
     expect(findHashError({ ...rewritten, timeMs: 5 })).toContain('its header');
   });
 
   test('the hash covers every field of the header', () => {
-    const entry = entryAfter(emptyLog, { payload: bytesOf('spans') });
+    const entry = makeEntryAfter(emptyLog, { payload: toUtf8('spans') });
     const others = [
       { ...entry, index: asIndex(2) },
       { ...entry, term: asTerm(2) },
       { ...entry, kind: 'noop' as const },
       { ...entry, timeMs: entry.timeMs + 1 },
-      { ...entry, previousHash: hashPayload(bytesOf('x')) },
-      { ...entry, payloadHash: hashPayload(bytesOf('y')) },
+      { ...entry, previousHash: hashPayload(toUtf8('x')) },
+      { ...entry, payloadHash: hashPayload(toUtf8('y')) },
     ];
     expect(new Set([entry, ...others].map(computeEntryHash)).size).toBe(others.length + 1);
     for (const other of others) expect(findHashError(other)).not.toBeNull();
   });
 
   test('the hash does not cover the payload itself, so that a payload can be redacted (rule C5)', () => {
-    const entry = entryAfter(emptyLog, { payload: bytesOf('a secret') });
-    const redacted = { ...entry, payload: bytesOf('') };
+    const entry = makeEntryAfter(emptyLog, { payload: toUtf8('a secret') });
+    const redacted = { ...entry, payload: toUtf8('') };
     expect(computeEntryHash(redacted)).toBe(entry.hash);
     expect(() => verifyEntry(redacted)).toThrow('its payload does not have the hash in its header');
   });
@@ -115,8 +115,8 @@ describe('entry', () => {
       kind: 'block',
       timeMs: 1_700_000_000_123,
       previousHash: zeroHash,
-      payloadHash: hashPayload(bytesOf('spans')),
-      payload: bytesOf('spans'),
+      payloadHash: hashPayload(toUtf8('spans')),
+      payload: toUtf8('spans'),
     });
     expect(entry.hash).toMatchInlineSnapshot(`"5d1d958c1982f423414cdef5957f5aee"`);
     expect(Buffer.from(encodeEntry(entry)).toString('hex')).toMatchInlineSnapshot(

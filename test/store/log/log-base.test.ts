@@ -9,8 +9,8 @@ import { encodeEntry, hashPayload, getPosition, sealEntry } from '../../../src/s
 import { entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { decodeTrim, encodeTrim } from '../../../src/store/log/trim-record.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
-import { type Machine, story } from '../machine.ts';
-import { chain, entriesAfter } from '../support.ts';
+import { type Machine, withMachine } from '../machine.ts';
+import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
 const baseAt = (position: LogBase['position']): LogBase => ({
@@ -40,8 +40,8 @@ const indicesOnDisk = (machine: Machine): number[] =>
 describe('a trim', () => {
   test(
     'what is up to the base is gone at once, and from the disk when somebody deletes it; the base record survives a crash',
-    story(async (machine) => {
-      const entries = chain(6);
+    withMachine(async (machine) => {
+      const entries = makeChain(6);
       const log = await logOf(machine, entries);
       const base = baseAt(getPosition(entries[3] as Entry));
       log.stage({ sequence: 2, base, replacesLog: false });
@@ -65,14 +65,18 @@ describe('a trim', () => {
 
   test(
     'a log that is trimmed to its end is empty, and goes on from there',
-    story(async (machine) => {
-      const entries = chain(3);
+    withMachine(async (machine) => {
+      const entries = makeChain(3);
       const log = await logOf(machine, entries);
       log.stage({ sequence: 2, base: baseAt(getPosition(entries[2] as Entry)), replacesLog: false });
       await log.flush();
       const again = await reopened(machine);
       expect([again.last.index, again.opened.dropped]).toEqual([3, 0]);
-      again.stage({ sequence: 1, truncateFrom: null, entries: entriesAfter(getPosition(entries[2] as Entry), [1]) });
+      again.stage({
+        sequence: 1,
+        truncateFrom: null,
+        entries: makeEntriesAfter(getPosition(entries[2] as Entry), [1]),
+      });
       await again.flush();
       expect((await reopened(machine)).last.index).toBe(4);
     }),
@@ -80,8 +84,8 @@ describe('a trim', () => {
 
   test(
     'entries above a pin stay readable and on the disk until it is released, twice or once',
-    story(async (machine) => {
-      const entries = chain(6);
+    withMachine(async (machine) => {
+      const entries = makeChain(6);
       const log = await logOf(machine, entries);
       const pin = log.pin();
       log.stage({ sequence: 2, base: baseAt(getPosition(entries[3] as Entry)), replacesLog: false });
@@ -103,8 +107,8 @@ describe('a trim', () => {
 
   test(
     'what cannot be read is not deleted: a compaction of it would end the log for good; that is used on',
-    story(async (machine) => {
-      const entries = chain(6);
+    withMachine(async (machine) => {
+      const entries = makeChain(6);
       const keyValue = await machine.platform.disk.openKeyValue('log');
       const isSecond = (key: Uint8Array): boolean => parseEntryKey(key) === 2;
       const log = await BlockLog.open({
@@ -127,15 +131,15 @@ describe('a trim', () => {
       await log.flush();
       await expect(log.compactor.deleteTrimmed()).rejects.toThrow(DiskError);
       expect([indicesOnDisk(machine).length, log.compactor.hasTrimmed]).toEqual([6, true]);
-      log.stage({ sequence: 3, truncateFrom: null, entries: entriesAfter(getPosition(entries[5] as Entry), [1]) });
+      log.stage({ sequence: 3, truncateFrom: null, entries: makeEntriesAfter(getPosition(entries[5] as Entry), [1]) });
       expect((await log.flush()).position.index).toBe(7);
     }),
   );
 
   test(
     'a node whose entry at the base is another one than the cluster trims stops, and keeps what it has (invariant K7)',
-    story(async (machine) => {
-      const entries = chain(4);
+    withMachine(async (machine) => {
+      const entries = makeChain(4);
       const log = await logOf(machine, entries);
       const other = { index: asIndex(2), term: asTerm(1), hash: asHash('e'.repeat(32)) };
       log.stage({ sequence: 2, base: baseAt(other), replacesLog: false });
@@ -146,8 +150,8 @@ describe('a trim', () => {
 
   test(
     'a damaged entry at the base is known by the one above it',
-    story(async (machine) => {
-      const entries = chain(4);
+    withMachine(async (machine) => {
+      const entries = makeChain(4);
       const log = await logOf(machine, entries);
       machine.disk.flipBit('log', { gte: entryKey(2), lt: entryKey(3) });
       log.stage({ sequence: 2, base: baseAt(getPosition(entries[1] as Entry)), replacesLog: false });
@@ -158,8 +162,8 @@ describe('a trim', () => {
 
   test(
     'nothing is repaired at or below the base, also when the trim came in between (rule E1)',
-    story(async (machine) => {
-      const entries = chain(4);
+    withMachine(async (machine) => {
+      const entries = makeChain(4);
       const log = await logOf(machine, entries);
       const second = entries[1] as Entry;
       const repairing = log.repair(second);
@@ -172,8 +176,8 @@ describe('a trim', () => {
 
 test(
   'a base waits for a repair that is on its way to the disk, or what that brings would stay below it for ever',
-  story(async (machine) => {
-    const entries = chain(4);
+  withMachine(async (machine) => {
+    const entries = makeChain(4);
     const log = await logOf(machine, entries);
     const second = entries[1] as Entry;
     const done: string[] = [];
@@ -194,10 +198,10 @@ describe('a base that is installed', () => {
 
   test(
     'takes the place of the whole log in one write',
-    story(async (machine) => {
-      const log = await logOf(machine, chain(4));
+    withMachine(async (machine) => {
+      const log = await logOf(machine, makeChain(4));
       log.stage({ sequence: 2, base: installed, replacesLog: true });
-      const next = entriesAfter(installed.position, [5, 5]);
+      const next = makeEntriesAfter(installed.position, [5, 5]);
       log.stage({ sequence: 3, truncateFrom: null, entries: next });
       expect([log.last.index, log.durable.index]).toEqual([11, 4]);
       expect(await log.flush()).toEqual({ position: getPosition(next[1] as Entry), sequence: 3 });
@@ -213,8 +217,8 @@ describe('a base that is installed', () => {
 
   test(
     'inside of a longer log leaves nothing of what stood above it',
-    story(async (machine) => {
-      const log = await logOf(machine, chain(14));
+    withMachine(async (machine) => {
+      const log = await logOf(machine, makeChain(14));
       log.stage({ sequence: 2, base: installed, replacesLog: true });
       await log.flush();
       expect(indicesOnDisk(machine)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9]);
@@ -225,13 +229,13 @@ describe('a base that is installed', () => {
 
   test(
     'what follows it is read from memory while the disk still holds the log of before',
-    story(async (machine) => {
-      const entries = chain(14);
+    withMachine(async (machine) => {
+      const entries = makeChain(14);
       const log = await logOf(machine, entries);
-      log.stage({ sequence: 2, truncateFrom: null, entries: entriesAfter(getPosition(entries[13] as Entry), [1]) });
+      log.stage({ sequence: 2, truncateFrom: null, entries: makeEntriesAfter(getPosition(entries[13] as Entry), [1]) });
       const flushing = log.flush();
       log.stage({ sequence: 3, base: installed, replacesLog: true });
-      const next = entriesAfter(installed.position, [5, 5]);
+      const next = makeEntriesAfter(installed.position, [5, 5]);
       log.stage({ sequence: 4, truncateFrom: null, entries: next });
       await flushing;
       expect((await log.read(asIndex(10))).hash).toBe(next[0]?.hash);
@@ -243,11 +247,11 @@ describe('a base that is installed', () => {
 
   test(
     'garbage of before that a crash brings back is below the base, or deleted with what is above it',
-    story(async (machine) => {
-      const log = await logOf(machine, chain(4));
+    withMachine(async (machine) => {
+      const log = await logOf(machine, makeChain(4));
       log.stage({ sequence: 2, base: installed, replacesLog: true });
       await log.flush();
-      const [third] = chain(4).slice(2);
+      const [third] = makeChain(4).slice(2);
       machine.crash('process');
       const keyValue = await machine.platform.disk.openKeyValue('log');
       await keyValue.batch([{ type: 'put', key: entryKey(3), value: encodeEntry(third as Entry) }], { sync: true });
@@ -260,14 +264,14 @@ describe('a base that is installed', () => {
 describe('a base that is adopted before the log is used', () => {
   const configurationEntry = (before: LogBase['position']): Entry => {
     const payload = encodeConfiguration(configuration, asIndex(0));
-    const draft = { ...entriesAfter(before, [1])[0], kind: 'configuration' as const, payload };
+    const draft = { ...makeEntriesAfter(before, [1])[0], kind: 'configuration' as const, payload };
     return sealEntry({ ...(draft as Entry), payloadHash: hashPayload(payload) });
   };
 
   test(
     'keeps what follows it, and forgets what the log held where nothing of it is left',
-    story(async (machine) => {
-      const entries = chain(4);
+    withMachine(async (machine) => {
+      const entries = makeChain(4);
       const uncommitted = configurationEntry(getPosition(entries[3] as Entry));
       await logOf(machine, [...entries, uncommitted]);
       const kept = await reopened(machine);
@@ -282,8 +286,8 @@ describe('a base that is adopted before the log is used', () => {
 
   test(
     'an older one changes nothing',
-    story(async (machine) => {
-      const entries = chain(4);
+    withMachine(async (machine) => {
+      const entries = makeChain(4);
       const log = await logOf(machine, entries);
       log.stage({ sequence: 2, base: baseAt(getPosition(entries[2] as Entry)), replacesLog: false });
       await log.flush();

@@ -22,7 +22,7 @@ import { encodeEntry, sealEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { Machine } from '../machine.ts';
-import { chain, entriesAfter } from '../support.ts';
+import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const [n2, n3] = [asNodeId('n2'), asNodeId('n3')];
 
@@ -41,13 +41,13 @@ class Stage {
   #repair: LogReader | null = null;
   #startMs = 0;
 
-  constructor(entries: readonly Entry[] = chain(12)) {
+  constructor(entries: readonly Entry[] = makeChain(12)) {
     this.entries = entries;
   }
 
   async open(): Promise<void> {
     const { machine } = this;
-    const log = await machine.tell(async () => {
+    const log = await machine.run(async () => {
       const keyValue = await machine.platform.disk.openKeyValue('log');
       const written = await BlockLog.open({ keyValue });
       await written.bootstrap({
@@ -325,7 +325,7 @@ describe('what is believed', () => {
     stage.read(5);
     await stage.runFor(fewMs);
     const before = stage.machine.disk.entries('log');
-    const [stranger] = entriesAfter(stage.entry(4), [1], 'another ') as [Entry];
+    const [stranger] = makeEntriesAfter(stage.entry(4), [1], 'another ') as [Entry];
     const notMine: readonly Entry[] = [
       stranger,
       { ...stranger, hash: stage.entry(5).hash },
@@ -354,12 +354,12 @@ describe('what is believed', () => {
 
   test('no name from an entry that was replaced and stands there again: it comes first', async () => {
     // Entries 5 and 6 were replaced in term 2; the disk brought the old 6 back, and spoilt 5.
-    const common = chain(4);
-    const kept = entriesAfter(common[3] as Entry, [2, 2, 2]);
+    const common = makeChain(4);
+    const kept = makeEntriesAfter(common[3] as Entry, [2, 2, 2]);
     const stage = await staged([...common, ...kept]);
     stage.termAt = (index) => asTerm(index < 5 ? 1 : 2);
     stage.committed = asIndex(7);
-    const [, replaced] = entriesAfter(common[3] as Entry, [1, 1]) as [Entry, Entry];
+    const [, replaced] = makeEntriesAfter(common[3] as Entry, [1, 1]) as [Entry, Entry];
     stage.put(replaced);
     stage.flip(5);
     const reading = stage.read(5);
@@ -447,7 +447,7 @@ describe('a question of another node', () => {
     stage.machine.crash('process');
     stage.machine.disk.wipe();
     const { disk } = stage.machine.platform;
-    const log = await stage.machine.tell(async () => BlockLog.open({ keyValue: await disk.openKeyValue('log') }));
+    const log = await stage.machine.run(async () => BlockLog.open({ keyValue: await disk.openKeyValue('log') }));
     const repair = new LogReader({
       log,
       clock: stage.machine.platform.clock,

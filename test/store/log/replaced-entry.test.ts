@@ -10,7 +10,7 @@ import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey, replacedKey } from '../../../src/store/log/log-keys.ts';
 import { Machine } from '../machine.ts';
-import { entriesAfter } from '../support.ts';
+import { makeEntriesAfter } from '../entry-fixtures.ts';
 
 /** The log with the old entry back, opened so that the newest `verifyBytes` are verified; and the entries it should hold. */
 async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: Machine; entries: Entry[] }> {
@@ -25,11 +25,11 @@ async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: M
       formatLevel: 1,
     }),
   );
-  const old = entriesAfter(emptyLog, [1, 1, 1]);
+  const old = makeEntriesAfter(emptyLog, [1, 1, 1]);
   const [, second] = old;
   if (second === undefined) throw new Error('three entries were made');
-  const replacing = entriesAfter(getPosition(second), [2]);
-  const rest = entriesAfter(getPosition(replacing[0] ?? second), Array<number>(20).fill(2));
+  const replacing = makeEntriesAfter(getPosition(second), [2]);
+  const rest = makeEntriesAfter(getPosition(replacing[0] ?? second), Array<number>(20).fill(2));
   let sequence = 0;
   for (const [truncateFrom, entries] of [
     [null, old],

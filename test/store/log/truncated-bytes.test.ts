@@ -10,7 +10,7 @@ import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
-import { entriesAfter } from '../support.ts';
+import { makeEntriesAfter } from '../entry-fixtures.ts';
 
 const [secret, kept] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 
@@ -26,11 +26,11 @@ test('truncated entries are gone from all files once the log has forgotten them'
     configuration: createVoterConfiguration([asReplicaId('n1#a')]),
     formatLevel: 1,
   });
-  const first = entriesAfter(emptyLog, [1, 1], kept);
+  const first = makeEntriesAfter(emptyLog, [1, 1], kept);
   const last = getPosition(first[1] as Entry);
-  log.stage({ sequence: 1, truncateFrom: null, entries: [...first, ...entriesAfter(last, [1, 1, 1], secret)] });
+  log.stage({ sequence: 1, truncateFrom: null, entries: [...first, ...makeEntriesAfter(last, [1, 1, 1], secret)] });
   await log.flush();
-  log.stage({ sequence: 2, truncateFrom: asIndex(3), entries: entriesAfter(last, [2]) });
+  log.stage({ sequence: 2, truncateFrom: asIndex(3), entries: makeEntriesAfter(last, [2]) });
   await log.flush();
   await log.close();
   expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([secret, kept]);
@@ -55,8 +55,8 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
     configuration: createVoterConfiguration([asReplicaId('n1#a')]),
     formatLevel: 1,
   });
-  const [entry] = entriesAfter(emptyLog, [1], secret) as [Entry];
-  log.stage({ sequence: 1, truncateFrom: null, entries: [entry, ...entriesAfter(getPosition(entry), [1], kept)] });
+  const [entry] = makeEntriesAfter(emptyLog, [1], secret) as [Entry];
+  log.stage({ sequence: 1, truncateFrom: null, entries: [entry, ...makeEntriesAfter(getPosition(entry), [1], kept)] });
   await log.flush();
   const damaged = encodeEntry(entry).fill(0, 0, 4);
   await keyValue.batch([{ type: 'put', key: entryKey(entry.index), value: damaged }], { sync: true });

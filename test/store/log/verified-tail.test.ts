@@ -10,7 +10,7 @@ import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { type DurableTail, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { Machine } from '../machine.ts';
-import { chain, entriesAfter } from '../support.ts';
+import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const founding = { clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 };
 
@@ -25,7 +25,7 @@ class Spoilt {
 
   static async of(entries: readonly Entry[]): Promise<Spoilt> {
     const spoilt = new Spoilt(entries);
-    await spoilt.machine.tell(async ({ platform }) => {
+    await spoilt.machine.run(async ({ platform }) => {
       const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
       await log.bootstrap(founding);
       log.stage({ sequence: 1, truncateFrom: null, entries });
@@ -61,7 +61,7 @@ class Spoilt {
 
   open(durableTail: DurableTail | null, verifyBytes = 1e9): Promise<BlockLog> {
     this.machine.crash('process');
-    return this.machine.tell(async ({ platform }) =>
+    return this.machine.run(async ({ platform }) =>
       BlockLog.open({ keyValue: await platform.disk.openKeyValue('log'), durableTail, verifyBytes }),
     );
   }
@@ -72,11 +72,11 @@ const seen = (log: BlockLog): object => ({
   holes: log.opened.holes.map(({ index }) => index),
   dropped: log.opened.dropped,
 });
-const bytesOf = (count: number): number => chain(count).reduce((sum, entry) => sum + encodeEntry(entry).length, 0);
+const bytesOf = (count: number): number => makeChain(count).reduce((sum, entry) => sum + encodeEntry(entry).length, 0);
 
 describe('a fault of the tail inside of what was committed', () => {
   test('flipped or lost: the log keeps its end, and the place is a hole', async () => {
-    const spoilt = (await Spoilt.of(chain(10))).flip(4).lose(7);
+    const spoilt = (await Spoilt.of(makeChain(10))).flip(4).lose(7);
     const before = spoilt.machine.disk.entries('log');
     const log = await spoilt.open(spoilt.promise(10, 8));
     expect(seen(log)).toEqual({ last: 10, holes: [7, 4], dropped: 0 });
@@ -91,27 +91,27 @@ describe('a fault of the tail inside of what was committed', () => {
   });
 
   test('many in a row: holes, all of them', async () => {
-    const spoilt = (await Spoilt.of(chain(20))).lose(5, 6, 7, 9).flip(8);
+    const spoilt = (await Spoilt.of(makeChain(20))).lose(5, 6, 7, 9).flip(8);
     expect(seen(await spoilt.open(spoilt.promise(20, 9)))).toEqual({ last: 20, holes: [9, 8, 7, 6, 5], dropped: 0 });
   });
 
   test('below an end that is newer than the promise, and itself cut', async () => {
-    const spoilt = (await Spoilt.of(chain(12))).flip(5, 11);
+    const spoilt = (await Spoilt.of(makeChain(12))).flip(5, 11);
     const log = await spoilt.open(spoilt.promise(9, 9));
     expect(seen(log)).toEqual({ last: 10, holes: [5], dropped: 2 });
     expect(log.opened.reason).toContain('entry 11 of the log is damaged');
   });
 
   test('a replaced entry that the disk brought back: a hole, and the entry is gone', async () => {
-    const common = entriesAfter(emptyLog, [1, 1, 2, 2]);
-    const kept = entriesAfter(common[3] as Entry, [2, 4, 4]);
+    const common = makeEntriesAfter(emptyLog, [1, 1, 2, 2]);
+    const kept = makeEntriesAfter(common[3] as Entry, [2, 4, 4]);
     const spoilt = await Spoilt.of([...common, ...kept]);
-    spoilt.put(...entriesAfter(common[3] as Entry, [3]));
+    spoilt.put(...makeEntriesAfter(common[3] as Entry, [3]));
     // Entry 5 of term 3 stood on this disk before its leader's term ended; 5 of term 2 was committed.
     const log = await spoilt.open(spoilt.promise(7, 6));
     expect(seen(log)).toMatchObject({ last: 4 });
-    const inside = await Spoilt.of(entriesAfter(emptyLog, [2, 2, 2, 2, 2]));
-    inside.put(...entriesAfter(inside.entries[1] as Entry, [3]));
+    const inside = await Spoilt.of(makeEntriesAfter(emptyLog, [2, 2, 2, 2, 2]));
+    inside.put(...makeEntriesAfter(inside.entries[1] as Entry, [3]));
     const held = await inside.open(inside.promise(5, 4));
     expect(seen(held)).toEqual({ last: 5, holes: [3], dropped: 0 });
     expect(held.opened.holes[0]?.reason).toBe('entry 4 does not follow it');
@@ -119,7 +119,7 @@ describe('a fault of the tail inside of what was committed', () => {
   });
 
   test('as much again is verified below it', async () => {
-    const spoilt = (await Spoilt.of(chain(40))).flip(10, 15, 35);
+    const spoilt = (await Spoilt.of(makeChain(40))).flip(10, 15, 35);
     const log = await spoilt.open(spoilt.promise(40, 40), bytesOf(22));
     expect(seen(log)).toEqual({ last: 40, holes: [35, 15, 10], dropped: 0 });
     expect(seen(await spoilt.open(spoilt.promise(40, 40), bytesOf(10)))).toMatchObject({ holes: [35] });
@@ -130,7 +130,7 @@ describe('the log ends below a fault', () => {
   const cut = { holes: [], dropped: expect.any(Number) };
 
   test('without a hard state', async () => {
-    const spoilt = (await Spoilt.of(chain(10))).flip(4);
+    const spoilt = (await Spoilt.of(makeChain(10))).flip(4);
     expect(seen(await spoilt.open(null))).toEqual({ ...cut, last: 3 });
   });
 
@@ -139,29 +139,32 @@ describe('the log ends below a fault', () => {
     ['lost', (spoilt: Spoilt) => spoilt.lose(6)],
     ['lost with those below', (spoilt: Spoilt) => spoilt.lose(4, 5, 6)],
   ])('above the commit index: %s', async (_, spoil) => {
-    const spoilt = spoil(await Spoilt.of(chain(10)));
+    const spoilt = spoil(await Spoilt.of(makeChain(10)));
     const log = await spoilt.open(spoilt.promise(10, 5));
     expect(log.opened.holes).toEqual([]);
     expect(log.last.index).toBeLessThan(6);
   });
 
   test('with all that was committed whole, where only the rest is hurt', async () => {
-    const spoilt = (await Spoilt.of(chain(10))).flip(8);
+    const spoilt = (await Spoilt.of(makeChain(10))).flip(8);
     expect(seen(await spoilt.open(spoilt.promise(10, 7)))).toEqual({ ...cut, last: 7 });
   });
 
   test.each([
     ['is gone', (spoilt: Spoilt) => spoilt.lose(9, 10)],
     ['is damaged', (spoilt: Spoilt) => spoilt.flip(10)],
-    ['is another entry', (spoilt: Spoilt) => spoilt.put(...entriesAfter(chain(9)[8] as Entry, [1], 'another '))],
+    [
+      'is another entry',
+      (spoilt: Spoilt) => spoilt.put(...makeEntriesAfter(makeChain(9)[8] as Entry, [1], 'another ')),
+    ],
     ['is under a fault', (spoilt: Spoilt) => spoilt.flip(9, 10)],
   ])('when the promised tail %s: then the commit index speaks of another log', async (_, spoil) => {
-    const spoilt = spoil((await Spoilt.of(chain(10))).flip(4));
+    const spoilt = spoil((await Spoilt.of(makeChain(10))).flip(4));
     expect(seen(await spoilt.open(spoilt.promise(10, 10)))).toEqual({ ...cut, last: 3 });
   });
 
   test('when the promised tail is of another term with the same hash', async () => {
-    const spoilt = (await Spoilt.of(entriesAfter(emptyLog, [1, 1, 1, 1, 2]))).flip(2);
+    const spoilt = (await Spoilt.of(makeEntriesAfter(emptyLog, [1, 1, 1, 1, 2]))).flip(2);
     const { tail, commit } = spoilt.promise(5, 5);
     expect(seen(await spoilt.open({ tail: { ...tail, term: spoilt.entries[0]?.term ?? tail.term }, commit }))).toEqual({
       ...cut,
@@ -171,14 +174,14 @@ describe('the log ends below a fault', () => {
 
   test.each([3, 4, 5])('at the edge of a term: entry %i', async (index) => {
     // Entries 4 and 5 are of term 2; so is the hole's, or it is of the term before: only its bytes could say.
-    const spoilt = (await Spoilt.of(entriesAfter(emptyLog, [1, 1, 1, 2, 3, 3, 3]))).flip(index);
+    const spoilt = (await Spoilt.of(makeEntriesAfter(emptyLog, [1, 1, 1, 2, 3, 3, 3]))).flip(index);
     expect(seen(await spoilt.open(spoilt.promise(7, 7)))).toEqual({ ...cut, last: index - 1 });
   });
 
   test('where the first entries are missing, or damaged', async () => {
-    const spoilt = (await Spoilt.of(chain(5))).lose(1);
+    const spoilt = (await Spoilt.of(makeChain(5))).lose(1);
     expect(seen(await spoilt.open(spoilt.promise(5, 5)))).toEqual({ ...cut, last: 0 });
-    const flipped = (await Spoilt.of(chain(5))).flip(1);
+    const flipped = (await Spoilt.of(makeChain(5))).flip(1);
     const log = await flipped.open(flipped.promise(5, 5));
     expect(seen(log)).toEqual({ ...cut, last: 0 });
     expect(log.opened.reason).toContain('entry 1 of the log is damaged, where a term may begin');
@@ -202,7 +205,7 @@ test('whatever is damaged: while the log holds its promise, every entry is the t
       async (drawn, newer, uncommitted) => {
         let term = 2;
         const terms = drawn.map(([next]) => (term += next && term < 6 ? 2 : 0));
-        const entries = entriesAfter(emptyLog, terms);
+        const entries = makeEntriesAfter(emptyLog, terms);
         const tail = entries.length - newer;
         const commit = tail - uncommitted;
         const spoilt = await Spoilt.of(entries);
@@ -213,7 +216,7 @@ test('whatever is damaged: while the log holds its promise, every entry is the t
           if (harm === 'lose') spoilt.lose(at + 1);
           // The leader of the term before went on, or one of an odd term that committed nothing.
           const other = before.term < mine && before.term > 0 ? before.term : mine + 1;
-          if (harm === 'replaced') spoilt.put(...entriesAfter(before, [other], 'replaced '));
+          if (harm === 'replaced') spoilt.put(...makeEntriesAfter(before, [other], 'replaced '));
         }
         const log = await spoilt.open(spoilt.promise(tail, commit));
         const known = new Set(log.opened.holes.map(({ index }) => index));
@@ -243,7 +246,7 @@ test('whatever is damaged: while the log holds its promise, every entry is the t
 });
 
 describe('right above the base of a trimmed log', () => {
-  const entries = entriesAfter(emptyLog, [1, 1, 1, 2, 2, 2, 2, 2]);
+  const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 2, 2, 2, 2, 2]);
   const at = (index: number): Entry => entries[index - 1] as Entry;
 
   /** The log after `base`, whole but for these, and what is made of it by a promise that covers all. */
@@ -284,7 +287,7 @@ describe('right above the base of a trimmed log', () => {
 });
 
 test('what raises the format level goes with the end of the log that is cut off', () => {
-  const entries = entriesAfter(emptyLog, [1, 1, 1]);
+  const entries = makeEntriesAfter(emptyLog, [1, 1, 1]);
   const tail = new VerifiedTail(emptyLog, null);
   tail.add(asIndex(3), { ...(entries[2] as Entry), kind: 'format-level' });
   // The second one is missing.

@@ -4,13 +4,13 @@ import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
-import { traceIdOf } from '../exports.ts';
+import { makeTraceId } from '../export-fixtures.ts';
 import { Machine } from '../machine.ts';
-import { chain } from '../support.ts';
+import { makeChain } from '../entry-fixtures.ts';
 import { readyStage } from '../../service/store-cluster.ts';
 
 const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
-const [first, second, third] = chain(3) as [Entry, Entry, Entry];
+const [first, second, third] = makeChain(3) as [Entry, Entry, Entry];
 
 /** The log starts after `first`, which is still on disk, and its journal has one entry. */
 async function openTrimmedLog(machine: Machine): Promise<BlockLog> {
@@ -52,7 +52,7 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
 test.each(
   Object.entries(writes).flatMap(([name, write]) => (['io', 'full'] as const).map((how) => ({ name, how, write }))),
 )('$name on a disk that fails with $how reports the failure once, and later reads are retryable', ({ how, write }) =>
-  new Machine(1).tell(async (machine) => {
+  new Machine(1).run(async (machine) => {
     const log = await openTrimmedLog(machine);
     const reported: Error[] = [];
     log.onWriteFailure((error) => reported.push(error));
@@ -68,7 +68,7 @@ test('a node stops when a background cleanup fails to write, without waiting for
   const [follower] = followers;
   await cluster.write(leader, [1]);
   await cluster.scheduler.complete(
-    leader.opened.deletions.deleteTraces({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
+    leader.opened.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
   );
   const { last } = leader.opened.cluster.replicaStatus ?? {};
   await cluster.until(() => follower.opened.cluster.replicaStatus?.applied === last);

@@ -1,6 +1,6 @@
 /**
- * The records of the build 0.2.0-dev, where they differ from those of today. That its real directories open is tested in
- * test/system/early-build.test.ts.
+ * Reads the records of the prerelease build 0.2.0-dev whose format has since changed. Its real data directories are
+ * tested in test/system/early-build.test.ts.
  */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
@@ -13,14 +13,14 @@ import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { decodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
 import { encodeJsonRecord, toDataView } from '../../src/store/record.ts';
-import { traceIdOf } from './exports.ts';
+import { makeTraceId } from './export-fixtures.ts';
 import { Machine } from './machine.ts';
 
 const configuration = createVoterConfiguration([asReplicaId('n1#00ff')]);
 const position = { index: 40, term: 3, hash: 'ab'.repeat(16) };
 
-/** Both copies of a generation in the file `hard-state`. */
-function slotsOf(fields: object): Uint8Array {
+/** Encodes both copies of one generation of the `hard-state` file. */
+function encodeSlotPair(fields: object): Uint8Array {
   const record = encodeJsonRecord(fields);
   const slot = Buffer.alloc(hardStateSlots.slotBytes);
   slot.writeUInt32BE(record.length);
@@ -28,21 +28,36 @@ function slotsOf(fields: object): Uint8Array {
   return Buffer.concat([slot, slot]);
 }
 
-test('a hard state keeps all that was promised, and from then on 0.2.0-dev refuses it by its number', async () => {
+test('preserves a prerelease hard state, and rewrites it in a format that 0.2.0-dev rejects', async () => {
   const machine = new Machine(1);
   const slots = await machine.wait(machine.platform.disk.openSlotFile('hard-state', hardStateSlots));
-  const founded = { clusterId: 'c1', incarnation: '00ff', term: 3, vote: 'n1#00ff', promised: position, commit: 40 };
-  const unfounded = { ...founded, clusterId: null, term: 0, vote: null, promised: emptyLog, commit: 0 };
-  await machine.wait(slots.write(0, slotsOf({ format: 1, counter: 2, ...unfounded, modeEpoch: 0, sealed: false })));
+  const bootstrapped = {
+    clusterId: 'c1',
+    incarnation: '00ff',
+    term: 3,
+    vote: 'n1#00ff',
+    promised: position,
+    commit: 40,
+  };
+  const initial = { ...bootstrapped, clusterId: null, term: 0, vote: null, promised: emptyLog, commit: 0 };
+  await machine.wait(
+    slots.write(0, encodeSlotPair({ format: 1, counter: 2, ...initial, modeEpoch: 0, sealed: false })),
+  );
   const levels = { formatLevel: 2, formatLevelWritten: 2 };
-  const rest = { release: '0.2.0', modeEpoch: 0, sealed: false, configuration: { index: 7, configuration }, ...levels };
-  await machine.wait(slots.write(2, slotsOf({ format: 2, counter: 3, ...founded, ...rest })));
+  const extraFields = {
+    release: '0.2.0',
+    modeEpoch: 0,
+    sealed: false,
+    configuration: { index: 7, configuration },
+    ...levels,
+  };
+  await machine.wait(slots.write(2, encodeSlotPair({ format: 2, counter: 3, ...bootstrapped, ...extraFields })));
 
   for (const initialCounter of [3, 4]) {
     const file = await machine.wait(HardStateFile.open(slots));
     expect(file).toMatchObject({ problem: 'none', initialCounter });
     expect(file.state).toEqual({
-      ...founded,
+      ...bootstrapped,
       modeEpoch: 0,
       own: null,
       configuration: { index: 7, configuration },
@@ -55,13 +70,13 @@ test('a hard state keeps all that was promised, and from then on 0.2.0-dev refus
   }
 });
 
-test('a base record says the same under another number', () => {
+test('reads a base record with the prerelease format number', () => {
   const base = { clusterId: 'c1', position, timeMs: 5, configuration, configurationIndex: 7, formatLevel: 2 };
   expect(decodeBaseRecord(encodeJsonRecord({ format: 2, ...base }))).toEqual(base);
   expect(() => decodeBaseRecord(encodeJsonRecord({ format: 3, ...base }))).toThrow('written by a newer version');
 });
 
-test('the windows of an index are found, weighed and summarised, and opened again', async () => {
+test('loads prerelease index windows with their sizes, and backfills their summaries across restarts', async () => {
   const machine = new Machine(2);
   const { disk, executor, clock, codec } = machine.platform;
   const open = (): Promise<TraceIndex> =>
@@ -78,42 +93,42 @@ test('the windows of an index are found, weighed and summarised, and opened agai
       }),
     );
   const written = await open();
-  const traces = Array.from({ length: 20 }, (_, at) => computeFingerprint(traceIdOf(at)));
-  for (const [at, trace] of traces.entries()) {
-    const index = asIndex(at + 1);
-    const weight = { bytes: 1_000 + at, timeMs: 60_000 * at };
-    written.apply(index, asHash(position.hash), { fingerprints: [trace], summary: null }, weight);
+  const traces = Array.from({ length: 20 }, (_, i) => computeFingerprint(makeTraceId(i)));
+  for (const [i, trace] of traces.entries()) {
+    const index = asIndex(i + 1);
+    const stats = { bytes: 1_000 + i, timeMs: 60_000 * i };
+    written.apply(index, asHash(position.hash), { fingerprints: [trace], summary: null }, stats);
   }
   const { windows } = written;
   await machine.wait(written.close());
 
-  // Weights had a record of their own then.
+  // The prerelease stored a window's size and time in a separate record.
   const store = await machine.wait(disk.openKeyValue('index'));
   for (const number of windows.keys()) {
     const record = await machine.wait(store.get(windowKey(number)));
     if (record === undefined) throw new Error(`there is no window ${number}`);
-    const weight = Buffer.concat([record.subarray(4, 8), record.subarray(24, 40)]);
+    const stats = Buffer.concat([record.subarray(4, 8), record.subarray(24, 40)]);
     const window = Buffer.concat([record.subarray(4, 24), record.subarray(40)]);
-    // It knew no rows.
+    // It had no rollups.
     window[1] = 0;
     const puts = [
-      [legacyTimesKey(number), weight],
+      [legacyTimesKey(number), stats],
       [windowKey(number), window],
     ] as const;
-    // Version 0.3 makes its own summaries if somebody goes back to it.
+    // The legacy key stays unused, so that version 0.3 builds its own summaries after a downgrade.
     expect(await machine.wait(store.get(legacyTimesKey(number)))).toBeUndefined();
     const batch = puts.map(([key, bytes]) => ({ type: 'put', key, value: sealRecord(key, bytes) }) as const);
     await machine.wait(store.batch([...batch, { type: 'del', key: timesKey(number) }], { sync: true }));
   }
   await machine.wait(store.close());
 
-  for (let summarised = 0; summarised <= windows.length; summarised += 1) {
+  for (let summarizedCount = 0; summarizedCount <= windows.length; summarizedCount += 1) {
     const index = await open();
     expect(index.corruption).toBeNull();
     expect(index.windows).toEqual(windows);
-    for (const [at, trace] of traces.entries()) expect(await machine.wait(index.lookup(trace))).toEqual([at + 1]);
+    for (const [i, trace] of traces.entries()) expect(await machine.wait(index.lookup(trace))).toEqual([i + 1]);
     const next = index.updater.nextUnsummarizedWindow;
-    expect(next).toEqual(windows.at(-1 - summarised) ?? null);
+    expect(next).toEqual(windows.at(-1 - summarizedCount) ?? null);
     if (next !== null)
       await machine.wait(index.updater.addSummary(next, new WindowSummary(), new RollupAccumulator().snapshot()()));
     await machine.wait(index.close());

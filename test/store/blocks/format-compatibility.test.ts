@@ -1,6 +1,6 @@
 /**
- * Below format level 3, a block is byte for byte that of Quorate 0.3.1: its nodes compare the summary with the spans. The checksums
- * are those of the summaries and blocks which 0.3.1 makes of these exports.
+ * Below format level 3, blocks must be byte-identical to those of Quorate 0.3.1, because its nodes verify each summary
+ * against the spans. The expected checksums are those that 0.3.1 produces for these exports.
  */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
@@ -14,7 +14,7 @@ import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from './random-spans.ts';
 
-test('summaries in format 1 are those of 0.3.1', () => {
+test('format 1 summaries are identical to those of 0.3.1', () => {
   const nowMs = 1_750_000_000_000;
   const random = new SeededRandom(6);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 2_000 });
@@ -30,20 +30,20 @@ test('summaries in format 1 are those of 0.3.1', () => {
   expect(hash.digest('hex').slice(0, 32)).toBe('23d206adb97f7b238321742d89bffc10');
 });
 
-test('blocks below level 3 are those of 0.3.1, also joined ones', () => {
+test('blocks below level 3, including merged ones, are identical to those of 0.3.1', () => {
   const nowMs = 1_750_000_000_000;
   const random = new SeededRandom(6);
-  // Its frames are not compressed, so the checksum does not depend on a library.
+  // This codec does not compress, so the checksum does not depend on a compression library.
   const builder = new BlockBuilder({ codec: simCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 2_000 });
-  const blockOf = (spans: number, operations: number): Uint8Array => {
+  const buildBlock = (spans: number, operations: number): Uint8Array => {
     const request = randomExport(random, spans, { nowMs, services: 3, versions: 3, operations, addresses: 80 });
     builder.add(request, walkExportSync(request, limits));
     const { payload } = builder.seal(1, nowMs, 1);
     builder.tryReset();
     return payload;
   };
-  const large = [5, 50, 3_000].map((operations) => blockOf(2_000, operations));
-  const small = [blockOf(5, 5), blockOf(5, 5)];
+  const large = [5, 50, 3_000].map((operations) => buildBlock(2_000, operations));
+  const small = [buildBlock(5, 5), buildBlock(5, 5)];
   const hash = createHash('sha256');
   for (const payload of [...large, ...small, new BlockMerger(simCodec).merge(small)]) hash.update(payload ?? '');
   expect(hash.digest('hex').slice(0, 32)).toBe('ee6760ec0df31fd284bce3ca76d15b48');

@@ -1,4 +1,7 @@
-/** The log of a node with its index, and how many spans started in each minute: by the index, and by a full scan of the exports. */
+/**
+ * A node's log and index on a simulated machine. It counts spans per minute in two ways, so that tests can compare
+ * them: from the index's rollups, and by a full scan of the exports.
+ */
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -14,46 +17,55 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from '../blocks/random-spans.ts';
-import { bitsOf, nameOf, type ScannedRow, scannedRows } from '../blocks/scanned-rows.ts';
+import { formatLabelBits, getRowKey, type ReferenceRow, computeReferenceRows } from '../blocks/reference-rollups.ts';
 import { Machine } from '../machine.ts';
-import { entryAfter } from '../support.ts';
+import { makeEntryAfter } from '../entry-fixtures.ts';
 
 export const nowMs = 1_750_000_000_000;
 
-/** By minute and labels: the longest duration, and the spans in each bucket. */
-export type Counted = Record<string, { readonly longestUs: number; readonly buckets: Record<number, number> }>;
+/** The longest duration and the span count of each bucket, keyed by minute and labels. */
+export type RollupCounts = Record<string, { readonly longestUs: number; readonly buckets: Record<number, number> }>;
 
-export function joined(rows: Iterable<ScannedRow>): Counted {
+export function sumReferenceRows(rows: Iterable<ReferenceRow>): RollupCounts {
   const sums: Record<string, { longestUs: number; buckets: Record<number, number> }> = {};
   for (const row of rows) {
-    const sum = (sums[nameOf(row)] ??= { longestUs: 0, buckets: {} });
+    const sum = (sums[getRowKey(row)] ??= { longestUs: 0, buckets: {} });
     sum.longestUs = Math.max(sum.longestUs, row.longestUs);
     for (const [bucket, count] of row.buckets) sum.buckets[bucket] = (sum.buckets[bucket] ?? 0) + count;
   }
   return sums;
 }
 
-function* eachOf({ labels, rows }: Rollups): Generator<ScannedRow, void, void> {
+function* toReferenceRows({ labels, rows }: Rollups): Generator<ReferenceRow, void, void> {
   for (const { minute, series, longestUs, buckets, counts } of rows) {
     const { service, version, operation, to, kind, status, isRoot } = labels[series] as RollupLabels;
-    const counted = new Map([...buckets].map((bucket, at) => [bucket, counts[at] ?? 0]));
-    yield { service, version, operation, to, bits: bitsOf(kind, status, isRoot), minute, longestUs, buckets: counted };
+    const countsByBucket = new Map([...buckets].map((bucket, i) => [bucket, counts[i] ?? 0]));
+    yield {
+      service,
+      version,
+      operation,
+      to,
+      bits: formatLabelBits(kind, status, isRoot),
+      minute,
+      longestUs,
+      buckets: countsByBucket,
+    };
   }
 }
 
-/** What these rows say together. */
-export const toldBy = (all: readonly Rollups[]): Counted => joined(all.flatMap((rows) => [...eachOf(rows)]));
+export const sumRollups = (rollupsList: readonly Rollups[]): RollupCounts =>
+  sumReferenceRows(rollupsList.flatMap((rows) => [...toReferenceRows(rows)]));
 
-export class CountedNode {
+export class IndexedNode {
   readonly machine: Machine;
   readonly random: SeededRandom;
   readonly #options: Partial<TraceIndexerOptions>;
-  /** The exports in each entry, from entry 1 on. */
+  /** The exports in each entry, starting with entry 1. */
   readonly exports: (readonly Uint8Array[])[] = [];
   #log: BlockLog | null = null;
   #indexer: TraceIndexer | null = null;
   #sequence = 0;
-  /** Between two entries. */
+  /** The time between consecutive entries. */
   everyMs = 1_000;
 
   constructor(seed: number, options: Partial<TraceIndexerOptions> = {}) {
@@ -74,10 +86,10 @@ export class CountedNode {
     return this.log.base?.position.index ?? emptyLog.index;
   }
 
-  /** Also after a crash: then the index takes what it lacks from the log. */
+  /** Opens the log and the index, and replays any entries that the index lost in a crash. */
   async start(): Promise<void> {
     const { platform } = this.machine;
-    await this.machine.tell(async () => {
+    await this.machine.run(async () => {
       const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
       if (log.base === null)
         await log.bootstrap({
@@ -104,22 +116,27 @@ export class CountedNode {
     await this.start();
   }
 
-  /** Takes exports as the next entry: as one block, or as blocks that were joined. */
-  async take(
+  /**
+   * Appends the exports as one entry. If `isMerged` is set, each export is built into its own block first, and the
+   * blocks are merged.
+   */
+  async append(
     requests: readonly Uint8Array[] = this.#randomExports(),
-    { format = 2, isJoined = false }: { readonly format?: SummaryFormat; readonly isJoined?: boolean } = {},
+    { format = 2, isMerged = false }: { readonly format?: SummaryFormat; readonly isMerged?: boolean } = {},
   ): Promise<void> {
     const { codec } = this.machine.platform;
-    const blockOf = (some: readonly Uint8Array[]): Uint8Array => {
-      // Such small frames that most blocks have several, and a summary.
-      const frameRawBytesTarget = isJoined ? limits.frameRawBytesTarget : 2_000;
+    const buildBlock = (blockRequests: readonly Uint8Array[]): Uint8Array => {
+      // With small frames, most blocks have several, and therefore a stored summary.
+      const frameRawBytesTarget = isMerged ? limits.frameRawBytesTarget : 2_000;
       const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
-      for (const request of some) builder.add(request, walkExportSync(request, limits));
+      for (const request of blockRequests) builder.add(request, walkExportSync(request, limits));
       return builder.seal(this.exports.length, nowMs, format).payload;
     };
-    const payload = isJoined ? new BlockMerger(codec).merge(requests.map((one) => blockOf([one]))) : blockOf(requests);
+    const payload = isMerged
+      ? new BlockMerger(codec).merge(requests.map((single) => buildBlock([single])))
+      : buildBlock(requests);
     if (payload === null) throw new Error('the blocks are too large to be joined');
-    const entry = entryAfter(this.log.last, { payload, timeMs: nowMs + this.everyMs * this.exports.length });
+    const entry = makeEntryAfter(this.log.last, { payload, timeMs: nowMs + this.everyMs * this.exports.length });
     this.exports.push(requests);
     this.#sequence += 1;
     this.log.stage({ sequence: this.#sequence, truncateFrom: null, entries: [entry] });
@@ -128,13 +145,13 @@ export class CountedNode {
   }
 
   #randomExports(): Uint8Array[] {
-    const few = { nowMs, services: 2, versions: 2, operations: 3, addresses: 4 };
+    const lowCardinality = { nowMs, services: 2, versions: 2, operations: 3, addresses: 4 };
     return Array.from({ length: 1 + this.random.below(3) }, () =>
-      randomExport(this.random, 1 + this.random.below(12), few),
+      randomExport(this.random, 1 + this.random.below(12), lowCardinality),
     );
   }
 
-  /** Everything up to this entry expires. */
+  /** Trims the log up to and including `index`. */
   async trimTo(index: number): Promise<void> {
     const { base } = this.log;
     if (base === null) throw new Error('the log has a base');
@@ -146,48 +163,49 @@ export class CountedNode {
     this.indexer.trimTo(position.index);
   }
 
-  /** By a full scan of the exports above the base. */
-  get scanned(): Counted {
-    return joined(scannedRows(this.exports.slice(this.base).flat()).values());
+  /** The counts from a full scan of the exports above the base. */
+  get expectedCounts(): RollupCounts {
+    return sumReferenceRows(computeReferenceRows(this.exports.slice(this.base).flat()).values());
   }
 
-  /** The same without labels. */
-  get scannedMinutes(): { readonly minute: number; readonly spans: number }[] {
-    return [...scannedRows(this.exports.slice(this.base).flat()).values()].map(({ minute, buckets }) => ({
+  /** The span count of each row of the full scan, without labels. */
+  get expectedMinutes(): { readonly minute: number; readonly spans: number }[] {
+    return [...computeReferenceRows(this.exports.slice(this.base).flat()).values()].map(({ minute, buckets }) => ({
       minute,
       spans: [...buckets.values()].reduce((sum, count) => sum + count, 0),
     }));
   }
 
-  /** By entry: its spans in exports that came before, and are still there. */
-  get sentAgain(): Record<number, number> {
-    const last = new Map<string, number>();
-    const found: Record<number, number> = {};
-    for (const [at, requests] of this.exports.entries())
+  /** For each entry, the number of spans in exports that also occur earlier in the retained log. */
+  get expectedResentSpans(): Record<number, number> {
+    const lastEntryByRequest = new Map<string, number>();
+    const spansByEntry: Record<number, number> = {};
+    for (const [i, requests] of this.exports.entries())
       for (const request of requests) {
-        const text = Buffer.from(request).toString('latin1');
-        const before = last.get(text) ?? 0;
-        if (before > this.base) found[at + 1] = (found[at + 1] ?? 0) + walkExportSync(request, limits).spanCount;
-        last.set(text, at + 1);
+        const key = Buffer.from(request).toString('latin1');
+        const previousEntry = lastEntryByRequest.get(key) ?? 0;
+        if (previousEntry > this.base)
+          spansByEntry[i + 1] = (spansByEntry[i + 1] ?? 0) + walkExportSync(request, limits).spanCount;
+        lastEntryByRequest.set(key, i + 1);
       }
-    return found;
+    return spansByEntry;
   }
 
-  /** The same by the index. */
+  /** The index's counterpart to `expectedResentSpans`. */
   get repeated(): Record<number, number> {
-    const found: Record<number, number> = {};
+    const spansByEntry: Record<number, number> = {};
     for (const { resentSpans } of this.indexer.searchableAbove(this.base))
-      for (const { block, spans } of resentSpans) found[block] = (found[block] ?? 0) + spans;
-    return found;
+      for (const { block, spans } of resentSpans) spansByEntry[block] = (spansByEntry[block] ?? 0) + spans;
+    return spansByEntry;
   }
 
-  /** By the index, as it is now. */
-  counted(): Promise<Counted> {
-    return this.countedIn(this.indexer.searchableAbove(this.base));
+  /** Reads the counts from the index's current windows. */
+  counted(): Promise<RollupCounts> {
+    return this.readWindowCounts(this.indexer.searchableAbove(this.base));
   }
 
-  async countedIn(windows: readonly SearchableWindow[]): Promise<Counted> {
+  async readWindowCounts(windows: readonly SearchableWindow[]): Promise<RollupCounts> {
     const rows = await this.machine.wait(Promise.all(windows.map((window) => window.rollups(unlimited))));
-    return toldBy(rows.filter((each) => each !== null));
+    return sumRollups(rows.filter((rollups) => rollups !== null));
   }
 }

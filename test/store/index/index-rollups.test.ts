@@ -1,0 +1,225 @@
+/** The per-minute span counts in a node's index must always match a full scan of the exports. */
+import { describe, expect, test } from 'vitest';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
+import { asIndex } from '../../../src/raft/types.ts';
+import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
+import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
+import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
+import { openRecord, rollupsKey, sealRecord } from '../../../src/store/index/index-records.ts';
+import { unlimited } from '../../../src/platform/semaphore.ts';
+import { isDeep } from '../../support/depth.ts';
+import { randomExport } from '../blocks/random-spans.ts';
+import { IndexedNode, nowMs } from './indexed-node.ts';
+
+const lowCardinality = { nowMs, services: 2, versions: 2, operations: 3, addresses: 4 };
+/** Windows of a few entries each, flushed as soon as they are full. */
+const smallWindows = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
+
+async function startNode(seed: number, entries: number): Promise<IndexedNode> {
+  const node = new IndexedNode(seed, smallWindows);
+  await node.start();
+  for (let i = 0; i < entries; i += 1) await node.append();
+  return node;
+}
+
+const flush = (node: IndexedNode): Promise<void> => node.machine.wait(node.indexer.maybeFlush());
+
+test('rollups match a full scan after any sequence of flushes, crashes and trims', async () => {
+  for (let seed = 1; seed <= (isDeep ? 300 : 8); seed += 1) {
+    const node = await startNode(seed, 3);
+    for (let step = 0; step < 12; step += 1) {
+      const { random, base, exports } = node;
+      switch (random.below(6)) {
+        case 0:
+          await flush(node);
+          break;
+        case 1:
+          await node.crash();
+          break;
+        case 2:
+          if (base + 1 < exports.length) await node.trimTo(base + 1 + random.below(exports.length - base - 1));
+          break;
+        default:
+          await node.append();
+      }
+      expect(await node.counted(), `seed ${seed}, step ${step}`).toEqual(node.expectedCounts);
+    }
+  }
+});
+
+/** Deletes the rollups of the oldest window from disk, and restarts the node. */
+async function deleteOldestRollups(node: IndexedNode): Promise<void> {
+  node.machine.crash('process');
+  const { disk } = node.machine.platform;
+  await node.machine.run(async () => {
+    const store = await disk.openKeyValue('index');
+    expect(await store.get(rollupsKey(0))).toBeDefined();
+    await store.batch([{ type: 'del', key: rollupsKey(0) }], { sync: true });
+    await store.close();
+  });
+  await node.start();
+}
+
+const waitForRebuild = (node: IndexedNode): Promise<unknown> =>
+  node.machine.scheduler.run({ afterEvent: () => !node.indexer.rebuilding });
+
+describe('cases that catch planted bugs', () => {
+  test('open-window-forgotten: counts spans before their window is flushed', async () => {
+    const node = await startNode(1, 1);
+    expect(node.indexer.searchableAbove(node.base)).toHaveLength(1);
+    expect(await node.counted()).toEqual(node.expectedCounts);
+  });
+
+  test('a result covers the log up to one applied entry, even if more are applied meanwhile (Q2)', async () => {
+    const node = await startNode(2, 2);
+    const { expectedCounts } = node;
+    const windows = node.indexer.searchableAbove(node.base);
+    for (let i = 0; i < 5; i += 1) await node.append();
+    await flush(node);
+    expect(await node.readWindowCounts(windows)).toEqual(expectedCounts);
+  });
+
+  test('rows-not-in-batch: a flushed window has its rollups after a power failure at any point', async () => {
+    for (let events = 0; events < 40; events += 2) {
+      const node = await startNode(3, 8);
+      void node.indexer.maybeFlush();
+      await node.machine.events(events);
+      await node.crash();
+      expect(node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)).toBe(true);
+      expect(await node.counted()).toEqual(node.expectedCounts);
+    }
+  });
+
+  test('rows-not-in-batch: missing rollups trigger a rebuild and are never read as zero spans', async () => {
+    const node = await startNode(4, 12);
+    await flush(node);
+    await deleteOldestRollups(node);
+    await expect(node.counted()).rejects.toMatchObject({ code: 'not-ready' });
+    await waitForRebuild(node);
+    expect(await node.counted()).toEqual(node.expectedCounts);
+  });
+
+  test('expired-rows-kept: counts only the retained blocks of a partially trimmed window', async () => {
+    const node = await startNode(5, 12);
+    await flush(node);
+    for (let base = 1; base < 12; base += 1) {
+      await node.trimTo(base);
+      expect(await node.counted(), `base ${base}`).toEqual(node.expectedCounts);
+    }
+  });
+
+  test('rebuilt-on-top: a rebuild discards all earlier rollups, including cached ones', async () => {
+    const node = await startNode(6, 12);
+    await flush(node);
+    // The last window is in memory.
+    await node.append([randomExport(node.random, 1, lowCardinality)]);
+    for (const base of [3, 6]) {
+      expect(await node.counted()).toEqual(node.expectedCounts);
+      // After the rebuild, window numbers restart at zero and cover different entries.
+      await node.trimTo(base);
+      // Report a missing trace to trigger an online rebuild.
+      expect(await node.machine.wait(node.indexer.verifyBlock(asIndex(12), [0 as Fingerprint]))).toBe(false);
+      await waitForRebuild(node);
+      await flush(node);
+      expect(await node.counted(), `base ${base}`).toEqual(node.expectedCounts);
+    }
+  });
+
+  test('joined-block-first-only: counts every block of a merged entry and of a window', async () => {
+    const node = await startNode(7, 0);
+    for (let entry = 0; entry < 5; entry += 1)
+      await node.append(
+        [1, 2, 3].map(() => randomExport(node.random, 4, lowCardinality)),
+        { isMerged: true },
+      );
+    expect(await node.counted()).toEqual(node.expectedCounts);
+  });
+});
+
+describe('blocks written by version 0.3', () => {
+  const legacyFormat = { format: 1 } as const;
+
+  /** Runs until the backfill has computed all missing rollups. */
+  async function waitForBackfill(node: IndexedNode): Promise<void> {
+    const { scheduler } = node.machine;
+    for (let attempt = 0; attempt < 100; attempt += 1) {
+      if (node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)) return;
+      void node.indexer.maybeFlush();
+      await scheduler.run({ untilMs: scheduler.nowMs + 100, afterEvent: () => false });
+    }
+    throw new Error('the spans of some windows are never counted');
+  }
+
+  test('get their rollups in the background, both in memory and in flushed windows', async () => {
+    const node = await startNode(8, 0);
+    for (let i = 0; i < 10; i += 1) await node.append(undefined, legacyFormat);
+    const [first] = node.indexer.searchableAbove(node.base);
+    expect([first?.hasAllRollups, await first?.rollups(unlimited)]).toEqual([false, null]);
+    await flush(node);
+    await node.crash();
+    for (let i = 0; i < 3; i += 1) await node.append(undefined, legacyFormat);
+    await waitForBackfill(node);
+    expect(await node.counted()).toEqual(node.expectedCounts);
+    await node.crash();
+    await waitForBackfill(node);
+    expect(await node.counted()).toEqual(node.expectedCounts);
+  });
+});
+
+test('rollup digests depend on the spans, but not on window boundaries', async () => {
+  const digests = new Set<string | null>();
+  for (const windowBytes of [1, 3_000, 20_000, Infinity]) {
+    const node = new IndexedNode(9, { ...smallWindows, windowBytes });
+    await node.start();
+    for (let i = 0; i < 14; i += 1) await node.append();
+    await flush(node);
+    await node.trimTo(3);
+    digests.add((await node.machine.wait(node.indexer.digest(node.base, asIndex(11)))).rollupDigest);
+  }
+  expect([...digests]).toEqual([expect.stringMatching(/^1-[0-9a-f]{16}$/)]);
+  const other = await startNode(10, 14);
+  await other.trimTo(3);
+  const { rollupDigest } = await other.machine.wait(other.indexer.digest(other.base, asIndex(11)));
+  expect(digests).not.toContain(rollupDigest);
+});
+
+test('verify reports rollups that are missing or do not match their blocks', async () => {
+  const node = await startNode(11, 10);
+  await flush(node);
+  await node.machine.wait(node.indexer.close());
+  const { platform } = node.machine;
+  const verifyAfter = (corrupt: (store: KeyValueStore) => Promise<void>): Promise<string[]> =>
+    node.machine.run(async () => {
+      const keyValue = await platform.disk.openKeyValue('index');
+      await corrupt(keyValue);
+      const findings: string[] = [];
+      const verifier = await IndexVerifier.open({
+        keyValue,
+        codec: platform.codec,
+        onFinding: ({ where, what }) => findings.push(`${where}: ${what}`),
+      });
+      const summarizer = new Summarizer();
+      for (let index = asIndex(1); index <= node.log.last.index; index = asIndex(index + 1)) {
+        const entry = await node.log.read(index);
+        await verifier?.addEntry(
+          index,
+          entry,
+          readIndexedBlock(entry, { codec: platform.codec, summarizer, alwaysSummarize: true }),
+        );
+      }
+      await keyValue.close();
+      return findings;
+    });
+  expect(await verifyAfter(async () => undefined)).toEqual([]);
+  const copyWrongRollups = async (store: KeyValueStore): Promise<void> => {
+    const other = openRecord(rollupsKey(1), (await store.get(rollupsKey(1))) ?? new Uint8Array(0), 'window 1');
+    await store.batch([{ type: 'put', key: rollupsKey(0), value: sealRecord(rollupsKey(0), other) }], { sync: true });
+  };
+  expect(await verifyAfter(copyWrongRollups)).toEqual([
+    'window 0: its count of spans is not that of its blocks, so statistics are wrong',
+  ]);
+  const deleteRollups = (store: KeyValueStore): Promise<void> =>
+    store.batch([{ type: 'del', key: rollupsKey(0) }], { sync: true });
+  expect(await verifyAfter(deleteRollups)).toEqual(['window 0: its count of spans is missing']);
+});
