@@ -1,4 +1,4 @@
-/** Configurations in entries, base records and hard states. */
+/** Encoding of configurations in entries and base records. */
 import { describe, expect, test } from 'vitest';
 import { asIndex, asReplicaId, type Configuration } from '../../../src/raft/types.ts';
 import { decodeBaseRecord, encodeBaseRecord } from '../../../src/store/log/base-record.ts';
@@ -14,7 +14,7 @@ const joint: Configuration = {
   addresses: { n4: 'h4:4319' } as Configuration['addresses'],
 };
 
-test('an entry carries a configuration and names the one before it', () => {
+test('an entry holds a configuration and the index of the previous one', () => {
   expect(decodeConfiguration(encodeConfiguration(joint, asIndex(7)))).toEqual({
     configuration: joint,
     previous: 7,
@@ -22,30 +22,30 @@ test('an entry carries a configuration and names the one before it', () => {
   });
 });
 
-test('the entry of a recovery names what it was made from', () => {
+test('a recovery entry records the cluster and replica that it was recovered from', () => {
   const recovery = { clusterId: 'c1', replica: n2 };
   expect(decodeConfiguration(encodeConfiguration(joint, asIndex(7), recovery)).recovery).toEqual(recovery);
 });
 
-describe('no configuration', () => {
-  const good = { ...joint, previous: 7 };
+describe('rejects an invalid configuration', () => {
+  const valid = { ...joint, previous: 7 };
   test.each([
-    ['no JSON', '{'],
-    ['no map', '[]'],
-    ['nothing before it', JSON.stringify(joint)],
-    ['no voters', JSON.stringify({ ...good, voters: undefined })],
-    ['voters that are no text', JSON.stringify({ ...good, voters: [1] })],
-    ['an outgoing half that is none', JSON.stringify({ ...good, outgoing: 'n1' })],
-    ['a learner without a name', JSON.stringify({ ...good, learners: [{ replaces: null }] })],
-    ['a learner that replaces a number', JSON.stringify({ ...good, learners: [{ replica: 'n5#e', replaces: 1 }] })],
-    ['learners that are no list', JSON.stringify({ ...good, learners: {} })],
-    ['an address that is no text', JSON.stringify({ ...good, addresses: { n4: 1 } })],
+    ['invalid JSON', '{'],
+    ['not an object', '[]'],
+    ['no previous index', JSON.stringify(joint)],
+    ['no voters', JSON.stringify({ ...valid, voters: undefined })],
+    ['a voter that is not a string', JSON.stringify({ ...valid, voters: [1] })],
+    ['outgoing voters that are not an array', JSON.stringify({ ...valid, outgoing: 'n1' })],
+    ['a learner without a replica ID', JSON.stringify({ ...valid, learners: [{ replaces: null }] })],
+    ['a learner that replaces a number', JSON.stringify({ ...valid, learners: [{ replica: 'n5#e', replaces: 1 }] })],
+    ['learners that are not an array', JSON.stringify({ ...valid, learners: {} })],
+    ['an address that is not a string', JSON.stringify({ ...valid, addresses: { n4: 1 } })],
   ])('%s', (_, text) => {
     expect(() => decodeConfiguration(Buffer.from(text))).toThrow(CorruptionError);
   });
 });
 
-test('a base record holds the configuration, and a binary below its format level refuses it by name', () => {
+test('a base record holds the configuration, and a binary below its format level rejects it', () => {
   const base = { clusterId: 'c1', position: emptyLog, timeMs: 0, configurationIndex: emptyLog.index, formatLevel: 2 };
   const record = encodeBaseRecord({ ...base, configuration: joint });
   expect(decodeBaseRecord(record, 2)).toEqual({ ...base, configuration: joint });

@@ -27,7 +27,7 @@ const anyEntry = fc
     previousHash: anyHash,
     payload: anyPayload,
   })
-  .map((draft) => sealEntry({ ...draft, payloadHash: hashPayload(draft.payload) }))
+  .map((fields) => sealEntry({ ...fields, payloadHash: hashPayload(fields.payload) }))
   .chain((entry) =>
     fc.oneof(
       fc.constant(entry),
@@ -36,7 +36,7 @@ const anyEntry = fc
   );
 
 describe('entry', () => {
-  test('what was encoded is decoded, and verifies', () => {
+  test('round-trips and verifies', () => {
     fc.assert(
       fc.property(anyEntry, (entry) => {
         const decoded = decodeEntry(encodeEntry(entry), entry.index);
@@ -49,20 +49,20 @@ describe('entry', () => {
     );
   });
 
-  test('any changed byte, and any cut, is damage', () => {
+  test('detects any changed byte and any truncation as corruption', () => {
     fc.assert(
-      fc.property(anyEntry, fc.nat(), fc.integer({ min: 1, max: 255 }), (entry, position, change) => {
+      fc.property(anyEntry, fc.nat(), fc.integer({ min: 1, max: 255 }), (entry, position, mask) => {
         const record = encodeEntry(entry);
-        const at = position % record.length;
+        const offset = position % record.length;
         const flipped = record.slice();
-        flipped[at] = (flipped[at] ?? 0) ^ change;
+        flipped[offset] = (flipped[offset] ?? 0) ^ mask;
         expect(() => decodeEntry(flipped, entry.index)).toThrow(CorruptionError);
-        expect(() => decodeEntry(record.subarray(0, at), entry.index)).toThrow(CorruptionError);
+        expect(() => decodeEntry(record.subarray(0, offset), entry.index)).toThrow(CorruptionError);
       }),
     );
   });
 
-  test('an intact entry under another index is damage, and says which entry it is', () => {
+  test('reports an intact entry at the wrong index as corrupt, with both indexes', () => {
     const record = encodeEntry(makeEntryAfter({ ...emptyLog, index: asIndex(7) }));
     expect(() => decodeEntry(record, asIndex(9))).toThrow('entry 9 of the log is damaged: it says it is entry 8');
   });
@@ -70,14 +70,14 @@ describe('entry', () => {
   test.each([
     ['version', 8],
     ['kind', 9],
-  ])('an intact entry of an unknown %s is refused, and not called damage (rule B4)', (_, at) => {
+  ])('reports an intact entry of an unknown %s as unsupported, not corrupt (rule B4)', (_, offset) => {
     const record = encodeEntry(makeEntryAfter(emptyLog));
-    record[at] = 77;
+    record[offset] = 77;
     writeChecksum(record);
     expect(() => decodeEntry(record)).toThrow(UnsupportedFormatError);
   });
 
-  test('a rewritten payload leaves the hash of the entry, and must be the one that the mark names', () => {
+  test('purging keeps the entry hash, and the new payload must match the hash in the purge marker', () => {
     const entry = makeEntryAfter(emptyLog, { payload: toUtf8('spans of ada, spans of bob') });
     const rewritten = withPurgedPayload(entry, toUtf8('spans of bob'), asIndex(9));
     expect(rewritten.hash).toBe(entry.hash);
@@ -89,7 +89,7 @@ describe('entry', () => {
 
   test('the hash covers every field of the header', () => {
     const entry = makeEntryAfter(emptyLog, { payload: toUtf8('spans') });
-    const others = [
+    const variants = [
       { ...entry, index: asIndex(2) },
       { ...entry, term: asTerm(2) },
       { ...entry, kind: 'noop' as const },
@@ -97,8 +97,8 @@ describe('entry', () => {
       { ...entry, previousHash: hashPayload(toUtf8('x')) },
       { ...entry, payloadHash: hashPayload(toUtf8('y')) },
     ];
-    expect(new Set([entry, ...others].map(computeEntryHash)).size).toBe(others.length + 1);
-    for (const other of others) expect(findHashError(other)).not.toBeNull();
+    expect(new Set([entry, ...variants].map(computeEntryHash)).size).toBe(variants.length + 1);
+    for (const variant of variants) expect(findHashError(variant)).not.toBeNull();
   });
 
   test('the hash does not cover the payload itself, so that a payload can be redacted (rule C5)', () => {
@@ -108,7 +108,7 @@ describe('entry', () => {
     expect(() => verifyEntry(redacted)).toThrow('its payload does not have the hash in its header');
   });
 
-  test('the bytes of format 1 do not change', () => {
+  test('the encoding of format 1 is stable', () => {
     const entry = sealEntry({
       index: asIndex(2 ** 40 + 5),
       term: asTerm(3),

@@ -8,7 +8,7 @@ import { HardStateFile, hardStateSlots } from '../../../src/store/log/hard-state
 
 const { slotBytes, slotCount } = hardStateSlots;
 
-/** Slots in memory; `gate` holds writes back, `failure` rejects them. */
+/** An in-memory slot file. Writes wait for `gate`, and reject with `failure` if it is set. */
 class MemorySlots implements SlotFile {
   readonly slotBytes = slotBytes;
   readonly slotCount = slotCount;
@@ -27,15 +27,15 @@ class MemorySlots implements SlotFile {
     await this.gate;
     if (this.failure !== null) throw this.failure;
     this.writes.push({ first, bytes });
-    for (let at = 0; at < bytes.length; at += slotBytes)
-      this.slots[first + at / slotBytes] = bytes.slice(at, at + slotBytes);
+    for (let offset = 0; offset < bytes.length; offset += slotBytes)
+      this.slots[first + offset / slotBytes] = bytes.slice(offset, offset + slotBytes);
   }
   close(): Promise<void> {
     return Promise.resolve();
   }
 }
 
-const stateOf = (term: number): HardState => ({
+const makeState = (term: number): HardState => ({
   clusterId: 'c1',
   incarnation: '00ff',
   term: asTerm(term),
@@ -49,55 +49,55 @@ const stateOf = (term: number): HardState => ({
   configuration: null,
 });
 
-/** A file that was opened once and then written with terms 1 to `terms`. */
-async function written(terms: number): Promise<MemorySlots> {
+/** Returns the slots of a file after writing the states for terms 1 to `terms`. */
+async function createWrittenSlots(terms: number): Promise<MemorySlots> {
   const slots = new MemorySlots();
   const file = await HardStateFile.open(slots);
-  for (let term = 1; term <= terms; term += 1) await file.write(stateOf(term));
+  for (let term = 1; term <= terms; term += 1) await file.write(makeState(term));
   return slots;
 }
 
-async function turns(count: number): Promise<void> {
+async function waitMicrotasks(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn += 1) await Promise.resolve();
 }
 
 describe('hard state', () => {
-  test('keeps the committed configuration', async () => {
+  test('persists the committed configuration, and rejects an older one', async () => {
     const slots = new MemorySlots();
     const file = await HardStateFile.open(slots);
     const configuration = { index: asIndex(9), configuration: createVoterConfiguration([asReplicaId('n1#00ff')]) };
-    await file.write({ ...stateOf(2), configuration });
-    expect((await HardStateFile.open(slots)).state).toEqual({ ...stateOf(2), configuration });
-    const back = { index: asIndex(8), configuration: configuration.configuration };
-    expect(() => file.write({ ...stateOf(3), configuration: back })).toThrow(
+    await file.write({ ...makeState(2), configuration });
+    expect((await HardStateFile.open(slots)).state).toEqual({ ...makeState(2), configuration });
+    const older = { index: asIndex(8), configuration: configuration.configuration };
+    expect(() => file.write({ ...makeState(3), configuration: older })).toThrow(
       'the committed configuration never goes back',
     );
   });
 
-  test('names the format level of its directory: a binary below it does not open it, and changes nothing (B4)', async () => {
+  test('a binary below the stored format level fails to open the file and leaves it unchanged (B4)', async () => {
     const slots = new MemorySlots();
     const file = await HardStateFile.open(slots);
-    await file.write(stateOf(1));
+    await file.write(makeState(1));
     await expect(HardStateFile.open(slots, 0)).rejects.toThrow(
       /hard state was written by a newer version \(format level 1\): start Quorate 0\.2\.0 or newer/,
     );
-    await file.write({ ...stateOf(2), formatLevelWritten: 99 });
+    await file.write({ ...makeState(2), formatLevelWritten: 99 });
     const before = slots.slots.map((slot) => Buffer.from(slot ?? []).toString('latin1'));
     await expect(HardStateFile.open(slots, 2)).rejects.toThrow(
       /hard state was written by a newer version \(format level 99\): start the version of Quorate that wrote it/,
     );
     expect(slots.slots.map((slot) => Buffer.from(slot ?? []).toString('latin1'))).toEqual(before);
     expect((await HardStateFile.open(slots, 99)).state).toMatchObject({ formatLevel: 1, formatLevelWritten: 99 });
-    expect(() => file.write(stateOf(3))).toThrow('a format level never goes back');
+    expect(() => file.write(makeState(3))).toThrow('a format level never goes back');
   });
 
-  test('a file never written is fresh', async () => {
+  test('reports a file that was never written as fresh', async () => {
     const file = await HardStateFile.open(new MemorySlots());
     expect([file.problem, file.state, file.counter]).toEqual(['fresh', null, 0]);
   });
 
-  test('what was written is read, whole, and the counter grows with every write', async () => {
-    const state = { ...stateOf(3), clusterId: null, vote: null, promised: emptyLog, own: emptyLog, modeEpoch: 4 };
+  test('round-trips the state, and increments the counter on every write', async () => {
+    const state = { ...makeState(3), clusterId: null, vote: null, promised: emptyLog, own: emptyLog, modeEpoch: 4 };
     const slots = new MemorySlots();
     const first = await HardStateFile.open(slots);
     await first.write(state);
@@ -107,13 +107,13 @@ describe('hard state', () => {
     expect(second.counter).toBe(2);
   });
 
-  test('every torn write leaves the old state or the new one, and never neither', async () => {
+  test('a torn write always leaves either the old or the new state', async () => {
     for (const terms of [0, 1, 2, 3, 4]) {
-      const before = await written(terms);
+      const before = await createWrittenSlots(terms);
       const after = new MemorySlots(before.slots);
-      await (await HardStateFile.open(after)).write(stateOf(terms + 1));
+      await (await HardStateFile.open(after)).write(makeState(terms + 1));
       const { first, bytes } = after.writes.at(-1) ?? { first: 0, bytes: new Uint8Array(0) };
-      // The opening wrote once by itself when there was a state.
+      // Opening a file that has a state also writes it once.
       const opened = new MemorySlots(before.slots);
       await HardStateFile.open(opened);
       await fc.assert(
@@ -122,11 +122,11 @@ describe('hard state', () => {
           fc.uint8Array({ minLength: 512, maxLength: 512 }),
           async (sectors, noise) => {
             const torn = new MemorySlots(opened.slots);
-            sectors.forEach((what, sector) => {
-              if (what === 'old') return;
-              const at = sector * 512;
-              const source = { new: bytes.subarray(at, at + 512), zero: new Uint8Array(512), noise }[what];
-              torn.slots[first + Math.floor(at / slotBytes)]?.set(source, at % slotBytes);
+            sectors.forEach((content, sector) => {
+              if (content === 'old') return;
+              const offset = sector * 512;
+              const source = { new: bytes.subarray(offset, offset + 512), zero: new Uint8Array(512), noise }[content];
+              torn.slots[first + Math.floor(offset / slotBytes)]?.set(source, offset % slotBytes);
             });
             const file = await HardStateFile.open(torn);
             if (terms === 0 && file.state === null) expect(['fresh', 'unreadable']).toContain(file.problem);
@@ -138,48 +138,48 @@ describe('hard state', () => {
     }
   });
 
-  test('one whole new copy is enough for the new state', async () => {
-    const slots = await written(2);
+  test('one intact copy is enough to recover the new state', async () => {
+    const slots = await createWrittenSlots(2);
     slots.slots[0]?.fill(0x5a);
     const file = await HardStateFile.open(slots);
     expect([file.problem, file.state?.term]).toEqual(['copy damaged', 2]);
   });
 
-  test('opening heals a damaged copy', async () => {
-    const slots = await written(2);
+  test('opening repairs a corrupt copy', async () => {
+    const slots = await createWrittenSlots(2);
     slots.slots[0]?.fill(0);
     await HardStateFile.open(slots);
-    const again = await HardStateFile.open(slots);
-    expect(again.state?.term).toBe(2);
+    const reopened = await HardStateFile.open(slots);
+    expect(reopened.state?.term).toBe(2);
     expect((await HardStateFile.open(slots)).problem).toBe('none');
   });
 
   test.each([
     ['garbage', 0x5a],
     ['zeros', 0],
-  ])('a generation of %s is reported: it may have been the newest', async (_, fill) => {
-    const slots = await written(4);
+  ])('reports a generation overwritten with %s, because it may have been the newest', async (_, fill) => {
+    const slots = await createWrittenSlots(4);
     slots.slots[0]?.fill(fill);
     slots.slots[1]?.fill(fill);
     const file = await HardStateFile.open(slots);
     expect([file.problem, file.state?.term]).toEqual(['generation lost', 3]);
   });
 
-  test('when nothing is intact but something was written, it is unreadable and not fresh (rule A3)', async () => {
-    const slots = await written(4);
+  test('reports a written file with no intact slot as unreadable, not fresh (rule A3)', async () => {
+    const slots = await createWrittenSlots(4);
     for (const slot of slots.slots) slot[20] = (slot[20] ?? 0) ^ 1;
     const file = await HardStateFile.open(slots);
     expect([file.problem, file.state, file.counter]).toEqual(['unreadable', null, 0]);
   });
 
-  test('one write is in flight; the newest of those that wait follows it', async () => {
+  test('coalesces the writes that queue behind an in-flight write into the newest', async () => {
     const slots = new MemorySlots();
     const file = await HardStateFile.open(slots);
     const gate = Promise.withResolvers<void>();
     slots.gate = gate.promise;
     const durable: string[] = [];
     const writes = [1, 2, 3, 4].map((term) =>
-      file.write(stateOf(term)).then(() => durable.push(`${term} when ${file.state?.term ?? 'nothing'} is durable`)),
+      file.write(makeState(term)).then(() => durable.push(`${term} when ${file.state?.term ?? 'nothing'} is durable`)),
     );
     expect([file.state, slots.writes.length]).toEqual([null, 0]);
     gate.resolve();
@@ -193,10 +193,10 @@ describe('hard state', () => {
     ]);
   });
 
-  test('writes asked for in any rhythm resolve only once a state as new is durable, and never overlap', async () => {
-    const anyRhythm = fc.array(fc.record({ pauseTurns: fc.nat(6), writeTurns: fc.nat(6) }), { maxLength: 20 });
+  test('with any timing, writes never overlap and resolve only when their state or a newer one is durable', async () => {
+    const anySchedule = fc.array(fc.record({ pauseTurns: fc.nat(6), writeTurns: fc.nat(6) }), { maxLength: 20 });
     await fc.assert(
-      fc.asyncProperty(anyRhythm, async (rhythm) => {
+      fc.asyncProperty(anySchedule, async (schedule) => {
         const slots = new MemorySlots();
         const file = await HardStateFile.open(slots);
         let inFlight = 0;
@@ -204,33 +204,33 @@ describe('hard state', () => {
         slots.write = async (first, bytes) => {
           inFlight += 1;
           expect(inFlight).toBe(1);
-          await turns(rhythm[slots.writes.length]?.writeTurns ?? 0);
+          await waitMicrotasks(schedule[slots.writes.length]?.writeTurns ?? 0);
           inFlight -= 1;
           await write(first, bytes);
         };
-        const all: Promise<void>[] = [];
-        for (const [position, { pauseTurns }] of rhythm.entries()) {
-          const newEnough = (): void => expect(file.state?.term).toBeGreaterThanOrEqual(position + 1);
-          all.push(file.write(stateOf(position + 1)).then(newEnough));
-          await turns(pauseTurns);
+        const pending: Promise<void>[] = [];
+        for (const [position, { pauseTurns }] of schedule.entries()) {
+          const expectDurable = (): void => expect(file.state?.term).toBeGreaterThanOrEqual(position + 1);
+          pending.push(file.write(makeState(position + 1)).then(expectDurable));
+          await waitMicrotasks(pauseTurns);
         }
-        await Promise.all(all);
+        await Promise.all(pending);
         const reopened = await HardStateFile.open(new MemorySlots(slots.slots));
-        expect(reopened.state?.term).toBe(rhythm.length > 0 ? rhythm.length : undefined);
+        expect(reopened.state?.term).toBe(schedule.length > 0 ? schedule.length : undefined);
       }),
     );
   });
 
-  test('a failed write is final (rule A5)', async () => {
+  test('rejects every write after a failed one (rule A5)', async () => {
     const slots = new MemorySlots();
     const file = await HardStateFile.open(slots);
-    await file.write(stateOf(1));
+    await file.write(makeState(1));
     slots.failure = new Error('EIO');
-    const [first, second] = [file.write(stateOf(2)), file.write(stateOf(3))];
+    const [first, second] = [file.write(makeState(2)), file.write(makeState(3))];
     await expect(first).rejects.toThrow('restart the node');
     await expect(second).rejects.toThrow('restart the node');
     slots.failure = null;
-    await expect(file.write(stateOf(4))).rejects.toThrow('restart the node');
+    await expect(file.write(makeState(4))).rejects.toThrow('restart the node');
     expect(file.state?.term).toBe(1);
   });
 
@@ -240,8 +240,8 @@ describe('hard state', () => {
     ['a vote', { vote: null }],
     ['a cluster', { clusterId: 'c2' }],
     ['an incarnation', { incarnation: '00fe' }],
-  ])('%s is never taken back', async (_, change) => {
-    const file = await HardStateFile.open(await written(2));
-    expect(() => file.write({ ...stateOf(2), ...change })).toThrow();
+  ])('rejects reverting or changing %s', async (_, change) => {
+    const file = await HardStateFile.open(await createWrittenSlots(2));
+    expect(() => file.write({ ...makeState(2), ...change })).toThrow();
   });
 });

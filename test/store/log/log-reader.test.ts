@@ -1,4 +1,4 @@
-/** Damaged entries of one log, and the other nodes as a list of questions and whatever the test answers. */
+/** Repair of corrupt log entries. The fixture records fetch requests, and each test plays the peers that respond. */
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -26,10 +26,10 @@ import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const [n2, n3] = [asNodeId('n2'), asNodeId('n3')];
 
-class Stage {
+class Fixture {
   readonly machine = new Machine(1);
   readonly entries: readonly Entry[];
-  /** `peer index`, at their times since the damage was met. */
+  /** The fetches sent, as `PEER INDEX at N`, where N counts the retry intervals since the log was opened. */
   readonly asked: string[] = [];
   readonly log: string[] = [];
   onLog: (line: string) => void = () => undefined;
@@ -37,8 +37,8 @@ class Stage {
   failure: Error | null = null;
   committed = asIndex(12);
   termAt: (index: LogIndex) => Term | undefined = () => asTerm(1);
-  lastAsked: EntryRef | null = null;
-  #repair: LogReader | null = null;
+  lastFetch: EntryRef | null = null;
+  #reader: LogReader | null = null;
   #startMs = 0;
 
   constructor(entries: readonly Entry[] = makeChain(12)) {
@@ -59,31 +59,31 @@ class Stage {
       await written.flush();
       return BlockLog.open({ keyValue, maxCacheBytes: 0 });
     });
-    const note = (level: string) => (_: object, message: string) => {
+    const record = (level: string) => (_: object, message: string) => {
       this.log.push(`${level}: ${message}`);
       this.onLog(`${level}: ${message}`);
     };
-    this.#repair = new LogReader({
+    this.#reader = new LogReader({
       log,
       clock: machine.platform.clock,
-      logger: { debug: note('debug'), info: note('info'), warn: note('warn'), error: note('error') },
+      logger: { debug: record('debug'), info: record('info'), warn: record('warn'), error: record('error') },
       peers: () => [n2, n3],
-      sendFetch: (peer, wanted) => {
+      sendFetch: (peer, ref) => {
         if (!this.connected.has(peer)) return false;
-        const afterMs = Math.round((machine.scheduler.nowMs - this.#startMs) / limits.repairRetryMs);
-        this.asked.push(`${peer} ${wanted.index} at ${afterMs}`);
-        this.lastAsked = wanted;
+        const retryIntervals = Math.round((machine.scheduler.nowMs - this.#startMs) / limits.repairRetryMs);
+        this.asked.push(`${peer} ${ref.index} at ${retryIntervals}`);
+        this.lastFetch = ref;
         return true;
       },
       fatal: (error) => (this.failure = error),
     });
-    this.#repair.setRaftState({ committed: () => this.committed, termAt: (index) => this.termAt(index) });
+    this.#reader.setRaftState({ committed: () => this.committed, termAt: (index) => this.termAt(index) });
     this.#startMs = machine.scheduler.nowMs;
   }
 
-  get repair(): LogReader {
-    if (this.#repair === null) throw new Error('not opened');
-    return this.#repair;
+  get reader(): LogReader {
+    if (this.#reader === null) throw new Error('not opened');
+    return this.#reader;
   }
 
   entry(index: number): Entry {
@@ -92,7 +92,7 @@ class Stage {
     return entry;
   }
 
-  flip(...indexes: readonly number[]): void {
+  corrupt(...indexes: readonly number[]): void {
     for (const index of indexes) this.machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
   }
 
@@ -107,364 +107,366 @@ class Stage {
     await scheduler.run({ untilMs: scheduler.nowMs + durationMs });
   }
 
-  /** Begins to read; the outcome stands in `ended` once there is one. */
+  /** Starts a read. `outcome` is null until the read settles. */
   read(index: number, timeoutMs = Infinity, reads?: Limiter): { ended: Entry | Error | null } {
-    const reading: { ended: Entry | Error | null } = { ended: null };
-    this.repair.read(asIndex(index), this.machine.platform.clock.monotonicMs() + timeoutMs, reads).then(
-      (entry) => (reading.ended = entry),
-      (error: unknown) => (reading.ended = error instanceof Error ? error : new Error(String(error))),
+    const pendingRead: { ended: Entry | Error | null } = { ended: null };
+    this.reader.read(asIndex(index), this.machine.platform.clock.monotonicMs() + timeoutMs, reads).then(
+      (entry) => (pendingRead.ended = entry),
+      (error: unknown) => (pendingRead.ended = error instanceof Error ? error : new Error(String(error))),
     );
-    return reading;
+    return pendingRead;
   }
 }
 
-async function staged(entries?: readonly Entry[]): Promise<Stage> {
-  const stage = new Stage(entries);
-  await stage.open();
-  return stage;
+async function openFixture(entries?: readonly Entry[]): Promise<Fixture> {
+  const fixture = new Fixture(entries);
+  await fixture.open();
+  return fixture;
 }
 
-const fewMs = 20;
+const settleMs = 20;
 
-describe('who is asked', () => {
-  test('one node after the other, until the entry is here; then all who wait for it go on', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    const readings = [stage.read(5), stage.read(5)];
-    await stage.runFor(2 * limits.repairRetryMs + fewMs);
-    expect(stage.asked).toEqual(['n3 5 at 0', 'n2 5 at 1', 'n3 5 at 2']);
-    expect([stage.repair.corruptCount, stage.repair.repairedCount]).toEqual([1, 0]);
-    stage.repair.receive(n2, stage.entry(5));
-    // The answer comes twice.
-    stage.repair.receive(n2, stage.entry(5));
-    await stage.runFor(fewMs);
-    stage.repair.receive(n3, stage.entry(5));
-    await stage.runFor(10 * limits.repairRetryMs);
-    expect(readings.map(({ ended }) => ended)).toMatchObject([
-      { hash: stage.entry(5).hash },
-      { hash: stage.entry(5).hash },
+describe('fetching a corrupt entry', () => {
+  test('tries the peers round-robin until a copy arrives, and then resumes all waiting reads', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    const pendingReads = [fixture.read(5), fixture.read(5)];
+    await fixture.runFor(2 * limits.repairRetryMs + settleMs);
+    expect(fixture.asked).toEqual(['n3 5 at 0', 'n2 5 at 1', 'n3 5 at 2']);
+    expect([fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0]);
+    fixture.reader.receive(n2, fixture.entry(5));
+    // The response is duplicated.
+    fixture.reader.receive(n2, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    fixture.reader.receive(n3, fixture.entry(5));
+    await fixture.runFor(10 * limits.repairRetryMs);
+    expect(pendingReads.map(({ ended: outcome }) => outcome)).toMatchObject([
+      { hash: fixture.entry(5).hash },
+      { hash: fixture.entry(5).hash },
     ]);
-    expect([stage.repair.corruptCount, stage.repair.repairedCount, stage.asked.length]).toEqual([0, 1, 3]);
-    expect(stage.log).toEqual([
+    expect([fixture.reader.corruptCount, fixture.reader.repairedCount, fixture.asked.length]).toEqual([0, 1, 3]);
+    expect(fixture.log).toEqual([
       'warn: a log entry is damaged on this node, which gets it from another node by itself',
       'info: a damaged log entry was repaired',
     ]);
   });
 
-  test('who waits for it keeps no place among the reads of the disk', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    const reads = new DiskReadSemaphore(stage.machine.platform.clock, 1).limiter(Infinity);
-    const [damaged, whole] = [stage.read(5, Infinity, reads), stage.read(7, Infinity, reads)];
-    await stage.runFor(fewMs);
-    expect([damaged.ended, whole.ended]).toMatchObject([null, { hash: stage.entry(7).hash }]);
-    stage.repair.receive(n3, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect(damaged.ended).toMatchObject({ hash: stage.entry(5).hash });
+  test('a read that waits for a repair releases its disk read permit', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    const reads = new DiskReadSemaphore(fixture.machine.platform.clock, 1).limiter(Infinity);
+    const [corruptRead, intactRead] = [fixture.read(5, Infinity, reads), fixture.read(7, Infinity, reads)];
+    await fixture.runFor(settleMs);
+    expect([corruptRead.ended, intactRead.ended]).toMatchObject([null, { hash: fixture.entry(7).hash }]);
+    fixture.reader.receive(n3, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect(corruptRead.ended).toMatchObject({ hash: fixture.entry(5).hash });
   });
 
-  test('the next one at once when a node says that it lacks the entry; after all did, at the time of the next try', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    stage.read(5);
-    await stage.runFor(fewMs);
-    const lacking = (peer: NodeId): void =>
-      stage.repair.handleFetchMiss(peer, { index: asIndex(5), hash: stage.entry(5).hash });
-    // Not the one that was asked, not what it was asked for.
-    lacking(n2);
-    stage.repair.handleFetchMiss(n3, { index: asIndex(5), hash: stage.entry(6).hash });
-    stage.repair.handleFetchMiss(n3, { index: asIndex(6), hash: stage.entry(5).hash });
-    await stage.runFor(fewMs);
-    expect(stage.asked).toEqual(['n3 5 at 0']);
-    lacking(n3);
-    lacking(n3);
-    await stage.runFor(fewMs);
-    expect(stage.asked).toEqual(['n3 5 at 0', 'n2 5 at 0']);
-    lacking(n2);
-    await stage.runFor(fewMs);
-    expect(stage.asked.length).toBe(2);
-    await stage.runFor(limits.repairRetryMs);
-    expect(stage.asked).toEqual(['n3 5 at 0', 'n2 5 at 0', 'n3 5 at 1']);
+  test('tries the next peer immediately after a miss, and waits for the retry interval once all have missed', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    fixture.read(5);
+    await fixture.runFor(settleMs);
+    const reportMiss = (peer: NodeId): void =>
+      fixture.reader.handleFetchMiss(peer, { index: asIndex(5), hash: fixture.entry(5).hash });
+    // Ignore misses from a different peer, or for a different hash or index.
+    reportMiss(n2);
+    fixture.reader.handleFetchMiss(n3, { index: asIndex(5), hash: fixture.entry(6).hash });
+    fixture.reader.handleFetchMiss(n3, { index: asIndex(6), hash: fixture.entry(5).hash });
+    await fixture.runFor(settleMs);
+    expect(fixture.asked).toEqual(['n3 5 at 0']);
+    reportMiss(n3);
+    reportMiss(n3);
+    await fixture.runFor(settleMs);
+    expect(fixture.asked).toEqual(['n3 5 at 0', 'n2 5 at 0']);
+    reportMiss(n2);
+    await fixture.runFor(settleMs);
+    expect(fixture.asked.length).toBe(2);
+    await fixture.runFor(limits.repairRetryMs);
+    expect(fixture.asked).toEqual(['n3 5 at 0', 'n2 5 at 0', 'n3 5 at 1']);
   });
 
-  test('for what was replaced and is back, whole but of another term; it is never served', async () => {
-    const stage = await staged();
-    const { hash: _, ...replaced } = { ...stage.entry(5), term: asTerm(stage.entry(5).term + 1) };
-    stage.put(sealEntry(replaced));
-    const reading = stage.read(5);
-    await stage.runFor(fewMs);
-    expect([reading.ended, stage.asked]).toEqual([null, ['n3 5 at 0']]);
-    stage.repair.receive(n3, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect(reading.ended).toMatchObject({ hash: stage.entry(5).hash });
+  test('repairs a resurrected entry of another term, and never returns it', async () => {
+    const fixture = await openFixture();
+    const { hash: _, ...replaced } = { ...fixture.entry(5), term: asTerm(fixture.entry(5).term + 1) };
+    fixture.put(sealEntry(replaced));
+    const pendingRead = fixture.read(5);
+    await fixture.runFor(settleMs);
+    expect([pendingRead.ended, fixture.asked]).toEqual([null, ['n3 5 at 0']]);
+    fixture.reader.receive(n3, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect(pendingRead.ended).toMatchObject({ hash: fixture.entry(5).hash });
   });
 
-  test('nobody who is not connected, and whoever comes back', async () => {
-    const stage = await staged();
-    stage.connected.clear();
-    stage.flip(5);
-    stage.read(5);
-    await stage.runFor(3 * limits.repairRetryMs + fewMs);
-    expect(stage.asked).toEqual([]);
-    stage.connected.add(n2);
-    await stage.runFor(2 * limits.repairRetryMs);
-    expect(stage.asked).toEqual(['n2 5 at 4', 'n2 5 at 5']);
+  test('skips disconnected peers until they reconnect', async () => {
+    const fixture = await openFixture();
+    fixture.connected.clear();
+    fixture.corrupt(5);
+    fixture.read(5);
+    await fixture.runFor(3 * limits.repairRetryMs + settleMs);
+    expect(fixture.asked).toEqual([]);
+    fixture.connected.add(n2);
+    await fixture.runFor(2 * limits.repairRetryMs);
+    expect(fixture.asked).toEqual(['n2 5 at 4', 'n2 5 at 5']);
   });
 
   test.each([0, 1, 2, 3, 4, 5, 6, 7, 8])(
-    'for what is met %i microtasks after the last one was repaired, too',
+    'fetches an entry found corrupt %i microtasks after the previous repair',
     async (microtasks) => {
-      const stage = await staged();
-      stage.flip(5, 9);
-      stage.read(5);
-      await stage.runFor(fewMs);
-      const meetLater = (left: number): void => {
-        if (left === 0) stage.repair.reportCorruption(asIndex(9), 'its checksum does not match');
-        else queueMicrotask(() => meetLater(left - 1));
+      const fixture = await openFixture();
+      fixture.corrupt(5, 9);
+      fixture.read(5);
+      await fixture.runFor(settleMs);
+      const reportLater = (remaining: number): void => {
+        if (remaining === 0) fixture.reader.reportCorruption(asIndex(9), 'its checksum does not match');
+        else queueMicrotask(() => reportLater(remaining - 1));
       };
-      stage.onLog = (line) => {
-        if (line.startsWith('info')) queueMicrotask(() => meetLater(microtasks));
+      fixture.onLog = (line) => {
+        if (line.startsWith('info')) queueMicrotask(() => reportLater(microtasks));
       };
-      stage.repair.receive(n3, stage.entry(5));
-      await stage.runFor(fewMs);
-      expect(stage.asked.at(-1)).toBe('n3 9 at 0');
+      fixture.reader.receive(n3, fixture.entry(5));
+      await fixture.runFor(settleMs);
+      expect(fixture.asked.at(-1)).toBe('n3 9 at 0');
     },
   );
 
-  test('nobody knows it: told once, and asked on', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    stage.read(5);
-    await stage.runFor(40 * limits.repairRetryMs);
-    expect(stage.asked.length).toBeGreaterThan(35);
-    expect(stage.log.filter((line) => line.startsWith('error'))).toEqual([
+  test('logs one error and keeps retrying if no peer has the entry', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    fixture.read(5);
+    await fixture.runFor(40 * limits.repairRetryMs);
+    expect(fixture.asked.length).toBeGreaterThan(35);
+    expect(fixture.log.filter((line) => line.startsWith('error'))).toEqual([
       'error: no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
     ]);
-    expect(stage.repair.corruptCount).toBe(1);
+    expect(fixture.reader.corruptCount).toBe(1);
   });
 
-  test('for so many entries at a time; an answer makes room for the next', async () => {
-    const stage = await staged();
-    const hurt = [1, 3, 5, 7, 9, 11];
-    stage.flip(...hurt);
-    const readings = hurt.map((index) => stage.read(index));
-    await stage.runFor(fewMs);
-    expect(stage.asked.length).toBe(limits.repairsAtOnce);
-    stage.repair.receive(n2, stage.entry(3));
-    await stage.runFor(fewMs);
-    expect(stage.asked.slice(limits.repairsAtOnce)).toEqual([expect.stringMatching(/^n[23] (?!3)\d+ at 0$/)]);
+  test('limits concurrent repairs, and starts the next when one finishes', async () => {
+    const fixture = await openFixture();
+    const corruptIndexes = [1, 3, 5, 7, 9, 11];
+    fixture.corrupt(...corruptIndexes);
+    const pendingReads = corruptIndexes.map((index) => fixture.read(index));
+    await fixture.runFor(settleMs);
+    expect(fixture.asked.length).toBe(limits.repairsAtOnce);
+    fixture.reader.receive(n2, fixture.entry(3));
+    await fixture.runFor(settleMs);
+    expect(fixture.asked.slice(limits.repairsAtOnce)).toEqual([expect.stringMatching(/^n[23] (?!3)\d+ at 0$/)]);
     for (let round = 0; round < 3; round += 1) {
-      for (const index of hurt) stage.repair.receive(n2, stage.entry(index));
-      await stage.runFor(fewMs);
+      for (const index of corruptIndexes) fixture.reader.receive(n2, fixture.entry(index));
+      await fixture.runFor(settleMs);
     }
-    expect(readings.every(({ ended }) => ended !== null && 'hash' in ended)).toBe(true);
-    expect(stage.repair.repairedCount).toBe(6);
+    expect(pendingReads.every(({ ended: outcome }) => outcome !== null && 'hash' in outcome)).toBe(true);
+    expect(fixture.reader.repairedCount).toBe(6);
   });
 
-  test('of neighbours the highest alone, as nothing intact names the others', async () => {
-    const stage = await staged();
-    stage.flip(4, 5, 6);
-    const reading = stage.read(4);
-    await stage.runFor(fewMs);
-    expect(stage.asked).toEqual(['n2 6 at 0']);
+  test("repairs adjacent entries from the highest down, because each holds its predecessor's hash", async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(4, 5, 6);
+    const pendingRead = fixture.read(4);
+    await fixture.runFor(settleMs);
+    expect(fixture.asked).toEqual(['n2 6 at 0']);
     for (const index of [6, 5, 4]) {
-      stage.repair.receive(n2, stage.entry(index));
-      await stage.runFor(fewMs);
+      fixture.reader.receive(n2, fixture.entry(index));
+      await fixture.runFor(settleMs);
     }
-    expect(stage.asked).toEqual(['n2 6 at 0', 'n3 5 at 0', 'n2 4 at 0']);
-    expect(reading.ended).toMatchObject({ hash: stage.entry(4).hash });
+    expect(fixture.asked).toEqual(['n2 6 at 0', 'n3 5 at 0', 'n2 4 at 0']);
+    expect(pendingRead.ended).toMatchObject({ hash: fixture.entry(4).hash });
   });
 
-  test('the next one first when it was damaged between the question and the answer', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    const reading = stage.read(5);
-    await stage.runFor(fewMs);
-    stage.flip(6);
-    stage.repair.receive(n3, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect([stage.failure, stage.repair.corruptCount, reading.ended]).toEqual([null, 2, null]);
-    stage.repair.receive(n3, stage.entry(6));
-    await stage.runFor(fewMs);
-    stage.repair.receive(n3, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect(stage.asked.map((asked) => asked.split(' ')[1])).toEqual(['5', '6', '5']);
-    expect([reading.ended, stage.repair.repairedCount]).toMatchObject([{ hash: stage.entry(5).hash }, 2]);
+  test('repairs the successor first if it became corrupt during the fetch', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    const pendingRead = fixture.read(5);
+    await fixture.runFor(settleMs);
+    fixture.corrupt(6);
+    fixture.reader.receive(n3, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect([fixture.failure, fixture.reader.corruptCount, pendingRead.ended]).toEqual([null, 2, null]);
+    fixture.reader.receive(n3, fixture.entry(6));
+    await fixture.runFor(settleMs);
+    fixture.reader.receive(n3, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect(fixture.asked.map((line) => line.split(' ')[1])).toEqual(['5', '6', '5']);
+    expect([pendingRead.ended, fixture.reader.repairedCount]).toMatchObject([{ hash: fixture.entry(5).hash }, 2]);
   });
 
-  test('nobody for what is not committed: that may be replaced, and is an error as before', async () => {
-    const stage = await staged();
-    stage.committed = asIndex(4);
-    stage.flip(5);
-    const reading = stage.read(5);
-    await stage.runFor(limits.repairRetryMs);
-    expect(reading.ended).toMatchObject({ name: 'DamagedError', index: 5 });
-    expect([stage.asked, stage.repair.corruptCount]).toEqual([[], 0]);
+  test('fails the read of an uncommitted entry without fetching it, because it may be replaced', async () => {
+    const fixture = await openFixture();
+    fixture.committed = asIndex(4);
+    fixture.corrupt(5);
+    const pendingRead = fixture.read(5);
+    await fixture.runFor(limits.repairRetryMs);
+    expect(pendingRead.ended).toMatchObject({ name: 'DamagedError', index: 5 });
+    expect([fixture.asked, fixture.reader.corruptCount]).toEqual([[], 0]);
   });
 
-  test('nobody for an entry that is whole when it is looked at again', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    stage.flip(6);
-    const reading = stage.read(5);
-    await stage.runFor(fewMs);
-    expect(stage.asked).toEqual(['n2 6 at 0']);
-    stage.put(stage.entry(5));
-    stage.put(stage.entry(6));
-    await stage.runFor(2 * limits.repairRetryMs);
-    expect(reading.ended).toMatchObject({ hash: stage.entry(5).hash });
-    expect([stage.asked.length, stage.repair.corruptCount, stage.repair.repairedCount]).toEqual([1, 0, 0]);
+  test('stops fetching an entry that is intact when it is reread', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    fixture.corrupt(6);
+    const pendingRead = fixture.read(5);
+    await fixture.runFor(settleMs);
+    expect(fixture.asked).toEqual(['n2 6 at 0']);
+    fixture.put(fixture.entry(5));
+    fixture.put(fixture.entry(6));
+    await fixture.runFor(2 * limits.repairRetryMs);
+    expect(pendingRead.ended).toMatchObject({ hash: fixture.entry(5).hash });
+    expect([fixture.asked.length, fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0, 0]);
   });
 });
 
-describe('what is believed', () => {
-  test('nothing that was not asked for, by its index and its hash', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    stage.repair.receive(n2, stage.entry(5));
-    stage.read(5);
-    await stage.runFor(fewMs);
-    const before = stage.machine.disk.entries('log');
-    const [stranger] = makeEntriesAfter(stage.entry(4), [1], 'another ') as [Entry];
-    const notMine: readonly Entry[] = [
-      stranger,
-      { ...stranger, hash: stage.entry(5).hash },
-      { ...stage.entry(5), payload: stranger.payload },
-      stage.entry(6),
+describe('validating a copy', () => {
+  test('ignores a copy that was not requested, or has the wrong index, hash or payload', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.read(5);
+    await fixture.runFor(settleMs);
+    const before = fixture.machine.disk.entries('log');
+    const [foreign] = makeEntriesAfter(fixture.entry(4), [1], 'another ') as [Entry];
+    const invalidCopies: readonly Entry[] = [
+      foreign,
+      { ...foreign, hash: fixture.entry(5).hash },
+      { ...fixture.entry(5), payload: foreign.payload },
+      fixture.entry(6),
     ];
-    for (const entry of notMine) stage.repair.receive(n2, entry);
-    await stage.runFor(fewMs);
-    expect(stage.machine.disk.entries('log')).toEqual(before);
-    expect([stage.repair.corruptCount, stage.failure]).toEqual([1, null]);
+    for (const entry of invalidCopies) fixture.reader.receive(n2, entry);
+    await fixture.runFor(settleMs);
+    expect(fixture.machine.disk.entries('log')).toEqual(before);
+    expect([fixture.reader.corruptCount, fixture.failure]).toEqual([1, null]);
   });
 
-  test('no entry of another term than Raft knows it to be of', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    stage.read(5);
-    await stage.runFor(fewMs);
-    stage.termAt = () => asTerm(2);
-    stage.repair.receive(n2, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect([stage.repair.corruptCount, stage.repair.repairedCount]).toEqual([1, 0]);
-    expect(stage.log.at(-1)).toBe(
+  test("rejects a copy whose term differs from the Raft core's", async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    fixture.read(5);
+    await fixture.runFor(settleMs);
+    fixture.termAt = () => asTerm(2);
+    fixture.reader.receive(n2, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect([fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0]);
+    expect(fixture.log.at(-1)).toBe(
       'warn: another node sent a wrong copy of a damaged log entry. This node drops it and asks again',
     );
   });
 
-  test('no name from an entry that was replaced and stands there again: it comes first', async () => {
-    // Entries 5 and 6 were replaced in term 2; the disk brought the old 6 back, and spoilt 5.
+  test('does not trust the hash in a resurrected successor, and repairs that entry first', async () => {
+    // Entries 5 and 6 were replaced in term 2. The disk then resurrected the old entry 6 and corrupted entry 5.
     const common = makeChain(4);
-    const kept = makeEntriesAfter(common[3] as Entry, [2, 2, 2]);
-    const stage = await staged([...common, ...kept]);
-    stage.termAt = (index) => asTerm(index < 5 ? 1 : 2);
-    stage.committed = asIndex(7);
+    const current = makeEntriesAfter(common[3] as Entry, [2, 2, 2]);
+    const fixture = await openFixture([...common, ...current]);
+    fixture.termAt = (index) => asTerm(index < 5 ? 1 : 2);
+    fixture.committed = asIndex(7);
     const [, replaced] = makeEntriesAfter(common[3] as Entry, [1, 1]) as [Entry, Entry];
-    stage.put(replaced);
-    stage.flip(5);
-    const reading = stage.read(5);
-    await stage.runFor(fewMs);
-    expect(stage.asked).toEqual(['n2 6 at 0']);
-    expect(stage.lastAsked?.hash).toBe(kept[1]?.hash);
-    stage.repair.receive(n2, stage.entry(6));
-    await stage.runFor(fewMs);
-    expect(stage.lastAsked).toEqual({ index: 5, hash: kept[0]?.hash });
-    stage.repair.receive(n2, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect(reading.ended).toMatchObject({ hash: kept[0]?.hash });
+    fixture.put(replaced);
+    fixture.corrupt(5);
+    const pendingRead = fixture.read(5);
+    await fixture.runFor(settleMs);
+    expect(fixture.asked).toEqual(['n2 6 at 0']);
+    expect(fixture.lastFetch?.hash).toBe(current[1]?.hash);
+    fixture.reader.receive(n2, fixture.entry(6));
+    await fixture.runFor(settleMs);
+    expect(fixture.lastFetch).toEqual({ index: 5, hash: current[0]?.hash });
+    fixture.reader.receive(n2, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect(pendingRead.ended).toMatchObject({ hash: current[0]?.hash });
   });
 });
 
-describe('who waits', () => {
-  test('gives up at the deadline with a sentence; the repair goes on without', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    const [short, long] = [stage.read(5, 700), stage.read(5)];
-    await stage.runFor(699);
+describe('a waiting read', () => {
+  test('fails at its deadline while the repair continues', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    const [short, long] = [fixture.read(5, 700), fixture.read(5)];
+    await fixture.runFor(699);
     expect(short.ended).toBeNull();
-    await stage.runFor(fewMs);
+    await fixture.runFor(settleMs);
     expect(short.ended).toMatchObject({
       code: 'unavailable',
       message:
         'log entry 5 is damaged on this node, which is getting it from another node: ask another node, or retry later',
     });
-    stage.repair.receive(n2, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect(long.ended).toMatchObject({ hash: stage.entry(5).hash });
-    expect(stage.repair.getRepairError(asIndex(5))).toBeNull();
+    fixture.reader.receive(n2, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect(long.ended).toMatchObject({ hash: fixture.entry(5).hash });
+    expect(fixture.reader.getRepairError(asIndex(5))).toBeNull();
   });
 
-  test('is sent away when the log closes, and no question follows', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    const reading = stage.read(5);
-    await stage.runFor(fewMs);
-    stage.repair.close();
-    stage.repair.receive(n2, stage.entry(5));
-    await stage.machine.wait(stage.repair.idle());
-    await stage.runFor(5 * limits.repairRetryMs);
-    expect(reading.ended).toMatchObject({ message: 'the log is closed' });
-    expect([stage.asked.length, stage.repair.repairedCount, stage.machine.scheduler.pendingCount]).toEqual([1, 0, 0]);
+  test('fails when the reader closes, and no further fetch is sent', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    const pendingRead = fixture.read(5);
+    await fixture.runFor(settleMs);
+    fixture.reader.close();
+    fixture.reader.receive(n2, fixture.entry(5));
+    await fixture.machine.wait(fixture.reader.idle());
+    await fixture.runFor(5 * limits.repairRetryMs);
+    expect(pendingRead.ended).toMatchObject({ message: 'the log is closed' });
+    expect([fixture.asked.length, fixture.reader.repairedCount, fixture.machine.scheduler.pendingCount]).toEqual([
+      1, 0, 0,
+    ]);
   });
 
-  test('and a repair that cannot be written stops the node (rule A5)', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    const reading = stage.read(5);
-    await stage.runFor(fewMs);
-    stage.machine.disk.fail('log', 'io');
-    stage.repair.receive(n2, stage.entry(5));
-    await stage.runFor(fewMs);
-    expect(stage.failure?.message).toContain('the log could not be written');
-    expect(reading.ended).toMatchObject({ message: 'the log is closed' });
+  test('fails when the repair cannot be written, which stops the node (rule A5)', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    const pendingRead = fixture.read(5);
+    await fixture.runFor(settleMs);
+    fixture.machine.disk.fail('log', 'io');
+    fixture.reader.receive(n2, fixture.entry(5));
+    await fixture.runFor(settleMs);
+    expect(fixture.failure?.message).toContain('the log could not be written');
+    expect(pendingRead.ended).toMatchObject({ message: 'the log is closed' });
   });
 });
 
-describe('a question of another node', () => {
-  const answerOf = (stage: Stage, index: number, hash = stage.entry(1).hash): Promise<Entry | null> =>
-    stage.machine.wait(stage.repair.handleFetch({ index: asIndex(index), hash }));
+describe('serving a fetch', () => {
+  const serveFetch = (fixture: Fixture, index: number, hash = fixture.entry(1).hash): Promise<Entry | null> =>
+    fixture.machine.wait(fixture.reader.handleFetch({ index: asIndex(index), hash }));
 
-  test('is answered with exactly the entry it names, committed or not', async () => {
-    const stage = await staged();
-    stage.committed = asIndex(4);
-    expect(await answerOf(stage, 5, stage.entry(5).hash)).toMatchObject({ hash: stage.entry(5).hash });
-    expect(await answerOf(stage, 5, stage.entry(4).hash)).toBeNull();
+  test('returns only the entry with the requested hash, even if it is uncommitted', async () => {
+    const fixture = await openFixture();
+    fixture.committed = asIndex(4);
+    expect(await serveFetch(fixture, 5, fixture.entry(5).hash)).toMatchObject({ hash: fixture.entry(5).hash });
+    expect(await serveFetch(fixture, 5, fixture.entry(4).hash)).toBeNull();
   });
 
-  test('is not answered from outside the log, nor with what is damaged; that is then repaired here', async () => {
-    const stage = await staged();
-    stage.flip(5);
-    expect(await answerOf(stage, 0)).toBeNull();
-    expect(await answerOf(stage, 13)).toBeNull();
-    expect(await answerOf(stage, 5, stage.entry(5).hash)).toBeNull();
-    expect(stage.repair.corruptCount).toBe(1);
-    stage.repair.close();
-    expect(await answerOf(stage, 6, stage.entry(6).hash)).not.toBeNull();
+  test('returns null for an entry that is out of range or corrupt, and starts repairing the corrupt one', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    expect(await serveFetch(fixture, 0)).toBeNull();
+    expect(await serveFetch(fixture, 13)).toBeNull();
+    expect(await serveFetch(fixture, 5, fixture.entry(5).hash)).toBeNull();
+    expect(fixture.reader.corruptCount).toBe(1);
+    fixture.reader.close();
+    expect(await serveFetch(fixture, 6, fixture.entry(6).hash)).not.toBeNull();
   });
 
-  test('is not answered by a node without a log, and does not stop it', async () => {
-    const stage = await staged();
-    stage.machine.crash('process');
-    stage.machine.disk.wipe();
-    const { disk } = stage.machine.platform;
-    const log = await stage.machine.run(async () => BlockLog.open({ keyValue: await disk.openKeyValue('log') }));
-    const repair = new LogReader({
+  test('returns null on a node without a log, and does not stop the node', async () => {
+    const fixture = await openFixture();
+    fixture.machine.crash('process');
+    fixture.machine.disk.wipe();
+    const { disk } = fixture.machine.platform;
+    const log = await fixture.machine.run(async () => BlockLog.open({ keyValue: await disk.openKeyValue('log') }));
+    const reader = new LogReader({
       log,
-      clock: stage.machine.platform.clock,
+      clock: fixture.machine.platform.clock,
       logger: silentLogger,
       peers: () => [],
       sendFetch: () => false,
-      fatal: (error) => (stage.failure = error),
+      fatal: (error) => (fixture.failure = error),
     });
-    expect(await repair.handleFetch({ index: asIndex(5), hash: stage.entry(5).hash })).toBeNull();
-    expect(stage.failure).toBeNull();
+    expect(await reader.handleFetch({ index: asIndex(5), hash: fixture.entry(5).hash })).toBeNull();
+    expect(fixture.failure).toBeNull();
   });
 
-  test('waits for its next try while as many are being answered as may be', async () => {
-    const stage = await staged();
-    const named = { index: asIndex(5), hash: stage.entry(5).hash };
-    const answers = Array.from({ length: limits.repairsAtOnce + 2 }, () => stage.repair.handleFetch(named));
-    const given = await stage.machine.wait(Promise.all(answers));
-    expect(given.filter((entry) => entry !== null)).toHaveLength(limits.repairsAtOnce);
+  test('returns null for requests beyond the concurrency limit', async () => {
+    const fixture = await openFixture();
+    const ref = { index: asIndex(5), hash: fixture.entry(5).hash };
+    const pending = Array.from({ length: limits.repairsAtOnce + 2 }, () => fixture.reader.handleFetch(ref));
+    const responses = await fixture.machine.wait(Promise.all(pending));
+    expect(responses.filter((entry) => entry !== null)).toHaveLength(limits.repairsAtOnce);
   });
 });

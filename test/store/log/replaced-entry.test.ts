@@ -1,6 +1,7 @@
 /**
- * Entry 3 is replaced by a conflict; later the batch that replaced it is lost (one flipped bit of the write-ahead log, or of a
- * table's key), and the old entry is back in its place: whole, chained to entry 2, and no longer of this log.
+ * A conflict replaces entry 3, and the batch that replaced it is later lost through a flipped bit in the write-ahead
+ * log or in a table key. This resurrects the old entry, which is intact and chains to entry 2, but no longer belongs to
+ * the log.
  */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -12,8 +13,13 @@ import { entryKey, replacedKey } from '../../../src/store/log/log-keys.ts';
 import { Machine } from '../machine.ts';
 import { makeEntriesAfter } from '../entry-fixtures.ts';
 
-/** The log with the old entry back, opened so that the newest `verifyBytes` are verified; and the entries it should hold. */
-async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: Machine; entries: Entry[] }> {
+/**
+ * Opens the log with the resurrected entry, verifying the last `verifyBytes`. Also returns the entries that the log
+ * should contain.
+ */
+async function openWithResurrectedEntry(
+  verifyBytes: number,
+): Promise<{ log: BlockLog; machine: Machine; entries: Entry[] }> {
   const machine = new Machine(1);
   const open = async (): Promise<BlockLog> =>
     BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), verifyBytes });
@@ -28,12 +34,12 @@ async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: M
   const old = makeEntriesAfter(emptyLog, [1, 1, 1]);
   const [, second] = old;
   if (second === undefined) throw new Error('three entries were made');
-  const replacing = makeEntriesAfter(getPosition(second), [2]);
-  const rest = makeEntriesAfter(getPosition(replacing[0] ?? second), Array<number>(20).fill(2));
+  const replacement = makeEntriesAfter(getPosition(second), [2]);
+  const rest = makeEntriesAfter(getPosition(replacement[0] ?? second), Array<number>(20).fill(2));
   let sequence = 0;
   for (const [truncateFrom, entries] of [
     [null, old],
-    [asIndex(3), replacing],
+    [asIndex(3), replacement],
     [null, rest],
   ] as const) {
     written.stage({ sequence: (sequence += 1), truncateFrom, entries });
@@ -41,17 +47,17 @@ async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: M
   }
   machine.crash('process');
   expect(machine.disk.dropBatch('log', 1)?.keys).toEqual([entryKey(3), replacedKey(3, 3, 2)]);
-  return { log: await machine.wait(open()), machine, entries: [...old.slice(0, 2), ...replacing, ...rest] };
+  return { log: await machine.wait(open()), machine, entries: [...old.slice(0, 2), ...replacement, ...rest] };
 }
 
-test('where opening verifies it, the log ends with a replaced entry that is back: it was the log once', async () => {
-  const { log } = await damaged(1 << 20);
+test('a resurrected entry in the verified tail becomes the end of the log, which is a valid earlier state', async () => {
+  const { log } = await openWithResurrectedEntry(1 << 20);
   expect(log.opened.reason).toContain('the hash chain is broken');
   expect([log.last.index, log.last.term]).toEqual([3, 1]);
 });
 
-test('where opening does not verify it, it is found where the terms of the log are, and removed', async () => {
-  const { log, machine, entries } = await damaged(500);
+test('a resurrected entry below the verified tail is detected while reading term runs, and can be repaired', async () => {
+  const { log, machine, entries } = await openWithResurrectedEntry(500);
   expect(log.last.index).toBe(entries.length);
   await expect(machine.wait(log.readTermRuns())).rejects.toMatchObject({
     index: 3,

@@ -1,4 +1,4 @@
-/** What an `erase` entry holds. */
+/** The payload of an `erase` entry. */
 import { expect, test } from 'vitest';
 import { asHash, asIndex } from '../../../src/raft/types.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
@@ -16,16 +16,16 @@ const record: TombstoneRecord = {
   by: null,
   atMs: 1_766_500_000_000,
   spans: 4_870,
-  traceIds: new Uint8Array(48).map((_, at) => at),
+  traceIds: new Uint8Array(48).map((_, i) => i),
 };
 
-test('a record comes back as it was, with a trace in 16 bytes', () => {
+test('round-trips, using 16 bytes per trace', () => {
   const payload = encodeTombstoneRecord(record);
   expect(decodeTombstoneRecord(payload)).toEqual(record);
   expect(payload.length - encodeTombstoneRecord({ ...record, traceIds: new Uint8Array(0) }).length).toBe(48);
 });
 
-test('a payload that is cut anywhere, or has no fields, is damaged', () => {
+test('reports a payload that is truncated inside its fields or a trace ID as corrupt', () => {
   const payload = encodeTombstoneRecord(record);
   for (let length = 0; length < payload.length; length += 1) {
     if ((payload.length - length) % 16 === 0 && length >= payload.length - 48) continue;

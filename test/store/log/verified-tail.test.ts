@@ -1,4 +1,4 @@
-/** Which entries of the tail are believed at open, with a hard state that promised it (rules A2, A4). */
+/** Which entries at the end of the log are trusted on open, given the durable tail in the hard state (rules A2, A4). */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -12,10 +12,14 @@ import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { Machine } from '../machine.ts';
 import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
-const founding = { clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 };
+const bootstrapOptions = {
+  clusterId: 'c1',
+  configuration: createVoterConfiguration([asReplicaId('n1#a')]),
+  formatLevel: 1,
+};
 
-/** A log on a disk, and the hands that spoil it before it is opened. */
-class Spoilt {
+/** A log on disk, with methods that inject faults before it is opened. */
+class FaultyLog {
   readonly machine = new Machine(1);
   readonly entries: readonly Entry[];
 
@@ -23,16 +27,16 @@ class Spoilt {
     this.entries = entries;
   }
 
-  static async of(entries: readonly Entry[]): Promise<Spoilt> {
-    const spoilt = new Spoilt(entries);
-    await spoilt.machine.run(async ({ platform }) => {
+  static async create(entries: readonly Entry[]): Promise<FaultyLog> {
+    const faulty = new FaultyLog(entries);
+    await faulty.machine.run(async ({ platform }) => {
       const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
-      await log.bootstrap(founding);
+      await log.bootstrap(bootstrapOptions);
       log.stage({ sequence: 1, truncateFrom: null, entries });
       await log.flush();
     });
-    spoilt.machine.crash('process');
-    return spoilt;
+    faulty.machine.crash('process');
+    return faulty;
   }
 
   flip(...indexes: readonly number[]): this {
@@ -52,8 +56,8 @@ class Spoilt {
     return this;
   }
 
-  /** The promise of a hard state that was written when the log ended at `tail` and `commit` was committed. */
-  promise(tail: number, commit: number): DurableTail {
+  /** Returns what the hard state records when the log ends at `tail` and the commit index is `commit`. */
+  durableTail(tail: number, commit: number): DurableTail {
     const entry = this.entries[tail - 1];
     if (entry === undefined) throw new Error(`there is no entry ${tail}`);
     return { tail: getPosition(entry), commit: asIndex(commit) };
@@ -67,176 +71,186 @@ class Spoilt {
   }
 }
 
-const seen = (log: BlockLog): object => ({
+const describeLog = (log: BlockLog): object => ({
   last: log.last.index,
   holes: log.opened.holes.map(({ index }) => index),
   dropped: log.opened.dropped,
 });
-const bytesOf = (count: number): number => makeChain(count).reduce((sum, entry) => sum + encodeEntry(entry).length, 0);
+const getChainBytes = (count: number): number =>
+  makeChain(count).reduce((sum, entry) => sum + encodeEntry(entry).length, 0);
 
-describe('a fault of the tail inside of what was committed', () => {
-  test('flipped or lost: the log keeps its end, and the place is a hole', async () => {
-    const spoilt = (await Spoilt.of(makeChain(10))).flip(4).lose(7);
-    const before = spoilt.machine.disk.entries('log');
-    const log = await spoilt.open(spoilt.promise(10, 8));
-    expect(seen(log)).toEqual({ last: 10, holes: [7, 4], dropped: 0 });
+describe('a fault at or below the commit index', () => {
+  test('a corrupt or missing entry becomes a hole, and the log keeps its end', async () => {
+    const faulty = (await FaultyLog.create(makeChain(10))).flip(4).lose(7);
+    const before = faulty.machine.disk.entries('log');
+    const log = await faulty.open(faulty.durableTail(10, 8));
+    expect(describeLog(log)).toEqual({ last: 10, holes: [7, 4], dropped: 0 });
     expect([log.opened.reason, log.opened.holes.map(({ reason }) => reason)]).toEqual([
       null,
       ['it is missing', 'its checksum does not match'],
     ]);
-    expect(spoilt.machine.disk.entries('log')).toEqual(before);
-    await expect(spoilt.machine.wait(log.read(asIndex(7)))).rejects.toMatchObject({ index: 7 });
-    expect((await spoilt.machine.wait(log.read(asIndex(6)))).hash).toBe(spoilt.entries[5]?.hash);
-    expect(await spoilt.machine.wait(log.readTermRuns())).toEqual([{ term: 1, first: 1 }]);
+    expect(faulty.machine.disk.entries('log')).toEqual(before);
+    await expect(faulty.machine.wait(log.read(asIndex(7)))).rejects.toMatchObject({ index: 7 });
+    expect((await faulty.machine.wait(log.read(asIndex(6)))).hash).toBe(faulty.entries[5]?.hash);
+    expect(await faulty.machine.wait(log.readTermRuns())).toEqual([{ term: 1, first: 1 }]);
   });
 
-  test('many in a row: holes, all of them', async () => {
-    const spoilt = (await Spoilt.of(makeChain(20))).lose(5, 6, 7, 9).flip(8);
-    expect(seen(await spoilt.open(spoilt.promise(20, 9)))).toEqual({ last: 20, holes: [9, 8, 7, 6, 5], dropped: 0 });
+  test('consecutive faults all become holes', async () => {
+    const faulty = (await FaultyLog.create(makeChain(20))).lose(5, 6, 7, 9).flip(8);
+    expect(describeLog(await faulty.open(faulty.durableTail(20, 9)))).toEqual({
+      last: 20,
+      holes: [9, 8, 7, 6, 5],
+      dropped: 0,
+    });
   });
 
-  test('below an end that is newer than the promise, and itself cut', async () => {
-    const spoilt = (await Spoilt.of(makeChain(12))).flip(5, 11);
-    const log = await spoilt.open(spoilt.promise(9, 9));
-    expect(seen(log)).toEqual({ last: 10, holes: [5], dropped: 2 });
+  test('becomes a hole even if the log is truncated above the durable tail', async () => {
+    const faulty = (await FaultyLog.create(makeChain(12))).flip(5, 11);
+    const log = await faulty.open(faulty.durableTail(9, 9));
+    expect(describeLog(log)).toEqual({ last: 10, holes: [5], dropped: 2 });
     expect(log.opened.reason).toContain('entry 11 of the log is damaged');
   });
 
-  test('a replaced entry that the disk brought back: a hole, and the entry is gone', async () => {
+  test('a resurrected entry within a term becomes a hole and is deleted', async () => {
     const common = makeEntriesAfter(emptyLog, [1, 1, 2, 2]);
-    const kept = makeEntriesAfter(common[3] as Entry, [2, 4, 4]);
-    const spoilt = await Spoilt.of([...common, ...kept]);
-    spoilt.put(...makeEntriesAfter(common[3] as Entry, [3]));
-    // Entry 5 of term 3 stood on this disk before its leader's term ended; 5 of term 2 was committed.
-    const log = await spoilt.open(spoilt.promise(7, 6));
-    expect(seen(log)).toMatchObject({ last: 4 });
-    const inside = await Spoilt.of(makeEntriesAfter(emptyLog, [2, 2, 2, 2, 2]));
-    inside.put(...makeEntriesAfter(inside.entries[1] as Entry, [3]));
-    const held = await inside.open(inside.promise(5, 4));
-    expect(seen(held)).toEqual({ last: 5, holes: [3], dropped: 0 });
-    expect(held.opened.holes[0]?.reason).toBe('entry 4 does not follow it');
-    expect(inside.machine.disk.peek('log', entryKey(3))).toBeUndefined();
+    const current = makeEntriesAfter(common[3] as Entry, [2, 4, 4]);
+    const faulty = await FaultyLog.create([...common, ...current]);
+    faulty.put(...makeEntriesAfter(common[3] as Entry, [3]));
+    // Entry 5 of term 3 was on this disk until its leader's term ended. Entry 5 of term 2 was committed instead.
+    const log = await faulty.open(faulty.durableTail(7, 6));
+    expect(describeLog(log)).toMatchObject({ last: 4 });
+    const sameTerm = await FaultyLog.create(makeEntriesAfter(emptyLog, [2, 2, 2, 2, 2]));
+    sameTerm.put(...makeEntriesAfter(sameTerm.entries[1] as Entry, [3]));
+    const logWithHole = await sameTerm.open(sameTerm.durableTail(5, 4));
+    expect(describeLog(logWithHole)).toEqual({ last: 5, holes: [3], dropped: 0 });
+    expect(logWithHole.opened.holes[0]?.reason).toBe('entry 4 does not follow it');
+    expect(sameTerm.machine.disk.peek('log', entryKey(3))).toBeUndefined();
   });
 
-  test('as much again is verified below it', async () => {
-    const spoilt = (await Spoilt.of(makeChain(40))).flip(10, 15, 35);
-    const log = await spoilt.open(spoilt.promise(40, 40), bytesOf(22));
-    expect(seen(log)).toEqual({ last: 40, holes: [35, 15, 10], dropped: 0 });
-    expect(seen(await spoilt.open(spoilt.promise(40, 40), bytesOf(10)))).toMatchObject({ holes: [35] });
+  test('extends verification by verifyBytes below each hole', async () => {
+    const faulty = (await FaultyLog.create(makeChain(40))).flip(10, 15, 35);
+    const log = await faulty.open(faulty.durableTail(40, 40), getChainBytes(22));
+    expect(describeLog(log)).toEqual({ last: 40, holes: [35, 15, 10], dropped: 0 });
+    expect(describeLog(await faulty.open(faulty.durableTail(40, 40), getChainBytes(10)))).toMatchObject({
+      holes: [35],
+    });
   });
 });
 
-describe('the log ends below a fault', () => {
-  const cut = { holes: [], dropped: expect.any(Number) };
+describe('the log is truncated below a fault', () => {
+  const truncated = { holes: [], dropped: expect.any(Number) };
 
   test('without a hard state', async () => {
-    const spoilt = (await Spoilt.of(makeChain(10))).flip(4);
-    expect(seen(await spoilt.open(null))).toEqual({ ...cut, last: 3 });
+    const faulty = (await FaultyLog.create(makeChain(10))).flip(4);
+    expect(describeLog(await faulty.open(null))).toEqual({ ...truncated, last: 3 });
   });
 
   test.each([
-    ['flipped', (spoilt: Spoilt) => spoilt.flip(6)],
-    ['lost', (spoilt: Spoilt) => spoilt.lose(6)],
-    ['lost with those below', (spoilt: Spoilt) => spoilt.lose(4, 5, 6)],
-  ])('above the commit index: %s', async (_, spoil) => {
-    const spoilt = spoil(await Spoilt.of(makeChain(10)));
-    const log = await spoilt.open(spoilt.promise(10, 5));
+    ['flipped', (faulty: FaultyLog) => faulty.flip(6)],
+    ['lost', (faulty: FaultyLog) => faulty.lose(6)],
+    ['lost with its predecessors', (faulty: FaultyLog) => faulty.lose(4, 5, 6)],
+  ])('in an entry above the commit index: %s', async (_, injectFault) => {
+    const faulty = injectFault(await FaultyLog.create(makeChain(10)));
+    const log = await faulty.open(faulty.durableTail(10, 5));
     expect(log.opened.holes).toEqual([]);
     expect(log.last.index).toBeLessThan(6);
   });
 
-  test('with all that was committed whole, where only the rest is hurt', async () => {
-    const spoilt = (await Spoilt.of(makeChain(10))).flip(8);
-    expect(seen(await spoilt.open(spoilt.promise(10, 7)))).toEqual({ ...cut, last: 7 });
+  test('keeping all committed entries if only uncommitted ones are corrupt', async () => {
+    const faulty = (await FaultyLog.create(makeChain(10))).flip(8);
+    expect(describeLog(await faulty.open(faulty.durableTail(10, 7)))).toEqual({ ...truncated, last: 7 });
   });
 
   test.each([
-    ['is gone', (spoilt: Spoilt) => spoilt.lose(9, 10)],
-    ['is damaged', (spoilt: Spoilt) => spoilt.flip(10)],
+    ['is missing', (faulty: FaultyLog) => faulty.lose(9, 10)],
+    ['is corrupt', (faulty: FaultyLog) => faulty.flip(10)],
     [
-      'is another entry',
-      (spoilt: Spoilt) => spoilt.put(...makeEntriesAfter(makeChain(9)[8] as Entry, [1], 'another ')),
+      'is a different entry',
+      (faulty: FaultyLog) => faulty.put(...makeEntriesAfter(makeChain(9)[8] as Entry, [1], 'another ')),
     ],
-    ['is under a fault', (spoilt: Spoilt) => spoilt.flip(9, 10)],
-  ])('when the promised tail %s: then the commit index speaks of another log', async (_, spoil) => {
-    const spoilt = spoil((await Spoilt.of(makeChain(10))).flip(4));
-    expect(seen(await spoilt.open(spoilt.promise(10, 10)))).toEqual({ ...cut, last: 3 });
+    ['and its predecessor are corrupt', (faulty: FaultyLog) => faulty.flip(9, 10)],
+  ])('when the durable tail %s, because the commit index may then refer to a different log', async (_, injectFault) => {
+    const faulty = injectFault((await FaultyLog.create(makeChain(10))).flip(4));
+    expect(describeLog(await faulty.open(faulty.durableTail(10, 10)))).toEqual({ ...truncated, last: 3 });
   });
 
-  test('when the promised tail is of another term with the same hash', async () => {
-    const spoilt = (await Spoilt.of(makeEntriesAfter(emptyLog, [1, 1, 1, 1, 2]))).flip(2);
-    const { tail, commit } = spoilt.promise(5, 5);
-    expect(seen(await spoilt.open({ tail: { ...tail, term: spoilt.entries[0]?.term ?? tail.term }, commit }))).toEqual({
-      ...cut,
+  test('when the durable tail has the same hash but a different term', async () => {
+    const faulty = (await FaultyLog.create(makeEntriesAfter(emptyLog, [1, 1, 1, 1, 2]))).flip(2);
+    const { tail, commit } = faulty.durableTail(5, 5);
+    expect(
+      describeLog(await faulty.open({ tail: { ...tail, term: faulty.entries[0]?.term ?? tail.term }, commit })),
+    ).toEqual({
+      ...truncated,
       last: 1,
     });
   });
 
-  test.each([3, 4, 5])('at the edge of a term: entry %i', async (index) => {
-    // Entries 4 and 5 are of term 2; so is the hole's, or it is of the term before: only its bytes could say.
-    const spoilt = (await Spoilt.of(makeEntriesAfter(emptyLog, [1, 1, 1, 2, 3, 3, 3]))).flip(index);
-    expect(seen(await spoilt.open(spoilt.promise(7, 7)))).toEqual({ ...cut, last: index - 1 });
+  test.each([3, 4, 5])('at a term boundary: entry %i', async (index) => {
+    // The neighbors of the corrupt entry have different terms, so its own term cannot be inferred.
+    const faulty = (await FaultyLog.create(makeEntriesAfter(emptyLog, [1, 1, 1, 2, 3, 3, 3]))).flip(index);
+    expect(describeLog(await faulty.open(faulty.durableTail(7, 7)))).toEqual({ ...truncated, last: index - 1 });
   });
 
-  test('where the first entries are missing, or damaged', async () => {
-    const spoilt = (await Spoilt.of(makeChain(5))).lose(1);
-    expect(seen(await spoilt.open(spoilt.promise(5, 5)))).toEqual({ ...cut, last: 0 });
-    const flipped = (await Spoilt.of(makeChain(5))).flip(1);
-    const log = await flipped.open(flipped.promise(5, 5));
-    expect(seen(log)).toEqual({ ...cut, last: 0 });
+  test('when the first entry is missing or corrupt', async () => {
+    const faulty = (await FaultyLog.create(makeChain(5))).lose(1);
+    expect(describeLog(await faulty.open(faulty.durableTail(5, 5)))).toEqual({ ...truncated, last: 0 });
+    const flipped = (await FaultyLog.create(makeChain(5))).flip(1);
+    const log = await flipped.open(flipped.durableTail(5, 5));
+    expect(describeLog(log)).toEqual({ ...truncated, last: 0 });
     expect(log.opened.reason).toContain('entry 1 of the log is damaged, where a term may begin');
   });
 });
 
-/** What the disk may do to one entry. `replaced` brings an entry back of a term that no committed entry has. */
-type Harm = 'flip' | 'lose' | 'replaced' | 'none';
+/** A disk fault in one entry. `replaced` resurrects a stale entry of a different term. */
+type Fault = 'flip' | 'lose' | 'replaced' | 'none';
 
-test('whatever is damaged: while the log holds its promise, every entry is the true one, or a hole that was committed (invariant X5, bug d5)', async () => {
-  const anyHarm = fc.oneof(
-    { weight: 9, arbitrary: fc.constant<Harm>('none') },
-    { weight: 2, arbitrary: fc.constantFrom<Harm[]>('flip', 'lose', 'replaced') },
+test('if the log still has its durable tail, every entry is either correct or a committed hole (invariant X5, bug d5)', async () => {
+  const anyFault = fc.oneof(
+    { weight: 9, arbitrary: fc.constant<Fault>('none') },
+    { weight: 2, arbitrary: fc.constantFrom<Fault[]>('flip', 'lose', 'replaced') },
   );
   let holes = 0;
   await fc.assert(
     fc.asyncProperty(
-      fc.array(fc.tuple(fc.constantFrom(true, false, false, false), anyHarm), { minLength: 8, maxLength: 20 }),
+      fc.array(fc.tuple(fc.constantFrom(true, false, false, false), anyFault), { minLength: 8, maxLength: 20 }),
       fc.nat(2),
       fc.nat(3),
-      async (drawn, newer, uncommitted) => {
+      async (specs, entriesAfterTail, uncommitted) => {
         let term = 2;
-        const terms = drawn.map(([next]) => (term += next && term < 6 ? 2 : 0));
+        const terms = specs.map(([startsTerm]) => (term += startsTerm && term < 6 ? 2 : 0));
         const entries = makeEntriesAfter(emptyLog, terms);
-        const tail = entries.length - newer;
+        const tail = entries.length - entriesAfterTail;
         const commit = tail - uncommitted;
-        const spoilt = await Spoilt.of(entries);
-        for (const [at, [, harm]] of drawn.entries()) {
-          const before = entries[at - 1] ?? emptyLog;
-          const mine = terms[at] ?? 0;
-          if (harm === 'flip') spoilt.flip(at + 1);
-          if (harm === 'lose') spoilt.lose(at + 1);
-          // The leader of the term before went on, or one of an odd term that committed nothing.
-          const other = before.term < mine && before.term > 0 ? before.term : mine + 1;
-          if (harm === 'replaced') spoilt.put(...makeEntriesAfter(before, [other], 'replaced '));
+        const faulty = await FaultyLog.create(entries);
+        for (const [i, [, fault]] of specs.entries()) {
+          const before = entries[i - 1] ?? emptyLog;
+          const entryTerm = terms[i] ?? 0;
+          if (fault === 'flip') faulty.flip(i + 1);
+          if (fault === 'lose') faulty.lose(i + 1);
+          // The stale entry comes from the previous term's leader, or from a leader of an odd term that committed
+          // nothing.
+          const staleTerm = before.term < entryTerm && before.term > 0 ? before.term : entryTerm + 1;
+          if (fault === 'replaced') faulty.put(...makeEntriesAfter(before, [staleTerm], 'replaced '));
         }
-        const log = await spoilt.open(spoilt.promise(tail, commit));
-        const known = new Set(log.opened.holes.map(({ index }) => index));
-        holes += known.size;
-        if (known.size > 0) expect(log.last.index).toBeGreaterThanOrEqual(tail);
-        const promisedHere = await spoilt.machine.wait(log.positionAt(asIndex(tail)).catch(() => null));
-        if (promisedHere?.hash !== entries[tail - 1]?.hash) return;
-        // Above the promise nothing is known: what stands there was acknowledged to nobody.
+        const log = await faulty.open(faulty.durableTail(tail, commit));
+        const holeIndexes = new Set(log.opened.holes.map(({ index }) => index));
+        holes += holeIndexes.size;
+        if (holeIndexes.size > 0) expect(log.last.index).toBeGreaterThanOrEqual(tail);
+        const tailPosition = await faulty.machine.wait(log.positionAt(asIndex(tail)).catch(() => null));
+        if (tailPosition?.hash !== entries[tail - 1]?.hash) return;
+        // Entries above the durable tail were never acknowledged, so nothing is guaranteed for them.
         for (let index = 1; index <= tail; index += 1) {
-          const found: unknown = await spoilt.machine.wait(log.read(asIndex(index)).catch((error: unknown) => error));
-          if (known.has(asIndex(index))) {
-            expect(found).toBeInstanceOf(CorruptEntryError);
+          const result: unknown = await faulty.machine.wait(log.read(asIndex(index)).catch((error: unknown) => error));
+          if (holeIndexes.has(asIndex(index))) {
+            expect(result).toBeInstanceOf(CorruptEntryError);
             expect(index).toBeLessThanOrEqual(commit);
-          } else expect(found).toMatchObject({ hash: entries[index - 1]?.hash });
+          } else expect(result).toMatchObject({ hash: entries[index - 1]?.hash });
         }
-        const runs = await spoilt.machine.wait(log.readTermRuns());
+        const runs = await faulty.machine.wait(log.readTermRuns());
         expect(runs.filter(({ first }) => first <= tail)).toEqual(
           terms
             .slice(0, tail)
-            .flatMap((of, at) => (at === 0 || terms[at - 1] !== of ? [{ term: of, first: at + 1 }] : [])),
+            .flatMap((runTerm, i) => (i === 0 || terms[i - 1] !== runTerm ? [{ term: runTerm, first: i + 1 }] : [])),
         );
       },
     ),
@@ -245,39 +259,44 @@ test('whatever is damaged: while the log holds its promise, every entry is the t
   expect(holes).toBeGreaterThan(100);
 });
 
-describe('right above the base of a trimmed log', () => {
+describe('directly above the base of a trimmed log', () => {
   const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 2, 2, 2, 2, 2]);
-  const at = (index: number): Entry => entries[index - 1] as Entry;
+  const entryAt = (index: number): Entry => entries[index - 1] as Entry;
 
-  /** The log after `base`, whole but for these, and what is made of it by a promise that covers all. */
-  function tailAbove(base: number, { flipped = [], lost = [] }: { flipped?: number[]; lost?: number[] }): VerifiedTail {
-    const tail = new VerifiedTail(getPosition(at(base)), { tail: getPosition(at(8)), commit: asIndex(8) });
+  /**
+   * Verifies the entries after `base` with the given faults. The durable tail and the commit index cover the whole log.
+   */
+  function verifyAbove(
+    base: number,
+    { flipped = [], lost = [] }: { flipped?: number[]; lost?: number[] },
+  ): VerifiedTail {
+    const tail = new VerifiedTail(getPosition(entryAt(base)), { tail: getPosition(entryAt(8)), commit: asIndex(8) });
     for (let index = 8; index > base; index -= 1) {
       if (lost.includes(index)) continue;
-      tail.add(asIndex(index), flipped.includes(index) ? { fault: 'a bit is flipped' } : at(index));
+      tail.add(asIndex(index), flipped.includes(index) ? { fault: 'a bit is flipped' } : entryAt(index));
     }
     tail.finishAtBase();
     return tail;
   }
-  const holesOf = (tail: VerifiedTail): number[] => tail.holes.map(({ index }) => index);
+  const getHoleIndexes = (tail: VerifiedTail): number[] => tail.holes.map(({ index }) => index);
 
-  test('what is damaged or missing is a hole where the base is of the same term: it is the whole entry below', () => {
-    for (const fault of [{ flipped: [5, 6] }, { lost: [5, 6] }, { lost: [5], flipped: [6] }]) {
-      const tail = tailAbove(4, fault);
-      expect([tail.end?.index, holesOf(tail), tail.reason]).toEqual([8, [6, 5], null]);
+  test('a corrupt or missing entry becomes a hole if the base has the same term', () => {
+    for (const faults of [{ flipped: [5, 6] }, { lost: [5, 6] }, { lost: [5], flipped: [6] }]) {
+      const tail = verifyAbove(4, faults);
+      expect([tail.end?.index, getHoleIndexes(tail), tail.reason]).toEqual([8, [6, 5], null]);
     }
   });
 
-  test('and where a term may begin there, nobody can say what belongs there', () => {
-    expect(tailAbove(3, { flipped: [4] }).end).toBeNull();
-    expect(tailAbove(3, { lost: [4] }).reason).toBe(
+  test('a fault at a possible term boundary truncates the log', () => {
+    expect(verifyAbove(3, { flipped: [4] }).end).toBeNull();
+    expect(verifyAbove(3, { lost: [4] }).reason).toBe(
       'entry 4 of the log is damaged, where a term may begin: it is missing',
     );
   });
 
-  test('an entry that does not chain to the base is none of this log', () => {
-    const tail = new VerifiedTail({ ...getPosition(at(4)), hash: getPosition(at(3)).hash }, null);
-    for (let index = 8; index > 4; index -= 1) tail.add(asIndex(index), at(index));
+  test('rejects an entry that does not chain to the base', () => {
+    const tail = new VerifiedTail({ ...getPosition(entryAt(4)), hash: getPosition(entryAt(3)).hash }, null);
+    for (let index = 8; index > 4; index -= 1) tail.add(asIndex(index), entryAt(index));
     tail.finishAtBase();
     expect([tail.end, tail.reason]).toEqual([
       null,
@@ -286,11 +305,11 @@ describe('right above the base of a trimmed log', () => {
   });
 });
 
-test('what raises the format level goes with the end of the log that is cut off', () => {
+test('discards a format-level entry together with the truncated suffix', () => {
   const entries = makeEntriesAfter(emptyLog, [1, 1, 1]);
   const tail = new VerifiedTail(emptyLog, null);
   tail.add(asIndex(3), { ...(entries[2] as Entry), kind: 'format-level' });
-  // The second one is missing.
+  // Entry 2 is missing.
   tail.add(asIndex(1), entries[0] as Entry);
   tail.finishAtBase();
   expect([tail.end?.index, tail.formatLevelEntries]).toEqual([1, []]);

@@ -37,12 +37,12 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
     return log.flush();
   },
   repair: (log) => log.repair(second),
-  keepInJournal: (log) => log.journal.put(second),
-  forgetInJournal: (log) => log.journal.deleteArchiveRange(asIndex(0), asIndex(9), new Set()),
+  'journal.put': (log) => log.journal.put(second),
+  'journal.deleteArchiveRange': (log) => log.journal.deleteArchiveRange(asIndex(0), asIndex(9), new Set()),
   deleteTrimmed: (log) => log.compactor.deleteTrimmed(),
   writePurgeRecord: (log) => log.compactor.writePurgeRecord({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
   // LevelDB may report a failed compaction only at the next write.
-  releaseBefore: async (log) => {
+  compactRange: async (log) => {
     await log.compactor.compactRange(second.index, second.index);
     await log.compactor.compactRange(second.index, second.index);
     await log.journal.put(second);
@@ -50,17 +50,19 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
 };
 
 test.each(
-  Object.entries(writes).flatMap(([name, write]) => (['io', 'full'] as const).map((how) => ({ name, how, write }))),
-)('$name on a disk that fails with $how reports the failure once, and later reads are retryable', ({ how, write }) =>
-  new Machine(1).run(async (machine) => {
-    const log = await openTrimmedLog(machine);
-    const reported: Error[] = [];
-    log.onWriteFailure((error) => reported.push(error));
-    machine.disk.fail('log', how);
-    await expect(write(log)).rejects.toMatchObject({ code: 'unavailable' });
-    await expect(log.read(second.index)).rejects.toMatchObject({ code: 'unavailable' });
-    expect(reported).toHaveLength(1);
-  }),
+  Object.entries(writes).flatMap(([name, write]) => (['io', 'full'] as const).map((fault) => ({ name, fault, write }))),
+)(
+  '$name on a disk that fails with $fault reports the failure once, and later reads are retryable',
+  ({ fault, write }) =>
+    new Machine(1).run(async (machine) => {
+      const log = await openTrimmedLog(machine);
+      const reported: Error[] = [];
+      log.onWriteFailure((error) => reported.push(error));
+      machine.disk.fail('log', fault);
+      await expect(write(log)).rejects.toMatchObject({ code: 'unavailable' });
+      await expect(log.read(second.index)).rejects.toMatchObject({ code: 'unavailable' });
+      expect(reported).toHaveLength(1);
+    }),
 );
 
 test('a node stops when a background cleanup fails to write, without waiting for the next append', async () => {

@@ -1,4 +1,4 @@
-/** What a dead leader never replicated leaves the disk, too, and so does a damaged entry: real LevelDB, read byte by byte. */
+/** Truncated and repaired entries must leave no bytes on disk. These tests search the files of a real LevelDB. */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
@@ -12,9 +12,9 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 import { makeEntriesAfter } from '../entry-fixtures.ts';
 
-const [secret, kept] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
+const [secret, retained] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 
-test('truncated entries are gone from all files once the log has forgotten them', async () => {
+test('compaction removes truncated entries from all files', async () => {
   const dataDir = createTestDirectory('truncated');
   const open = async (): Promise<BlockLog> => {
     const { disk } = await openRealPlatform({ dataDir });
@@ -26,26 +26,26 @@ test('truncated entries are gone from all files once the log has forgotten them'
     configuration: createVoterConfiguration([asReplicaId('n1#a')]),
     formatLevel: 1,
   });
-  const first = makeEntriesAfter(emptyLog, [1, 1], kept);
+  const first = makeEntriesAfter(emptyLog, [1, 1], retained);
   const last = getPosition(first[1] as Entry);
   log.stage({ sequence: 1, truncateFrom: null, entries: [...first, ...makeEntriesAfter(last, [1, 1, 1], secret)] });
   await log.flush();
   log.stage({ sequence: 2, truncateFrom: asIndex(3), entries: makeEntriesAfter(last, [2]) });
   await log.flush();
   await log.close();
-  expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([secret, kept]);
+  expect(await findStoredKeywords(dataDir, [secret, retained])).toEqual([secret, retained]);
 
   log = await open();
   expect(log.compactor.hasReplaced).toBe(true);
   await log.compactor.compactReplaced();
   expect(log.compactor.hasReplaced).toBe(false);
-  expect(await findStoredKeywords(dataDir, [secret, kept], { openDatabases: false })).toEqual([kept]);
+  expect(await findStoredKeywords(dataDir, [secret, retained], { openDatabases: false })).toEqual([retained]);
   expect((await log.readRange(asIndex(1), asIndex(3), 1e6)).map(({ term }) => term)).toEqual([1, 1, 2]);
   await log.close();
 });
 
-// The index of this node may never have seen the trace in that block, so nothing else would look at it.
-test('so is a damaged entry, if the copy that repairs it has lost a deleted trace', async () => {
+// This node's index may never have seen the trace in the corrupt block, so the purger would not find it.
+test('compaction removes a corrupt entry that was repaired with a purged copy', async () => {
   const dataDir = createTestDirectory('repaired');
   const { disk, clock } = await openRealPlatform({ dataDir });
   const keyValue = await disk.openKeyValue('log');
@@ -56,10 +56,14 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
     formatLevel: 1,
   });
   const [entry] = makeEntriesAfter(emptyLog, [1], secret) as [Entry];
-  log.stage({ sequence: 1, truncateFrom: null, entries: [entry, ...makeEntriesAfter(getPosition(entry), [1], kept)] });
+  log.stage({
+    sequence: 1,
+    truncateFrom: null,
+    entries: [entry, ...makeEntriesAfter(getPosition(entry), [1], retained)],
+  });
   await log.flush();
-  const damaged = encodeEntry(entry).fill(0, 0, 4);
-  await keyValue.batch([{ type: 'put', key: entryKey(entry.index), value: damaged }], { sync: true });
+  const corruptRecord = encodeEntry(entry).fill(0, 0, 4);
+  await keyValue.batch([{ type: 'put', key: entryKey(entry.index), value: corruptRecord }], { sync: true });
 
   const copy = withPurgedPayload(entry, Buffer.from('nothing'), asIndex(9));
   const reader: LogReader = new LogReader({
@@ -75,5 +79,5 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   await log.compactor.compactReplaced();
   reader.close();
   await log.close();
-  expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([kept]);
+  expect(await findStoredKeywords(dataDir, [secret, retained])).toEqual([retained]);
 });

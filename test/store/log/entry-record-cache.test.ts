@@ -4,23 +4,23 @@ import { emptyLog } from '../../../src/raft/types.ts';
 import { decodeEntry, encodeEntry, getEntryRecord, attachRecord } from '../../../src/store/log/entry.ts';
 import { makeEntriesAfter, makeEntryAfter } from '../entry-fixtures.ts';
 
-test('the record of an entry is what encoding it makes, and is made once', () => {
+test('encodes an entry once and caches the record', () => {
   const entry = makeEntryAfter(emptyLog);
   const record = getEntryRecord(entry);
   expect(Buffer.from(record).toString('hex')).toBe(Buffer.from(encodeEntry(entry)).toString('hex'));
   expect(getEntryRecord(entry)).toBe(record);
 });
 
-test('an entry that was received is written down as it came', () => {
+test('reuses the record in which an entry was received', () => {
   const record = encodeEntry(makeEntryAfter(emptyLog));
   const entry = decodeEntry(record);
   attachRecord(entry, record);
   expect(getEntryRecord(entry)).toBe(record);
-  // Another entry with the same content is another entry.
+  // The cache is keyed by object identity, not by content.
   expect(getEntryRecord({ ...entry })).not.toBe(record);
 });
 
-test('of those that were encoded the newest are kept, as far as there is room', () => {
+test('keeps only the newest records within the size limit', () => {
   const payload = new Uint8Array(limits.recordsBytesMax / 4);
   const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 1, 1]).map((entry) => ({ ...entry, payload }));
   const records = entries.map((entry) => getEntryRecord(entry));
