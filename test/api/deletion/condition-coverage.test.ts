@@ -232,10 +232,10 @@ test('values that were stored before and after a change of the hash flags are fo
 
   await restart({ hash: ['user.id'] });
   await storeTraces(node, { hashed: { 'user.id': '4711' } });
-  const both = await findTraces(node, { where });
-  expect(both.traceIds.map(toTraceName)).toEqual(['hashed', 'plain']);
-  expect(both.gaps).toContainEqual(expect.objectContaining({ reason: 'hash-key', names: ['user.id'] }));
-  expect(JSON.stringify(both.gaps)).not.toContain('4711');
+  const mixedResult = await findTraces(node, { where });
+  expect(mixedResult.traceIds.map(toTraceName)).toEqual(['hashed', 'plain']);
+  expect(mixedResult.gaps).toContainEqual(expect.objectContaining({ reason: 'hash-key', names: ['user.id'] }));
+  expect(JSON.stringify(mixedResult.gaps)).not.toContain('4711');
 
   await restart(null);
   const withoutFlag = await findTraces(node, { where });

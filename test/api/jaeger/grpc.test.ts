@@ -23,6 +23,7 @@ import { OneNode } from '../one-node.ts';
 interface GrpcExchange {
   readonly name: string;
   readonly request: { readonly service: string; readonly method: string; readonly message: JsonObject };
+  /** The response recorded from Jaeger. */
   readonly answer: { readonly status: number; readonly messages?: readonly JsonMap[] };
 }
 
@@ -140,7 +141,7 @@ test.each(cases)('a %s matches the recorded response to %s', async (target, name
   expect(normalize(messages)).toEqual(normalize(JSON.parse(text) as JsonMap[]));
 });
 
-test.each<readonly [key: string, value: JsonObject, found: number]>([
+test.each<readonly [key: string, value: JsonObject, expectedCount: number]>([
   [
     'a.array',
     { arrayValue: { values: [{ stringValue: 'x' }, { intValue: '1' }, { boolValue: true }, { doubleValue: 2.5 }] } },

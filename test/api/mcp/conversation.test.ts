@@ -10,8 +10,8 @@ import { ConversationGenerator, type TurnTrace } from '../../support/agents/conv
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const startMs = 1_798_000_000_000;
-const createTurns = (form: SdkFormatName, document = ''): TurnTrace[] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs, document }).all();
+const createTurns = (format: SdkFormatName, document = ''): TurnTrace[] =>
+  new ConversationGenerator(format, new SeededRandom(1), { startMs, document }).all();
 
 function renderPage(traces: readonly Pick<TurnTrace, 'body'>[], from = 1): string {
   const page = new ConversationPage(from);

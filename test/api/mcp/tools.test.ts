@@ -65,17 +65,17 @@ test("read_trace with a span ID shows the span's event and resource attributes",
 
 test('read_conversation shows why a voucher was issued, whichever SDK sent the spans', async () => {
   const random = new SeededRandom(7);
-  for (const form of sdkFormatNames) {
-    const talk = new ConversationGenerator(form, random, { startMs: Date.now() - 600_000 });
-    for (const { body } of talk.all()) {
+  for (const format of sdkFormatNames) {
+    const generator = new ConversationGenerator(format, random, { startMs: Date.now() - 600_000 });
+    for (const { body } of generator.all()) {
       const headers = { 'content-type': 'application/json' };
       const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
       expect([response.status, await response.text()]).toEqual([200, '{}']);
     }
-    const { text } = await call('read_conversation', { conversation: talk.session });
-    expect(text.match(/^Trace /gm), form).toHaveLength(4);
-    expect(text, form).toMatch(/uses the tool "pay_credit".*\nIt failed:\n\| card declined: the account is closed/);
-    expect(text, form).toMatch(/Result:\n\| .*KAFFEE-10/);
+    const { text } = await call('read_conversation', { conversation: generator.session });
+    expect(text.match(/^Trace /gm), format).toHaveLength(4);
+    expect(text, format).toMatch(/uses the tool "pay_credit".*\nIt failed:\n\| card declined: the account is closed/);
+    expect(text, format).toMatch(/Result:\n\| .*KAFFEE-10/);
   }
   // Each span format stores the tool name in a different attribute.
   const { text: traceList } = await call('find_traces', { query: 'tool:pay_credit error', limit: 50 });
@@ -86,13 +86,13 @@ test('read_conversation shows why a voucher was issued, whichever SDK sent the s
   expect(summaries).toHaveLength(sdkFormatNames.length);
 
   // The agent name, the conversation ID and the failure are on different spans.
-  for (const form of sdkFormatNames.slice(0, 3)) {
-    const conversation = new RegExp(`conversation "(conv-${form}-.*)", asked`).exec(traceList)?.[1] ?? '';
+  for (const format of sdkFormatNames.slice(0, 3)) {
+    const conversation = new RegExp(`conversation "(conv-${format}-.*)", asked`).exec(traceList)?.[1] ?? '';
     const { text: matches } = await call('find_traces', {
       query: `conversation:${conversation} tool:pay_credit error`,
     });
-    expect(matches.split('\n'), form).toHaveLength(1);
-    expect((await call('list_usage', { query: `conversation:${conversation}` })).text, form).toMatch(
+    expect(matches.split('\n'), format).toHaveLength(1);
+    expect((await call('list_usage', { query: `conversation:${conversation}` })).text, format).toMatch(
       /^- "opal-4": 12 calls, 1 failed, .* each, read \d+ tokens .*, wrote \d+(, cost .*)?$/m,
     );
     expect(await call('read_conversation', { conversation: conversation.slice(0, -1) })).toEqual({
@@ -123,8 +123,8 @@ test('an empty result states what was searched, and suggests another query', asy
 });
 
 test('compare_traces reports the first step in which two runs differ', async () => {
-  const talk = new ConversationGenerator('semconv', new SeededRandom(8), { startMs: Date.now() - 600_000 });
-  const traces = talk.all();
+  const generator = new ConversationGenerator('semconv', new SeededRandom(8), { startMs: Date.now() - 600_000 });
+  const traces = generator.all();
   for (const { body } of traces) {
     const headers = { 'content-type': 'application/json' };
     await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });

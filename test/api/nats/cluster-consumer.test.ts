@@ -48,18 +48,18 @@ async function joinStream(
   } as unknown as JetStreamManager;
   const events = { listAncestors: async () => new Map([['before', asIndex(5)]]) };
   let isSettled = false;
-  const joining = ensureConsumer(
+  const joined = ensureConsumer(
     manager,
     'SPANS',
     { events, clock, activeConsumers: new Set() },
     { durable_name: 'quorate-own' },
   ).finally(() => (isSettled = true));
-  joining.catch(() => undefined);
+  joined.catch(() => undefined);
   while (!isSettled) {
     await new Promise(setImmediate);
     clock.pass(250);
   }
-  await joining;
+  await joined;
   return [...consumers.keys()];
 }
 

@@ -145,12 +145,12 @@ test('logs rejected spans with their sender, because many exporters do not repor
 });
 
 test('does not reuse a buffer that a gateway may still be sending after the acknowledgment', async () => {
-  const sent: Uint8Array[] = [];
+  const forwarded: Uint8Array[] = [];
   const intake = new Intake({
     store: {
       admissionError: null,
       write: async (bytes) => {
-        sent.push(bytes);
+        forwarded.push(bytes);
         return { mode: 'cp', rejectedSpans: 0, message: '' };
       },
     },
@@ -171,5 +171,5 @@ test('does not reuse a buffer that a gateway may still be sending after the ackn
     const client = { address: '', userAgent: '' };
     await intake.ingest({ protocol: 'http', encoding: 'protobuf', body, client, principal: { quota: null } });
   }
-  expect(sent.map((bytes) => new Set(bytes))).toEqual([new Set([1]), new Set([2])]);
+  expect(forwarded.map((bytes) => new Set(bytes))).toEqual([new Set([1]), new Set([2])]);
 });

@@ -12,7 +12,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { OneNode } from '../one-node.ts';
 
 let node: OneNode;
-const truths = new Map<SdkFormatName, ExpectedUsage>();
+const expectedByFormat = new Map<SdkFormatName, ExpectedUsage>();
 const sessions = new Map<SdkFormatName, string>();
 /** The trace IDs of the conversation in each span format, in turn order. */
 const traceIds = new Map<SdkFormatName, readonly string[]>();
@@ -27,12 +27,12 @@ beforeAll(async () => {
   writeFileSync(prices, JSON.stringify({ [`somebody/${modelName}`]: price }));
   node = await OneNode.start({ prices });
   const random = new SeededRandom(11);
-  for (const form of sdkFormatNames) {
-    const talk = new ConversationGenerator(form, random, { startMs: Date.now() - 600_000, document });
+  for (const format of sdkFormatNames) {
+    const generator = new ConversationGenerator(format, random, { startMs: Date.now() - 600_000, document });
     const sum: ExpectedUsage = { input: 0, output: 0, cached: 0, calls: 0, tools: 0 };
-    const traces = talk.all();
+    const traces = generator.all();
     traceIds.set(
-      form,
+      format,
       traces.map(({ traceId }) => traceId),
     );
     for (const { body, expectedUsage } of traces) {
@@ -41,8 +41,8 @@ beforeAll(async () => {
       expect(status).toBe(200);
       for (const field of Object.keys(sum) as (keyof ExpectedUsage)[]) sum[field] += expectedUsage[field];
     }
-    truths.set(form, sum);
-    sessions.set(form, talk.session);
+    expectedByFormat.set(format, sum);
+    sessions.set(format, generator.session);
   }
 });
 afterAll(async () => {
@@ -61,8 +61,8 @@ const fetchUsage = async (parameters: Readonly<Record<string, string>>): Promise
   (await fetchUsageResponse(parameters)).usage;
 
 test('usage by model counts every call exactly once', async () => {
-  const all = [...truths.values()];
-  const sum = (field: keyof ExpectedUsage): number => all.reduce((total, truth) => total + truth[field], 0);
+  const totals = [...expectedByFormat.values()];
+  const sum = (field: keyof ExpectedUsage): number => totals.reduce((total, expected) => total + expected[field], 0);
   const [usage, ...others] = await fetchUsage({ q: 'last:1h' });
   expect(others).toEqual([]);
   expect(usage).toMatchObject({ value: modelName, calls: sum('calls'), read: sum('input'), written: sum('output') });
@@ -70,9 +70,9 @@ test('usage by model counts every call exactly once', async () => {
 
 test('computes costs from --prices, or from the cost that a span reports', async () => {
   const [usage] = await fetchUsage({ q: 'last:1h' });
-  const costs = Array.from(truths, ([form, { input, output, cached: reportedCached }]) => {
+  const costs = Array.from(expectedByFormat, ([format, { input, output, cached: reportedCached }]) => {
     // LangSmith does not report cached tokens.
-    const cached = form === 'langsmith' ? 0 : reportedCached;
+    const cached = format === 'langsmith' ? 0 : reportedCached;
     return (input - cached) * 3e-6 + cached * 3e-7 + output * 15e-6;
   });
   expect(usage?.cost).toBeCloseTo(
@@ -101,10 +101,10 @@ test('the time series add up to the totals, both per group and overall', async (
 
 test.each(sdkFormatNames)(
   '%s: attributes calls to their conversation, even if only the agent span has its ID',
-  async (form) => {
-    const session = sessions.get(form) ?? '';
+  async (format) => {
+    const session = sessions.get(format) ?? '';
     const byConversation = await fetchUsage({ q: 'last:1h', by: 'conversation' });
-    expect(byConversation.find(({ value }) => value === session)?.read).toBe(truths.get(form)?.input);
+    expect(byConversation.find(({ value }) => value === session)?.read).toBe(expectedByFormat.get(format)?.input);
     expect(byConversation.some(({ value }) => value === null)).toBe(false);
   },
 );
@@ -119,17 +119,17 @@ test('counts tool calls by name', async () => {
   const pay = tools.find(({ value }) => value === 'pay_credit');
   expect(pay).toMatchObject({ calls: 2 * sdkFormatNames.length, errors: sdkFormatNames.length });
   expect(tools.reduce((total, { calls }) => total + calls, 0)).toBe(
-    [...truths.values()].reduce((total, { tools: count }) => total + count, 0),
+    [...expectedByFormat.values()].reduce((total, { tools: count }) => total + count, 0),
   );
 });
 
 test('a query restricts which calls are counted', async () => {
   const [usage] = await fetchUsage({ q: `conversation:${sessions.get('semconv')}`, by: 'conversation' });
-  expect(usage).toMatchObject({ value: sessions.get('semconv'), read: truths.get('semconv')?.input });
+  expect(usage).toMatchObject({ value: sessions.get('semconv'), read: expectedByFormat.get('semconv')?.input });
 });
 
-async function findTurnNumbers(condition: string, form: SdkFormatName): Promise<number[]> {
-  const q = `{${condition}} {conversation:${sessions.get(form)}}`;
+async function findTurnNumbers(condition: string, format: SdkFormatName): Promise<number[]> {
+  const q = `{${condition}} {conversation:${sessions.get(format)}}`;
   const foundIds: string[] = [];
   // A text search scans every span, so it can need several pages on a busy machine.
   for (let after: string | null = ''; after !== null;) {
@@ -139,16 +139,16 @@ async function findTurnNumbers(condition: string, form: SdkFormatName): Promise<
     foundIds.push(...traces.map(({ traceId }) => traceId));
     after = next;
   }
-  return foundIds.map((traceId) => 1 + (traceIds.get(form) ?? []).indexOf(traceId)).sort((a, b) => a - b);
+  return foundIds.map((traceId) => 1 + (traceIds.get(format) ?? []).indexOf(traceId)).sort((a, b) => a - b);
 }
 
-test.each(sdkFormatNames)('%s: a text search finds every turn that contains the text', async (form) => {
+test.each(sdkFormatNames)('%s: a text search finds every turn that contains the text', async (format) => {
   // Claude Code does not repeat the history.
-  const withHistory = form === 'claude-code' ? [1] : [1, 2, 3];
-  expect(await findTurnNumbers('text:NEEDLE-7', form)).toEqual(withHistory);
-  expect(await findTurnNumbers('text:Lübeck', form)).toEqual(withHistory);
-  expect(await findTurnNumbers('text:谢谢', form)).toEqual([4]);
-  expect(await findTurnNumbers('text:needle-7', form)).toEqual([]);
+  const withHistory = format === 'claude-code' ? [1] : [1, 2, 3];
+  expect(await findTurnNumbers('text:NEEDLE-7', format)).toEqual(withHistory);
+  expect(await findTurnNumbers('text:Lübeck', format)).toEqual(withHistory);
+  expect(await findTurnNumbers('text:谢谢', format)).toEqual([4]);
+  expect(await findTurnNumbers('text:needle-7', format)).toEqual([]);
 });
 
 async function fetchTurns(parameters: Readonly<Record<string, string>>): Promise<TurnsResponse> {
@@ -157,13 +157,13 @@ async function fetchTurns(parameters: Readonly<Record<string, string>>): Promise
   return (await response.json()) as TurnsResponse;
 }
 
-test.each(sdkFormatNames)('%s: returns the turns of a conversation in order', async (form) => {
-  const { turns, next, truncated } = await fetchTurns({ q: `conversation:${sessions.get(form)}` });
-  expect([turns.map(({ traceId }) => traceId), next, truncated]).toEqual([traceIds.get(form), null, false]);
-  expect(turns.reduce((sum, { tokens }) => sum + tokens.read, 0)).toBe(truths.get(form)?.input);
+test.each(sdkFormatNames)('%s: returns the turns of a conversation in order', async (format) => {
+  const { turns, next, truncated } = await fetchTurns({ q: `conversation:${sessions.get(format)}` });
+  expect([turns.map(({ traceId }) => traceId), next, truncated]).toEqual([traceIds.get(format), null, false]);
+  expect(turns.reduce((sum, { tokens }) => sum + tokens.read, 0)).toBe(expectedByFormat.get(format)?.input);
   const rewritten = turns.map(({ steps }) => steps.some((step) => step.rewritten !== null));
   // Claude Code does not export model responses.
-  expect(rewritten).toEqual([false, false, false, form !== 'claude-code']);
+  expect(rewritten).toEqual([false, false, false, format !== 'claude-code']);
   const paymentSteps = turns[2]?.steps.filter(({ tool }) => tool?.name === 'pay_credit');
   expect(paymentSteps).toMatchObject([
     { error: expect.stringContaining('card declined'), failedBelow: { name: 'POST /pay_credit' } },
@@ -172,8 +172,8 @@ test.each(sdkFormatNames)('%s: returns the turns of a conversation in order', as
 });
 
 test('paginates turns', async () => {
-  const all = sdkFormatNames.length * 4;
-  expect(all).toBeLessThan(50);
+  const allTurns = sdkFormatNames.length * 4;
+  expect(allTurns).toBeLessThan(50);
   const first = await fetchTurns({ q: 'last:1h' });
   const secondPage = await fetchTurns({ q: 'last:1h', after: '38' });
   expect(secondPage.turns.map(({ traceId }) => traceId)).toEqual(first.turns.slice(38).map(({ traceId }) => traceId));
@@ -181,20 +181,24 @@ test('paginates turns', async () => {
 
 test.each(sdkFormatNames)(
   '%s: the trace list shows the prompt, the failure and the cost of each turn',
-  async (form) => {
-    const parameters = new URLSearchParams({ q: `conversation:${sessions.get(form)}`, order: 'oldest', turns: 'true' });
+  async (format) => {
+    const parameters = new URLSearchParams({
+      q: `conversation:${sessions.get(format)}`,
+      order: 'oldest',
+      turns: 'true',
+    });
     const response = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
     const { traces } = (await response.json()) as { traces: { turn: TurnOverview }[] };
     const overviews = traces.map(({ turn }) => turn);
-    expect(overviews.map(({ conversation }) => conversation)).toEqual(Array(4).fill(sessions.get(form)));
+    expect(overviews.map(({ conversation }) => conversation)).toEqual(Array(4).fill(sessions.get(format)));
     expect(overviews.map(({ asked }) => asked?.slice(0, 12))).toEqual(
       scriptedTurns.map(({ question }) => question.slice(0, 12)),
     );
     // Claude Code does not repeat the history.
-    if (form !== 'claude-code') expect(overviews[2]?.first).toBe(overviews[0]?.first);
+    if (format !== 'claude-code') expect(overviews[2]?.first).toBe(overviews[0]?.first);
     expect(overviews.map(({ failed }) => failed?.name ?? null)).toEqual([null, null, 'pay_credit', null]);
     expect(overviews[2]?.failed?.error).toContain('card declined');
-    const { input = 0, output = 0 } = truths.get(form) ?? {};
+    const { input = 0, output = 0 } = expectedByFormat.get(format) ?? {};
     expect(sumValues(overviews.map(({ tokens }) => tokens))).toBe(input + output);
     expect(overviews.every(({ cost }) => cost !== null && cost > 0)).toBe(true);
   },

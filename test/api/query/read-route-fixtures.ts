@@ -1,7 +1,7 @@
 /**
  * Fixtures for tests that hide spans from a reader: sample requests for every route that returns span data, the visible
- * spans of a shop, and hidden spans that contain a marker in every string. test/api/query/service-restrictions.test.ts fails
- * if a route is missing here.
+ * spans of a shop, and hidden spans that contain a marker in every string. service-restrictions.test.ts fails if a
+ * route is missing here.
  */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { expect } from 'vitest';

@@ -108,9 +108,9 @@ function getTargetNode({ from, address, callee }: Call): string {
 
 test('counts every call, by the service or address that it went to', async () => {
   const { nodes, edges } = await fetchMap();
-  const exact = edges.filter(({ about }) => about !== true);
+  const exactEdges = edges.filter(({ about }) => about !== true);
   const expected = Map.groupBy(calls, (call) => `${call.from} > ${getTargetNode(call)}`);
-  expect(new Map(exact.map(({ from, to, calls: count, errors }) => [`${from} > ${to}`, [count, errors]]))).toEqual(
+  expect(new Map(exactEdges.map(({ from, to, calls: count, errors }) => [`${from} > ${to}`, [count, errors]]))).toEqual(
     new Map(
       [...expected].map(([name, edgeCalls]) => [
         name,
@@ -134,8 +134,8 @@ test('counts every call, by the service or address that it went to', async () =>
 
 test('the query of an edge matches exactly its spans', async () => {
   const { edges } = await fetchMap();
-  const exact = edges.filter(({ about }) => about !== true);
-  for (const { query = '', calls: count, errors } of exact)
+  const exactEdges = edges.filter(({ about }) => about !== true);
+  for (const { query = '', calls: count, errors } of exactEdges)
     for (const [q, expected] of [
       [query, count],
       [`${query} error`, errors],
@@ -144,7 +144,7 @@ test('the query of an edge matches exactly its spans', async () => {
       const { counts } = await fetchJson<{ readonly counts: readonly number[] }>(path);
       expect([q, counts.reduce((sum, stepCount) => sum + stepCount, 0)]).toEqual([q, expected]);
     }
-  expect(exact.map(({ query }) => query)).toContain('service:accounts to:ledger.bank.svc');
+  expect(exactEdges.map(({ query }) => query)).toContain('service:accounts to:ledger.bank.svc');
 });
 
 test('returns the same map on every request', async () => {

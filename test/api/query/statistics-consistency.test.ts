@@ -258,7 +258,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
         : { atLeast: expectedSpans.length, atMost: expectedSpans.length };
     expect(
       [sum > 0, atLeast === sum, expectedSpans.length <= atMost],
-      JSON.stringify({ found: callsByTenant, counted }),
+      JSON.stringify({ callsByTenant, counted }),
     ).toEqual([...[true, true, true]]);
   });
 

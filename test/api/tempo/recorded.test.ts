@@ -29,9 +29,9 @@ interface Exchange {
   readonly sensible?: Matches;
 }
 
-const here = new URL('.', import.meta.url);
+const fixtureDirectory = new URL('.', import.meta.url);
 const splitLines = (text: string): string[] => text.trim().split('\n');
-const exchanges = splitLines(gunzipSync(readFileSync(new URL('exchanges.jsonl.gz', here))).toString()).map(
+const exchanges = splitLines(gunzipSync(readFileSync(new URL('exchanges.jsonl.gz', fixtureDirectory))).toString()).map(
   (line) => JSON.parse(line) as Exchange,
 );
 const selectExchanges = (...paths: readonly string[]): Exchange[] =>
@@ -40,7 +40,7 @@ const selectExchanges = (...paths: readonly string[]): Exchange[] =>
 let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
-  for (const body of splitLines(readFileSync(new URL('inputs.jsonl', here), 'utf8'))) {
+  for (const body of splitLines(readFileSync(new URL('inputs.jsonl', fixtureDirectory), 'utf8'))) {
     const response = await fetch(`${node.url}/v1/traces`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
@@ -349,57 +349,57 @@ describe('a metric', () => {
       ]),
     );
   };
-  const all = '({} | count_over_time())';
+  const countAll = '({} | count_over_time())';
   const byKind = '({} | count_over_time() by (kind))';
 
   test('evaluates arithmetic between metrics, series by series', async () => {
     const name = 'count_over_time';
     const { [name]: spans = 0 } = (await evaluate('{} | count_over_time()')) as Record<string, number>;
-    expect(await evaluate(`${all} + ${all} * ${all}`)).toEqual({
+    expect(await evaluate(`${countAll} + ${countAll} * ${countAll}`)).toEqual({
       [`(${name} + (${name} * ${name}))`]: spans + spans * spans,
     });
-    expect(await evaluate(`(${all} + ${all}) * ${all}`)).toEqual({
+    expect(await evaluate(`(${countAll} + ${countAll}) * ${countAll}`)).toEqual({
       [`((${name} + ${name}) * ${name})`]: 2 * spans * spans,
     });
     const kinds = (await evaluate('{} | count_over_time() by (kind)')) as Record<string, number>;
     expect(Object.keys(kinds).length).toBeGreaterThan(2);
     const shares = Object.entries(kinds).map(([kind, count]): [string, number] => [kind, round(count / spans)]);
-    expect(await evaluate(`${byKind} / ${all}`)).toEqual(Object.fromEntries(shares));
-    const high = shares.filter(([, share]) => share > 0.2);
-    expect(high.length).toBeLessThan(shares.length);
-    expect(await evaluate(`${byKind} / ${all} > 0.2`)).toEqual(Object.fromEntries(high));
+    expect(await evaluate(`${byKind} / ${countAll}`)).toEqual(Object.fromEntries(shares));
+    const largeShares = shares.filter(([, share]) => share > 0.2);
+    expect(largeShares.length).toBeLessThan(shares.length);
+    expect(await evaluate(`${byKind} / ${countAll} > 0.2`)).toEqual(Object.fromEntries(largeShares));
     expect(await evaluate(`${byKind} / ${byKind}`)).toEqual(Object.fromEntries(shares.map(([kind]) => [kind, 1])));
-    expect(await evaluate(`${all} / ({ name = "none" } | count_over_time())`)).toEqual({});
+    expect(await evaluate(`${countAll} / ({ name = "none" } | count_over_time())`)).toEqual({});
   });
 
   test('evaluates arithmetic between metrics and scalars', async () => {
     const { count_over_time: spans = 0 } = (await evaluate('{} | count_over_time()')) as Record<string, number>;
     for (const [q, value] of [
-      [`${all} / 2.5`, spans / 2.5],
-      [`100 - ${all}`, 100 - spans],
-      [`${all} * (-100)`, -100 * spans],
-      [`-1 + 2 * 3 + ${all} * 2 - 3 / 2`, 5 + 2 * spans - 1],
-      [`(${all} * 1000) / (1024 * 1024)`, (spans * 1_000) / (1_024 * 1_024)],
-      [`100 * ${all} / ${all} > 99.5`, 100],
-      [`2 * ${all} | topk(1)`, 2 * spans],
+      [`${countAll} / 2.5`, spans / 2.5],
+      [`100 - ${countAll}`, 100 - spans],
+      [`${countAll} * (-100)`, -100 * spans],
+      [`-1 + 2 * 3 + ${countAll} * 2 - 3 / 2`, 5 + 2 * spans - 1],
+      [`(${countAll} * 1000) / (1024 * 1024)`, (spans * 1_000) / (1_024 * 1_024)],
+      [`100 * ${countAll} / ${countAll} > 99.5`, 100],
+      [`2 * ${countAll} | topk(1)`, 2 * spans],
     ] as const)
       expect(Object.values(await evaluate(q)), q).toEqual([round(value)]);
-    expect(await evaluate(`${all} / 0`)).toEqual({});
-    expect(await evaluate(`${all} * 0 > 1`)).toEqual({});
+    expect(await evaluate(`${countAll} / 0`)).toEqual({});
+    expect(await evaluate(`${countAll} * 0 > 1`)).toEqual({});
     const [kinds, doubled] = await Promise.all([evaluate(byKind), evaluate(`2 * ${byKind}`)]);
     expect(doubled).toEqual(Object.fromEntries(Object.entries(kinds).map(([kind, count]) => [kind, 2 * count])));
   });
 
   test.each([
-    `${all} / 2s`,
+    `${countAll} / 2s`,
     '100 * 2',
-    `${all} / (1 - 1 / 0)`,
-    `-${all}`,
-    `${all} % ${all}`,
-    `${all} / ({} | compare({ status = error }))`,
-    `${all} / ({})`,
-    `{} && ${all}`,
-    Array.from({ length: 9 }, () => all).join(' + '),
+    `${countAll} / (1 - 1 / 0)`,
+    `-${countAll}`,
+    `${countAll} % ${countAll}`,
+    `${countAll} / ({} | compare({ status = error }))`,
+    `${countAll} / ({})`,
+    `{} && ${countAll}`,
+    Array.from({ length: 9 }, () => countAll).join(' + '),
   ])('rejects %s', async (q) => {
     const exchange = exchanges.find(({ id }) => id === 'range/30') as Exchange;
     const response = await replay({ ...exchange, query: { ...exchange.query, q, step: '3600s' } });

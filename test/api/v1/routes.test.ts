@@ -1,4 +1,7 @@
-/** The declarations of /api/v1 are complete. test/support/response-validation.ts checks the responses in all API tests. */
+/**
+ * The route declarations of /api/v1 are complete. test/support/response-validation.ts checks the responses in all API
+ * tests.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -17,7 +17,9 @@ interface Variant {
   readonly tokenError?: readonly [status: number, headers: Record<string, string>, body: object];
 }
 
-/** Starts a node and a provider whose token endpoint rejects everything. `requests` has the last request to each path. */
+/**
+ * Starts a node and a provider whose token endpoint rejects everything. `requests` holds the last request to each path.
+ */
 async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
   const requests = new Map<string, { readonly authorization: string; readonly form: URLSearchParams }>();
   const { d: _, ...publicKey } = generateSigningKey();
