@@ -1,4 +1,4 @@
-/** The commands as a user runs them, against a node that answers what each story needs. */
+/** Runs the commands as a user would, against a mock node with scripted responses. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -15,28 +15,30 @@ import { checkoutLauncher, run } from './run-quorate.ts';
 
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 
-interface Answer {
+interface MockResponse {
   readonly status: number;
-  /** Bytes and text go out as they are, all else as JSON. */
+  /** Bytes and strings are sent unchanged, and anything else as JSON. */
   readonly body: unknown;
   readonly headers?: Record<string, string>;
 }
 let server: Server | undefined;
 afterEach(() => server?.close());
 
-/** A node that gives these answers, the last one again and again; `asked` holds what it was asked, `bodies` what came with it. */
-async function nodeAnswering(
-  ...answers: Answer[]
-): Promise<{ url: string; asked: IncomingMessage[]; bodies: string[] }> {
-  const asked: IncomingMessage[] = [];
+/**
+ * Starts a node that sends the responses in order, and then repeats the last one. Records requests and their bodies.
+ */
+async function startMockNode(
+  ...responses: MockResponse[]
+): Promise<{ url: string; requests: IncomingMessage[]; bodies: string[] }> {
+  const requests: IncomingMessage[] = [];
   const bodies: string[] = [];
   server = createServer((request, response) => {
     const {
       status,
       body,
       headers = {},
-    } = answers[Math.min(asked.length, answers.length - 1)] ?? { status: 500, body: '' };
-    asked.push(request);
+    } = responses[Math.min(requests.length, responses.length - 1)] ?? { status: 500, body: '' };
+    requests.push(request);
     request.setEncoding('utf8').on('data', (text: string) => bodies.push(text));
     response.writeHead(status, { 'content-type': 'application/json', ...headers });
     response.end(typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body));
@@ -44,10 +46,10 @@ async function nodeAnswering(
   await new Promise<void>((resolve) => server?.listen(0, '127.0.0.1', resolve));
   const address = server.address();
   const port = typeof address === 'object' && address !== null ? address.port : 0;
-  return { url: `http://127.0.0.1:${port}`, asked, bodies };
+  return { url: `http://127.0.0.1:${port}`, requests, bodies };
 }
 
-const spanOf = (number: number): Uint8Array =>
+const encodeSpan = (number: number): Uint8Array =>
   Buffer.concat([
     bytesField(1, Buffer.from(traceId, 'hex')),
     bytesField(2, Buffer.from(`a1a2a3a4a5a6a7a${number}`, 'hex')),
@@ -55,86 +57,94 @@ const spanOf = (number: number): Uint8Array =>
     fixed64Field(7, BigInt(1_000 + number)),
     fixed64Field(8, 2_000n),
   ]);
-const jsonOf = (number: number): object => ({
+const createJsonSpan = (number: number): object => ({
   traceId,
   spanId: `a1a2a3a4a5a6a7a${number}`,
   name: `GET /${number}`,
   startTimeUnixNano: String(1_000 + number),
   endTimeUnixNano: '2000',
 });
-const traceOf = (...numbers: number[]): object => ({
-  resourceSpans: [{ scopeSpans: [{ spans: numbers.map(jsonOf) }] }],
+const createJsonTrace = (...numbers: number[]): object => ({
+  resourceSpans: [{ scopeSpans: [{ spans: numbers.map(createJsonSpan) }] }],
 });
 
-/** A page that holds these spans, and says where the next one is. */
-function page(numbers: readonly number[], next?: string, partial = next === undefined ? undefined : 'page'): Answer {
-  const rest = {
+/** Creates a response with the numbered spans, and a link to the next page if `next` is given. */
+function createPage(
+  numbers: readonly number[],
+  next?: string,
+  partial = next === undefined ? undefined : 'page',
+): MockResponse {
+  const pagingHeaders = {
     ...(partial === undefined ? {} : { 'quorate-partial': partial }),
     ...(next === undefined ? {} : { link: `<${next}>; rel="next"` }),
   };
-  const body = numbers.length === 0 ? new Uint8Array(0) : exportOf(...numbers.map(spanOf));
-  return { status: 200, body, headers: { 'content-type': 'application/x-protobuf', ...rest } };
+  const body = numbers.length === 0 ? new Uint8Array(0) : exportOf(...numbers.map(encodeSpan));
+  return { status: 200, body, headers: { 'content-type': 'application/x-protobuf', ...pagingHeaders } };
 }
 
 describe('quorate trace get', () => {
-  it('prints a tree, without colours when nobody looks', async () => {
-    const { url, asked } = await nodeAnswering(page([1]));
+  it('prints a tree, without colors if stdout is not a terminal', async () => {
+    const { url, requests } = await startMockNode(createPage([1]));
     const { code, stdout, stderr } = await run(['trace', 'get', traceId.toUpperCase(), '--url', url]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toContain('unknown service  GET /1');
     expect(stdout).not.toContain('\u001B');
-    expect(asked.map((request) => request.url)).toEqual([
+    expect(requests.map((request) => request.url)).toEqual([
       `/api/v1/traces/${traceId}`,
       expect.stringContaining('/api/v1/usual?q='),
     ]);
   });
 
-  it('prints OTLP JSON, and takes every flag from the environment', async () => {
-    const { url, asked } = await nodeAnswering(page([1]));
+  it('prints OTLP JSON, and reads every flag from the environment', async () => {
+    const { url, requests } = await startMockNode(createPage([1]));
     const environment = { QUORATE_URL: url, QUORATE_FORMAT: 'json', QUORATE_CONSISTENCY: 'stale' };
     const { code, stdout } = await run(['trace', 'get', traceId], environment);
-    expect({ code, stdout }).toEqual({ code: 0, stdout: `${JSON.stringify(traceOf(1))}\n` });
-    expect(asked[0]?.url).toContain('consistency=stale');
+    expect({ code, stdout }).toEqual({ code: 0, stdout: `${JSON.stringify(createJsonTrace(1))}\n` });
+    expect(requests[0]?.url).toContain('consistency=stale');
   });
 
-  it('joins the pages of a large trace in order, a span that stands on two of them once', async () => {
+  it('merges the pages of a large trace in order, and deduplicates spans', async () => {
     const path = `/api/v1/traces/${traceId}?after=`;
-    const { url, asked } = await nodeAnswering(page([3, 2], `${path}7`), page([], `${path}9`), page([1, 2]));
+    const { url, requests } = await startMockNode(
+      createPage([3, 2], `${path}7`),
+      createPage([], `${path}9`),
+      createPage([1, 2]),
+    );
     const { code, stdout } = await run(['trace', 'get', traceId, '--url', url, '--format', 'json']);
-    expect({ code, stdout }).toEqual({ code: 0, stdout: `${JSON.stringify(traceOf(1, 2, 3))}\n` });
-    expect(asked.map((request) => request.url).slice(1)).toEqual([`${path}7`, `${path}9`]);
+    expect({ code, stdout }).toEqual({ code: 0, stdout: `${JSON.stringify(createJsonTrace(1, 2, 3))}\n` });
+    expect(requests.map((request) => request.url).slice(1)).toEqual([`${path}7`, `${path}9`]);
   });
 
   it.each(
     sampleCases(3, [
-      ['the first', ['page, expired', 'page', undefined]],
-      ['one in the middle', ['page', 'page,expired', undefined]],
-      ['the last', ['page', 'page', 'expired']],
+      ['the first page', ['page, expired', 'page', undefined]],
+      ['a middle page', ['page', 'page,expired', undefined]],
+      ['the last page', ['page', 'page', 'expired']],
     ]),
-  )('joins the pages of a trace part of which expired, and says so: before %s', async (_, partial) => {
+  )('merges the pages of a partly expired trace, and reports the expiry flagged on %s', async (_, partial) => {
     const path = `/api/v1/traces/${traceId}?after=`;
-    const answers = [
-      page([1], `${path}7`, partial[0]),
-      page([2], `${path}9`, partial[1]),
-      page([3], undefined, partial[2]),
+    const responses = [
+      createPage([1], `${path}7`, partial[0]),
+      createPage([2], `${path}9`, partial[1]),
+      createPage([3], undefined, partial[2]),
     ];
     const message = 'A part of this trace has expired. These are the spans that are left.\n';
-    const json = await nodeAnswering(...answers);
+    const json = await startMockNode(...responses);
     expect(await run(['trace', 'get', traceId, '--url', json.url, '--json'])).toEqual({
       code: 0,
-      stdout: `${JSON.stringify(traceOf(1, 2, 3))}\n`,
+      stdout: `${JSON.stringify(createJsonTrace(1, 2, 3))}\n`,
       stderr: message,
     });
     server?.close();
-    const tree = await nodeAnswering(...answers);
+    const tree = await startMockNode(...responses);
     const { code, stdout, stderr } = await run(['trace', 'get', traceId, '--url', tree.url]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toContain('GET /3');
     expect(stdout.endsWith(`\n\n${message}`)).toBe(true);
   });
 
-  deepTest('a trace that has expired but for empty pages is unknown', async () => {
-    const { url } = await nodeAnswering(page([], undefined, 'expired'));
+  deepTest('reports a trace as not found if all of its spans have expired', async () => {
+    const { url } = await startMockNode(createPage([], undefined, 'expired'));
     const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -142,10 +152,10 @@ describe('quorate trace get', () => {
     });
   });
 
-  deepTest('prints nothing of a trace one page of which fails', async () => {
+  deepTest('prints no spans if a page fails', async () => {
     const body = { error: { code: 'damaged', message: 'entry 9 of the log is damaged: ask another node' } };
     const next = `/api/v1/traces/${traceId}?after=7`;
-    const { url } = await nodeAnswering(page([1], next), { status: 503, body, headers: { 'retry-after': '1' } });
+    const { url } = await startMockNode(createPage([1], next), { status: 503, body, headers: { 'retry-after': '1' } });
     expect(await run(['trace', 'get', traceId, '--url', url, '--format', 'json'])).toEqual({
       code: 1,
       stdout: '',
@@ -155,12 +165,12 @@ describe('quorate trace get', () => {
 
   it.each(
     sampleCases(3, [
-      ['does not say where the next page is', undefined],
-      ['names the page it just gave', `/api/v1/traces/${traceId}?after=7`],
-      ['has no next page, for what expired', undefined, 'page, expired'],
+      ['omits the link to the next page', undefined],
+      ['links to the same page again', `/api/v1/traces/${traceId}?after=7`],
+      ['omits the link on a partly expired page', undefined, 'page, expired'],
     ]),
-  )('a node that %s is not followed for ever, nor believed', async (_, next, partial: string = 'page') => {
-    const { url } = await nodeAnswering(page([1], next, partial));
+  )('fails if the node %s', async (_, next, partial: string = 'page') => {
+    const { url } = await startMockNode(createPage([1], next, partial));
     const { code, stdout, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
     expect(stderr).toMatch(
@@ -168,8 +178,8 @@ describe('quorate trace get', () => {
     );
   });
 
-  deepTest('pages with nothing on them are an unknown trace', async () => {
-    const { url } = await nodeAnswering(page([], `/api/v1/traces/${traceId}?after=7`), page([]));
+  deepTest('reports a trace as not found if all pages are empty', async () => {
+    const { url } = await startMockNode(createPage([], `/api/v1/traces/${traceId}?after=7`), createPage([]));
     const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -177,8 +187,8 @@ describe('quorate trace get', () => {
     });
   });
 
-  it('an unknown trace', async () => {
-    const { url } = await nodeAnswering({
+  it('reports an unknown trace', async () => {
+    const { url } = await startMockNode({
       status: 404,
       body: { error: { code: 'not-found', message: 'no such trace' } },
     });
@@ -189,9 +199,9 @@ describe('quorate trace get', () => {
     });
   });
 
-  it('no quorum', async () => {
+  it('reports a lost quorum, with the retry delay', async () => {
     const body = { error: { code: 'unavailable', message: 'No majority of the cluster answers.' } };
-    const { url } = await nodeAnswering({ status: 503, body, headers: { 'retry-after': '2' } });
+    const { url } = await startMockNode({ status: 503, body, headers: { 'retry-after': '2' } });
     expect(await run(['trace', 'get', traceId, '--url', url])).toEqual({
       code: 1,
       stdout: '',
@@ -199,8 +209,8 @@ describe('quorate trace get', () => {
     });
   });
 
-  deepTest('something that is not Quorate', async () => {
-    const { url } = await nodeAnswering({ status: 200, body: '<html>' });
+  deepTest('reports a server that is not a Quorate node', async () => {
+    const { url } = await startMockNode({ status: 200, body: '<html>' });
     const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -208,8 +218,8 @@ describe('quorate trace get', () => {
     });
   });
 
-  it('nobody there', async () => {
-    const { url } = await nodeAnswering(page([1]));
+  it('reports a refused connection', async () => {
+    const { url } = await startMockNode(createPage([1]));
     await new Promise((resolve) => server?.close(resolve));
     const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
@@ -218,7 +228,7 @@ describe('quorate trace get', () => {
     });
   });
 
-  it('something that is no trace id is not even asked for', async () => {
+  it('rejects an invalid trace ID without sending a request', async () => {
     const { code, stderr } = await run(['trace', 'get', 'xyz']);
     expect({ code, stderr }).toEqual({ code: 1, stderr: `"xyz" ${invalidTraceIdMessage}.\n` });
   });
@@ -276,10 +286,10 @@ describe('quorate cluster status', () => {
     applicants: [],
   };
 
-  deepTest('says which spans are on one disk alone', async () => {
+  deepTest('reports spans that are not replicated yet', async () => {
     const uncopied = { blocks: 3, spans: 24, bytes: 812_000, ageMs: 112 };
     const members = [n1, { ...n2, uncopied }, n3];
-    const { url } = await nodeAnswering({ status: 200, body: { ...status, mode: 'ap', members } });
+    const { url } = await startMockNode({ status: 200, body: { ...status, mode: 'ap', members } });
     const { stdout } = await run(['cluster', 'status', '--url', url]);
     expect(stdout).toContain('\nonly on n2 so far: 0.8 MB, oldest 112 ms\n');
     expect(stdout).toContain(
@@ -287,7 +297,7 @@ describe('quorate cluster status', () => {
     );
   });
 
-  it('prints who leads and how far each member is', async () => {
+  it('prints the leader and the progress of each member', async () => {
     const health = {
       disk: { freeBytes: 1.5 * 2 ** 30, totalBytes: 36 * 2 ** 30, level: 'low' },
       logWrites: { syncP50Ms: 1.26, queueP50Ms: 0.2 },
@@ -296,13 +306,13 @@ describe('quorate cluster status', () => {
       lastHandOver: { from: 'n3', to: 'n1', why: 'slow disk', atMs: Date.UTC(2026, 10, 25, 10) },
     };
     const members = [{ ...n1, version: '0.3.0' }, { ...n2, version: '0.2.0' }, n3];
-    const { url, asked } = await nodeAnswering({
+    const { url, requests } = await startMockNode({
       status: 200,
       body: { ...status, ...health, formatLevel: 1, members },
     });
     const { code, stdout } = await run(['cluster', 'status', '--url', url]);
     expect(code).toBe(0);
-    expect(asked[0]?.url).toBe('/api/v1/cluster');
+    expect(requests[0]?.url).toBe('/api/v1/cluster');
     expect(`\n${stdout}`).toBe(`
 mode cp, leader n1, term 4, commit 123, format level 1, as n1 sees it
 
@@ -322,7 +332,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
 `);
   });
 
-  deepTest('fits 100 columns, however bad things are', async () => {
+  deepTest('fits into 100 columns, even with the longest values', async () => {
     const http = 'http://127.0.0.1:14318';
     const worst = { role: 'follower', peer: '127.0.0.1:14319', connected: false, voter: false, learner: true };
     const members = ['n1', 'n2'].map((id) => ({
@@ -342,50 +352,54 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
       eventLoopDelayP99Ms: 1_000,
     };
     const body = { ...status, ...health, term: 99_999, commitIndex: 1e7, members };
-    const { url } = await nodeAnswering({ status: 200, body });
+    const { url } = await startMockNode({ status: 200, body });
     const { stdout } = await run(['cluster', 'status', '--url', url]);
     expect(Math.max(...stdout.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100);
     expect(stdout).toContain('learner for n3, 100 %');
   });
 
-  deepTest('shows what is kept, what has expired, and whose clock is wrong', async () => {
+  deepTest('shows the retention, the expired range and clock alarms', async () => {
     const retention = { ageMs: 604_800_000, bytes: 50e9, trimmedTo: 0, trimmedToMs: null };
     const trimmed = { ...retention, trimmedTo: 70, trimmedToMs: Date.UTC(2026, 10, 25, 10) };
-    const other = await nodeAnswering({ status: 200, body: { ...status, id: 'n2', retention, members: [] } });
-    const first = server;
-    const members = [n1, { ...n2, http: other.url }];
-    const show = async (body: object): Promise<string> => {
-      const { url } = await nodeAnswering({ status: 200, body: { ...status, members, ...body } });
+    const otherNode = await startMockNode({ status: 200, body: { ...status, id: 'n2', retention, members: [] } });
+    const otherServer = server;
+    const members = [n1, { ...n2, http: otherNode.url }];
+    const renderStatus = async (body: object): Promise<string> => {
+      const { url } = await startMockNode({ status: 200, body: { ...status, members, ...body } });
       const { stdout } = await run(['cluster', 'status', '--url', url]);
       server?.close();
       return stdout;
     };
     const expired = 'spans stored up to 2026-11-25T10:00:00.000Z have expired (log entry 70)';
-    expect(await show({ retention: trimmed })).toMatch(`\n\nretention: 7d, 50GB; ${expired}\n`);
+    expect(await renderStatus({ retention: trimmed })).toMatch(`\n\nretention: 7d, 50GB; ${expired}\n`);
     expect(
-      await show({ retention: { ...trimmed, ageMs: null, bytes: null }, clockAlarm: 'its clock is wrong' }),
+      await renderStatus({ retention: { ...trimmed, ageMs: null, bytes: null }, clockAlarm: 'its clock is wrong' }),
     ).toMatch(
       `\n\nretention: n1 for ever; n2 7d, 50GB (give all nodes the same value: the value of the leader counts); ${expired}\n\n` +
         'clock alarm on n1: its clock is wrong\n',
     );
-    expect(await show({ members: [n1], retention })).toContain('\n\nretention: 7d, 50GB; nothing has expired\n');
-    const kept = { ageMs: null, bytes: null, trimmedTo: 0, trimmedToMs: null };
-    expect(await show({ members: [n1], retention: kept, clockAlarm: null })).not.toMatch(/retention|alarm/);
-    server = first;
+    expect(await renderStatus({ members: [n1], retention })).toContain(
+      '\n\nretention: 7d, 50GB; nothing has expired\n',
+    );
+    const unlimited = { ageMs: null, bytes: null, trimmedTo: 0, trimmedToMs: null };
+    expect(await renderStatus({ members: [n1], retention: unlimited, clockAlarm: null })).not.toMatch(
+      /retention|alarm/,
+    );
+    server = otherServer;
   });
 
-  it('asks each node how it does itself', async () => {
+  it("fetches each node's health from that node", async () => {
     const disk = { freeBytes: 7 * 2 ** 20, totalBytes: 70 * 2 ** 20, level: 'ample' };
-    const other = await nodeAnswering({ status: 200, body: { ...status, id: 'n2', disk, members: [] } });
-    const members = [n1, { ...n2, http: other.url }];
-    const { url } = await nodeAnswering({ status: 200, body: { ...status, members } });
+    const otherNode = await startMockNode({ status: 200, body: { ...status, id: 'n2', disk, members: [] } });
+    const members = [n1, { ...n2, http: otherNode.url }];
+    const { url } = await startMockNode({ status: 200, body: { ...status, members } });
     const { stdout } = await run(['cluster', 'status', '--url', url]);
     expect(stdout).toMatch(/^n2 +http:\S+ +4 +- +- +7 MiB 10 %/m);
   });
 
-  deepTest('says so when another node answers at the address of a member, and ends with exit code 1', async () => {
+  deepTest("exits with 1 if a different node responds at a member's address", async () => {
     const body: object = { ...status };
-    const { url } = await nodeAnswering({ status: 200, body });
+    const { url } = await startMockNode({ status: 200, body });
     Object.assign(body, { members: [n1, { ...n2, http: url }] });
     const { code, stdout } = await run(['cluster', 'status', '--url', url]);
     expect(code).toBe(1);
@@ -393,11 +407,11 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     expect(stdout).toMatch(/^n2 +http:\S+ +-/m);
   });
 
-  deepTest('shows who is catching up, for whom, who waits to be added, and that a change is under way', async () => {
+  deepTest('shows learners, whom they replace, applicants, and a membership change in progress', async () => {
     const learner = { ...n2, voter: false, learner: true };
     const members = [n1, learner, { ...learner, id: 'n4', replaces: 'n3' }, { ...n3, voter: false }];
     const body = { ...status, joint: true, members, applicants: [{ id: 'n9', peer: 'h9:4319' }] };
-    const { url } = await nodeAnswering({ status: 200, body });
+    const { url } = await startMockNode({ status: 200, body });
     const { stdout } = await run(['cluster', 'status', '--url', url]);
     expect(stdout).toContain('as n1 sees it; the members are being changed\n');
     expect(stdout).toMatch(/^n2 +follower +recovering +learner, 7 % +h2:4319/m);
@@ -406,9 +420,9 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     expect(stdout).toMatch(/\nn9 at h9:4319 waits to be added: quorate cluster add n9\n$/);
   });
 
-  deepTest('a follower does not know how far the others are: the leader is asked', async () => {
+  deepTest('tries the leader if the node is a follower, which does not track replication progress', async () => {
     const unknown = { matchIndex: null, lagMs: null };
-    const { url, asked } = await nodeAnswering({
+    const { url, requests } = await startMockNode({
       status: 200,
       body: {
         ...status,
@@ -420,14 +434,14 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
       },
     });
     const { code, stdout } = await run(['cluster', 'status', '--url', url]);
-    // The leader named here does not answer: what is known is printed all the same.
-    expect([code, asked.length]).toEqual([0, 1]);
+    // The leader is unreachable, so the follower's status is printed instead.
+    expect([code, requests.length]).toEqual([0, 1]);
     expect(stdout).toMatch(/^n2 +follower +recovering +yes +h2:4319 +9 +- +-$/m);
   });
 
-  it('without a leader it says why this node is not ready, and ends with exit code 1', async () => {
+  it('without a leader, reports why the node is not ready and exits with 1', async () => {
     const body = { ...status, leader: null, waiting: 'no leader', members: [n1] };
-    const { url } = await nodeAnswering({ status: 200, body });
+    const { url } = await startMockNode({ status: 200, body });
     const { code, stdout } = await run(['cluster', 'status', '--url', url]);
     expect(code).toBe(1);
     expect(stdout).toContain('no leader, term 4, commit 123, as n1 sees it; n1 is not ready: no leader');
@@ -435,8 +449,8 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
 });
 
 describe('quorate ready', () => {
-  it('tells by its exit code whether a node is ready, and what it waits for', async () => {
-    const { url } = await nodeAnswering(
+  it('reports readiness in its exit code, and what the node is waiting for', async () => {
+    const { url } = await startMockNode(
       { status: 503, body: { ready: false, waiting: 'no leader' } },
       { status: 200, body: { ready: true, waiting: null } },
     );
@@ -455,13 +469,17 @@ describe('quorate ready', () => {
 
 describe('quorate cluster mode', () => {
   const member = { id: 'n1', voter: true, connected: true, modeEpoch: 2, askedMode: null, uncopied: null };
-  const view = (modeEpoch: number, more: object = {}) => ({
+  const createStatusResponse = (modeEpoch: number, overrides: object = {}) => ({
     status: 200,
-    body: { mode: 'cp', modeEpoch, unsettled: [], members: [member], ...more },
+    body: { mode: 'cp', modeEpoch, unsettled: [], members: [member], ...overrides },
   });
 
-  it('switches from the mode that it has seen, and says what holds from now on', async () => {
-    const { url, asked, bodies } = await nodeAnswering(view(1), view(2), view(2));
+  it('sends the current mode epoch with the switch, and prints the new guarantees', async () => {
+    const { url, requests, bodies } = await startMockNode(
+      createStatusResponse(1),
+      createStatusResponse(2),
+      createStatusResponse(2),
+    );
     const { code, stdout } = await run(['cluster', 'mode', 'cp', '--url', url]);
     expect({ code, stdout }).toEqual({
       code: 0,
@@ -469,21 +487,21 @@ describe('quorate cluster mode', () => {
         'The cluster is in mode cp now: an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it.\n' +
         'Every node has followed.\n',
     });
-    expect([asked[1]?.method, asked[1]?.url, bodies]).toEqual([
+    expect([requests[1]?.method, requests[1]?.url, bodies]).toEqual([
       'POST',
       '/api/v1/cluster/mode',
       ['{"mode":"cp","modeEpoch":1}'],
     ]);
   });
 
-  deepTest('names who cannot follow yet, and who was started with the other mode', async () => {
+  deepTest('lists the nodes that cannot switch yet, and those started with the other mode', async () => {
     const members = [
       { ...member, askedMode: 'ap' },
       { ...member, id: 'n3', connected: false, modeEpoch: 1 },
-      // It was removed, and still runs: nobody waits for it.
+      // This node was removed but is still running. The switch does not wait for it.
       { ...member, id: 'n4', voter: false, modeEpoch: 0 },
     ];
-    const { url } = await nodeAnswering(view(2, { members, unsettled: ['n3'] }));
+    const { url } = await startMockNode(createStatusResponse(2, { members, unsettled: ['n3'] }));
     const { stdout } = await run(['cluster', 'mode', 'cp', '--url', url]);
     expect(stdout.split('\n').slice(1)).toEqual([
       'n3 cannot be reached, and will follow once connected again.',
@@ -492,21 +510,25 @@ describe('quorate cluster mode', () => {
     ]);
   });
 
-  deepTest('knows two modes', async () => {
+  deepTest('rejects an unknown mode', async () => {
     const { code, stderr } = await run(['cluster', 'mode', 'eventual']);
     expect({ code, stderr }).toEqual({ code: 1, stderr: '"eventual" is not a mode. Use cp or ap.\n' });
   });
 });
 
 describe('quorate cluster ok-to-stop', () => {
-  const answer = (okToStop: boolean, reason: string) => ({
+  const createResponse = (okToStop: boolean, reason: string) => ({
     status: 200,
     body: { id: 'n2', okToStop, reason, forMs: 60_000 },
   });
-  const notYet = answer(false, 'n3 must be ready first');
+  const notYet = createResponse(false, 'n3 must be ready first');
 
-  it('waits until the node may stop, and says what for', async () => {
-    const { url, bodies } = await nodeAnswering(notYet, notYet, answer(true, 'the other nodes go on without it'));
+  it('waits until the node may stop, and prints what it is waiting for', async () => {
+    const { url, bodies } = await startMockNode(
+      notYet,
+      notYet,
+      createResponse(true, 'the other nodes go on without it'),
+    );
     const { code, stdout } = await run(['cluster', 'ok-to-stop', '--url', url]);
     expect({ code, stdout }).toEqual({
       code: 0,
@@ -515,8 +537,8 @@ describe('quorate cluster ok-to-stop', () => {
     expect(bodies).toEqual(['{}', '{}', '{}']);
   });
 
-  it('gives up after --wait, with exit code 1', async () => {
-    const { url } = await nodeAnswering(notYet);
+  it('exits with 1 when --wait has elapsed', async () => {
+    const { url } = await startMockNode(notYet);
     const { code, stderr } = await run(['cluster', 'ok-to-stop', '--wait', '1s', '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -525,8 +547,8 @@ describe('quorate cluster ok-to-stop', () => {
     });
   });
 
-  deepTest('--all names the nodes that were told', async () => {
-    const { url, bodies } = await nodeAnswering({ status: 200, body: { nodes: ['n1', 'n2'], forMs: 60_000 } });
+  deepTest('--all lists the nodes that were notified', async () => {
+    const { url, bodies } = await startMockNode({ status: 200, body: { nodes: ['n1', 'n2'], forMs: 60_000 } });
     const { code, stdout } = await run(['cluster', 'ok-to-stop', '--all', '--url', url]);
     expect({ code, stdout, bodies }).toEqual({
       code: 0,
@@ -537,39 +559,39 @@ describe('quorate cluster ok-to-stop', () => {
 });
 
 describe('quorate cluster transfer', () => {
-  const answer = { status: 200, body: { leader: 'n2', term: 5 } };
+  const transferred = { status: 200, body: { leader: 'n2', term: 5 } };
 
   it.each([
     [['--to', 'n2'], '{"to":"n2"}'],
     [[], '{}'],
-  ])('%j: asks the node that is named, whoever leads, and prints who does then', async (args, sent) => {
-    const { url, asked, bodies } = await nodeAnswering(answer);
+  ])('%j: sends the request to the --url node, and prints the new leader', async (args, expectedBody) => {
+    const { url, requests, bodies } = await startMockNode(transferred);
     const { code, stdout, stderr } = await run(['cluster', 'transfer', '--url', url, ...args]);
     expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: 'n2 is the leader now (term 5)\n', stderr: '' });
-    expect([asked[0]?.method, asked[0]?.url, asked[0]?.headers['content-type']]).toEqual([
+    expect([requests[0]?.method, requests[0]?.url, requests[0]?.headers['content-type']]).toEqual([
       'POST',
       '/api/v1/cluster/leader',
       'application/json',
     ]);
-    expect(bodies).toEqual([sent]);
+    expect(bodies).toEqual([expectedBody]);
   });
 
-  deepTest('says so when somebody else was elected', async () => {
-    const { url } = await nodeAnswering(answer);
+  deepTest('fails if a different node was elected', async () => {
+    const { url } = await startMockNode(transferred);
     const { code, stdout, stderr } = await run(['cluster', 'transfer', '--url', url, '--to', 'n3']);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
     expect(stderr).toBe('n3 did not become the leader; n2 is the leader now (term 5). Run the command again.\n');
   });
 
-  deepTest('a port that answers in plain text is heard, too: that of gRPC names the right one', async () => {
-    const { url } = await nodeAnswering({ status: 400, body: 'this port takes gRPC' });
+  deepTest('shows a plain-text error, such as the one from the gRPC port', async () => {
+    const { url } = await startMockNode({ status: 400, body: 'this port takes gRPC' });
     const { stderr } = await run(['cluster', 'transfer', '--url', url]);
     expect(stderr).toBe(`The node at ${url} refused this (400): this port takes gRPC.\n`);
   });
 
-  it('a refusal is one sentence', async () => {
+  it('prints a rejection as a single line', async () => {
     const body = { error: { code: 'conflict', message: 'n2 is the leader already' } };
-    const { url } = await nodeAnswering({ status: 409, body });
+    const { url } = await startMockNode({ status: 409, body });
     const { code, stderr } = await run(['cluster', 'transfer', '--url', url, '--to', 'n2']);
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -581,9 +603,9 @@ describe('quorate cluster transfer', () => {
 describe('quorate cluster add, replace and remove', () => {
   const changed = { configurationIndex: 9, voters: ['n1', 'n2', 'n3'], learners: ['n4'] };
 
-  deepTest('--force says what is given up with the member', async () => {
+  deepTest('--force reports the unreplicated spans of the removed member', async () => {
     const uncopied = { blocks: 2, spans: 24, bytes: 812_000, ageMs: 112 };
-    const { url, asked } = await nodeAnswering(
+    const { url, requests } = await startMockNode(
       { status: 200, body: { members: [{ id: 'n4', uncopied }] } },
       { status: 200, body: changed },
     );
@@ -591,7 +613,7 @@ describe('quorate cluster add, replace and remove', () => {
     expect(stdout).toMatch(
       /^only on n4 so far: 0\.8 MB, oldest 112 ms, 24 spans\. Keep its --data: .*\nn4 was removed/,
     );
-    expect(asked[1]?.url).toBe('/api/v1/cluster/members/n4?force=true');
+    expect(requests[1]?.url).toBe('/api/v1/cluster/members/n4?force=true');
   });
 
   it.each([
@@ -604,24 +626,24 @@ describe('quorate cluster add, replace and remove', () => {
       'n4 was added and will replace n3',
     ],
     [['remove', 'n4'], 'DELETE', '/api/v1/cluster/members/n4', [], 'n4 was removed'],
-  ])('%j', async (args, method, path, sent, said) => {
-    const { url, asked, bodies } = await nodeAnswering({ status: 200, body: changed });
+  ])('%j sends the change, and prints the new membership', async (args, method, path, expectedBody, summary) => {
+    const { url, requests, bodies } = await startMockNode({ status: 200, body: changed });
     const { code, stdout, stderr } = await run(['cluster', ...args, '--url', url]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-    expect(stdout).toBe(`${said}; voters: n1, n2, n3, catching up: n4\n`);
-    expect([asked[0]?.method, asked[0]?.url, bodies]).toEqual([method, path, sent]);
+    expect(stdout).toBe(`${summary}; voters: n1, n2, n3, catching up: n4\n`);
+    expect([requests[0]?.method, requests[0]?.url, bodies]).toEqual([method, path, expectedBody]);
   });
 
-  it('a refusal is one sentence', async () => {
+  it('prints a rejection as a single line', async () => {
     const body = { error: { code: 'conflict', message: 'n4 is no member' } };
-    const { url } = await nodeAnswering({ status: 409, body });
+    const { url } = await startMockNode({ status: 409, body });
     const { code, stderr } = await run(['cluster', 'remove', 'n4', '--url', url]);
     expect({ code, stderr }).toEqual({ code: 1, stderr: `The node at ${url} refused this (409): n4 is no member.\n` });
   });
 });
 
-describe('a mistake on the command line is one sentence, and exit code 1, or 78 if a node cannot start with it', () => {
-  it('a variable that is no setting is only warned of', async () => {
+describe('a usage error prints one message and exits with 1, or with 78 if a node cannot start', () => {
+  it('an unknown environment variable only causes a warning', async () => {
     const { code, stderr } = await run(['start', '--data', 'x'], { QUORATE_IDD: 'n1' });
     const warning = 'Warning: QUORATE_IDD is not a setting and has no effect. Did you mean QUORATE_ID?';
     expect({ code, stderr }).toEqual({
@@ -645,7 +667,7 @@ describe('a mistake on the command line is one sentence, and exit code 1, or 78 
         ['cluster', 'remove', 'n4', '--force=perhaps'],
         /^--force: "perhaps" is not allowed\. Use --force alone, or with true or false\.\n$/,
       ],
-      // `=true` is allowed, so the next mistake is found.
+      // `=true` is valid, so the next error is reported.
       [['verify', '--json=true', '--data', '/none'], /^\/none does not exist: [^\n]+\n$/],
       [
         ['recover', '--yes=false', '--accept-loss=true', '--data', '/none'],
@@ -665,17 +687,17 @@ describe('a mistake on the command line is one sentence, and exit code 1, or 78 
         /^--format is not a setting of this command\. The settings are --url, --token-file, --ca-file, --certificate\.\n$/,
       ],
     ]),
-  )('%j', async (args, message) => {
+  )('rejects %j', async (args, message) => {
     const { code, stdout, stderr } = await run(args);
     expect({ code, stdout }).toEqual({ code: args[0] === 'start' ? 78 : 1, stdout: '' });
     expect(stderr).toMatch(message);
   });
 
-  deepTest('a gateway without members cannot start either', async () => {
+  deepTest('a gateway without members also exits with 78', async () => {
     expect(await run(['gateway'])).toMatchObject({ code: 78, stderr: expect.stringMatching(/^--members is missing/) });
   });
 
-  it('runs from anywhere and through a link', async () => {
+  it('the launcher works from any directory and through a symlink', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-link-'));
     symlinkSync(checkoutLauncher, join(folder, 'q'));
     const stdout = execFileSync(join(folder, 'q'), ['--version'], { cwd: folder, encoding: 'utf8' });
@@ -684,18 +706,18 @@ describe('a mistake on the command line is one sentence, and exit code 1, or 78 
   });
 });
 
-describe('the memory of a process', () => {
+describe('malloc settings', () => {
   const settings = ['MALLOC_ARENA_MAX', 'MALLOC_MMAP_THRESHOLD_', 'MALLOC_TRIM_THRESHOLD_'];
-  /** What the process that runs the command was given. */
-  const given = async (environment: Record<string, string>): Promise<string | undefined> => {
-    const shown = `console.log(${JSON.stringify(settings)}.map((name) => process.env[name]).join(' '))`;
-    const options = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shown)}` };
+  /** Returns the settings as seen by the process that runs the command. */
+  const getChildSettings = async (environment: Record<string, string>): Promise<string | undefined> => {
+    const script = `console.log(${JSON.stringify(settings)}.map((name) => process.env[name]).join(' '))`;
+    const options = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(script)}` };
     return (await run(['--version'], { ...options, ...environment })).stdout.split('\n')[0];
   };
 
-  it('comes from one arena and, where large, from the kernel, unless the user says otherwise', async () => {
+  it('default to one arena and mmap for large allocations, and can be overridden', async () => {
     const unset = Object.fromEntries(settings.map((name) => [name, '']));
-    expect(await given(unset)).toBe('1 1048576 8388608');
-    expect(await given({ ...unset, MALLOC_ARENA_MAX: '4' })).toBe('4 1048576 8388608');
+    expect(await getChildSettings(unset)).toBe('1 1048576 8388608');
+    expect(await getChildSettings({ ...unset, MALLOC_ARENA_MAX: '4' })).toBe('4 1048576 8388608');
   });
 });

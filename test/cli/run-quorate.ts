@@ -1,10 +1,10 @@
-/** Runs the `quorate` command as a user does, without the settings of whoever runs the tests. */
+/** Runs the `quorate` command as a user would, without the `QUORATE_*` variables of the test environment. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { inject } from 'vitest';
 
 export const checkoutLauncher = join(import.meta.dirname, '../../bin/quorate');
-/** The bundle of test/support/bundle-cli.ts, in the projects that build it. */
+/** The bundle from test/support/bundle-cli.ts if the Vitest project builds one, or else the checkout's launcher. */
 export const quorate = inject('bundledCli') ?? checkoutLauncher;
 
 export interface Outcome {

@@ -1,4 +1,4 @@
-/** Commands against a node with TLS that takes only clients with a certificate. */
+/** Runs commands against a node that requires TLS client certificates. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../../api/one-node.ts';
@@ -23,28 +23,28 @@ afterAll(async () => {
   await Promise.all([secure.stop(), plain.stop()]);
 });
 
-const status = (url: string, ...args: string[]) => run(['cluster', 'status', '--url', url, ...args]);
+const runStatus = (url: string, ...args: string[]) => run(['cluster', 'status', '--url', url, ...args]);
 
-test('a command that trusts the authority and has a certificate gets in', async () => {
-  const { code, stderr } = await status(secure.url, '--ca-file', caFile, '--certificate', join(directory, 'admin'));
+test('a command connects with a trusted CA and a client certificate', async () => {
+  const { code, stderr } = await runStatus(secure.url, '--ca-file', caFile, '--certificate', join(directory, 'admin'));
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
 });
 
-test('a backup takes the same way in', async () => {
+test('`quorate backup` accepts the same TLS flags', async () => {
   const access = ['--ca-file', caFile, '--certificate', join(directory, 'admin')];
   const { code, stderr } = await run(['backup', '--url', secure.url, '--to', join(directory, 'backup'), ...access]);
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
 });
 
-deepTest('otherwise it says what is missing', async () => {
-  const sentences = await Promise.all([
-    status(secure.url),
-    status(secure.url, '--ca-file', caFile),
-    status(secure.url.replace('https:', 'http:')),
-    status(plain.url.replace('http:', 'https:')),
-    status(secure.url, '--ca-file', '/nowhere'),
+deepTest('each TLS misconfiguration produces an error that names its cause', async () => {
+  const outcomes = await Promise.all([
+    runStatus(secure.url),
+    runStatus(secure.url, '--ca-file', caFile),
+    runStatus(secure.url.replace('https:', 'http:')),
+    runStatus(plain.url.replace('http:', 'https:')),
+    runStatus(secure.url, '--ca-file', '/nowhere'),
   ]);
-  expect(sentences.map(({ stderr }) => stderr)).toEqual([
+  expect(outcomes.map(({ stderr }) => stderr)).toEqual([
     expect.stringMatching(
       /^The certificate of the node at .* is refused: .* Give the right authority by --ca-file FILE/,
     ),

@@ -1,4 +1,6 @@
-/** Recorded answers of Jaeger give back the spans that it was sent, but for what its JSON has no place for. */
+/**
+ * Recorded Jaeger responses convert back to the spans that Jaeger was sent, except for what its JSON cannot represent.
+ */
 import { expect, test } from 'vitest';
 import { type JaegerTrace, convertJaegerTrace } from '../../../src/cli/import/jaeger-traces.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
@@ -10,42 +12,42 @@ import { type Exchange, type Json, readCorpus } from '../../support/corpus.ts';
 const sent = readCorpus<{ readonly body: Json }>('input', 0).flatMap(({ body }) => [
   ...iterateSpans(decodeJsonExport(Buffer.from(JSON.stringify(body))).request),
 ]);
-const recorded = new Map(readCorpus<Exchange>('jaeger-v1', 0).map((one) => [one.name, one]));
+const recorded = new Map(readCorpus<Exchange>('jaeger-v1', 0).map((exchange) => [exchange.name, exchange]));
 
-const spansOf = (trace: JaegerTrace): DecodedSpan[] => [
+const convertToSpans = (trace: JaegerTrace): DecodedSpan[] => [
   ...iterateSpans(writeObject(tracesData, { resourceSpans: convertJaegerTrace(trace) })),
 ];
 
 /** Jaeger sorts attributes, and drops flags. */
-function comparable({ attributes, events, resource, ...span }: DecodedSpan): object {
-  const sorted = (all: DecodedSpan['attributes']): DecodedSpan['attributes'] =>
-    all.toSorted(([a], [b]) => (a < b ? -1 : 1));
+function normalize({ attributes, events, resource, ...span }: DecodedSpan): object {
+  const sortByKey = (pairs: DecodedSpan['attributes']): DecodedSpan['attributes'] =>
+    pairs.toSorted(([a], [b]) => (a < b ? -1 : 1));
   return {
     ...span,
     flags: 0,
-    resource: sorted(resource.attributes),
-    attributes: sorted(attributes),
-    events: events.map((event) => ({ ...event, attributes: sorted(event.attributes) })),
+    resource: sortByKey(resource.attributes),
+    attributes: sortByKey(attributes),
+    events: events.map((event) => ({ ...event, attributes: sortByKey(event.attributes) })),
   };
 }
 
 test.each(['usual', 'errors', 'two-roots', 'unicode', 'short-id-16', 'clock-skew-adjusted', 'child-first-clock-skew'])(
-  'a trace that Jaeger shows: %s',
+  'converts a recorded Jaeger trace: %s',
   (name) => {
     const body = recorded.get(`jaeger-v1-trace-${name}`)?.answer.body as unknown as { readonly data: [JaegerTrace] };
-    const found = spansOf(body.data[0]);
-    const ids = found.map(({ traceId, spanId }) => traceId + spanId);
-    expect(found.length).toBeGreaterThan(1);
-    expect(found.map(comparable)).toEqual(
-      ids.map((id) => comparable(sent.find((span) => span.traceId + span.spanId === id) as DecodedSpan)),
+    const converted = convertToSpans(body.data[0]);
+    const ids = converted.map(({ traceId, spanId }) => traceId + spanId);
+    expect(converted.length).toBeGreaterThan(1);
+    expect(converted.map(normalize)).toEqual(
+      ids.map((id) => normalize(sent.find((span) => span.traceId + span.spanId === id) as DecodedSpan)),
     );
   },
 );
 
-test('types, references, warnings and the tags of OpenTracing find their places', () => {
+test('maps value types, references, warnings and OpenTracing tags to OTLP', () => {
   const tag = (key: string, type: string, value: unknown) => ({ key, type, value });
   const reference = (refType: string, traceID: string, spanID: string) => ({ refType, traceID, spanID });
-  const [span] = spansOf({
+  const [span] = convertToSpans({
     processes: { p1: { serviceName: 'till', tags: [tag('port', 'int64', 80)] } },
     spans: [
       {

@@ -1,4 +1,4 @@
-/** Everything that a running program has comes once, however few traces it shows at a time. */
+/** Every trace in a running backend is read exactly once, however low the backend's result limit is. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -11,16 +11,16 @@ import { exportOf, spanFields } from '../../otlp/bytes.ts';
 const nowMs = 1_797_523_200_000;
 /** 250 traces within 1 s, and one a day for a week. */
 const traces = [
-  ...Array.from({ length: 250 }, (_, at) => ({ id: (at + 1).toString(16), atMs: nowMs - 7_200_000 + 4 * at })),
-  ...Array.from({ length: 7 }, (_, at) => ({ id: `ff0${at}`, atMs: nowMs - at * 86_400_000 })),
+  ...Array.from({ length: 250 }, (_, index) => ({ id: (index + 1).toString(16), atMs: nowMs - 7_200_000 + 4 * index })),
+  ...Array.from({ length: 7 }, (_, index) => ({ id: `ff0${index}`, atMs: nowMs - index * 86_400_000 })),
 ];
-const within = (fromMs: number, toMs: number, limit: number): typeof traces =>
+const findTraces = (fromMs: number, toMs: number, limit: number): typeof traces =>
   traces.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs).slice(0, limit);
 
 const tempoTrace = Buffer.from(encodeBytesField(1, exportOf(spanFields())));
 
-/** A response other than 200 with JSON. */
-class Reply {
+/** A response with an explicit status and content type. */
+class RawResponse {
   readonly status: number;
   readonly body: string;
   readonly type: string;
@@ -32,32 +32,34 @@ class Reply {
   }
 }
 
-type Answer = (path: string, query: (name: string) => string, headers: NodeJS.Dict<string | string[]>) => unknown;
+type Handler = (path: string, query: (name: string) => string, headers: NodeJS.Dict<string | string[]>) => unknown;
 
-/** What each program answers; undefined: 404. */
-const programs: Readonly<Record<string, Answer>> = {
+/** A mock of each backend. A handler returns undefined for a 404. */
+const backends: Readonly<Record<string, Handler>> = {
   Jaeger: (path, query) => {
     if (path === '/api/services') return { data: ['till', 'shop'] };
     if (path !== '/api/traces') return undefined;
-    const found = within(Number(query('start')) / 1_000, Number(query('end')) / 1_000, Number(query('limit')));
-    return { data: found.map(({ id }) => ({ traceID: id, spans: [], processes: {} })) };
+    const matches = findTraces(Number(query('start')) / 1_000, Number(query('end')) / 1_000, Number(query('limit')));
+    return { data: matches.map(({ id }) => ({ traceID: id, spans: [], processes: {} })) };
   },
   Zipkin: (path, query) => {
     if (path === '/api/v2/services') return ['till'];
     const endMs = Number(query('endTs'));
     return path === '/api/v2/traces'
-      ? within(endMs - Number(query('lookback')), endMs, Number(query('limit'))).map(({ id }) => [{ traceId: id, id }])
+      ? findTraces(endMs - Number(query('lookback')), endMs, Number(query('limit'))).map(({ id }) => [
+          { traceId: id, id },
+        ])
       : undefined;
   },
   Tempo: (path, query, headers) => {
     if (path === '/api/echo') return 'echo';
     const id = /^\/api\/v2\/traces\/(.*)/.exec(path)?.[1];
     if (headers['x-scope-orgid'] !== 'shop') return undefined;
-    // Of the last one, only a part.
+    // The last trace is marked as partial.
     if (id !== undefined) return Buffer.concat([tempoTrace, Buffer.from(id === 'ff06' ? '1801' : '', 'hex')]);
     return path === '/api/search'
       ? {
-          traces: within(1_000 * Number(query('start')), 1_000 * Number(query('end')), Number(query('limit'))).map(
+          traces: findTraces(1_000 * Number(query('start')), 1_000 * Number(query('end')), Number(query('limit'))).map(
             ({ id: traceID }) => ({ traceID }),
           ),
         }
@@ -65,11 +67,11 @@ const programs: Readonly<Record<string, Answer>> = {
   },
 };
 
-async function serve(answer: Answer): Promise<string> {
+async function serve(handler: Handler): Promise<string> {
   const server = createServer(({ url = '', headers }, response) => {
     const { pathname, searchParams } = new URL(url, 'http://x');
-    const body = answer(pathname, (name) => searchParams.get(name) ?? '', headers);
-    if (body instanceof Reply) {
+    const body = handler(pathname, (name) => searchParams.get(name) ?? '', headers);
+    if (body instanceof RawResponse) {
       response.writeHead(body.status, { 'content-type': body.type }).end(body.body);
       return;
     }
@@ -83,77 +85,79 @@ async function serve(answer: Answer): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test.each(Object.entries(programs))('%s', async (name, answer) => {
-  const url = await serve(answer);
+test.each(Object.entries(backends))('detects %s, and reads every trace once', async (name, handler) => {
+  const url = await serve(handler);
   const store = await StoreReader.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
   expect(store.name).toBe(name);
-  const reached: number[] = [];
+  const progressMs: number[] = [];
   const ids: string[] = [];
   const period = { fromMs: nowMs - 10 * 86_400_000, toMs: nowMs + 1 };
-  for await (const { location } of store.readTraces(period, async (downToMs) => void reached.push(downToMs)))
+  for await (const { location } of store.readTraces(period, async (downToMs) => void progressMs.push(downToMs)))
     ids.push(location.replace('trace ', ''));
   expect(ids.toSorted()).toEqual(traces.map(({ id }) => id).toSorted());
   expect(ids[0]).toBe('ff00');
-  expect(reached.at(-1)).toBe(period.fromMs);
-  expect(reached).toEqual(reached.toSorted((a, b) => b - a));
+  expect(progressMs.at(-1)).toBe(period.fromMs);
+  expect(progressMs).toEqual(progressMs.toSorted((a, b) => b - a));
   expect([...store.gaps]).toEqual(name === 'Tempo' ? [expect.stringContaining('only part of trace ff06')] : []);
   expect(store.counts).toEqual({ found: traces.length, missing: 0 });
 });
 
-/** Reads a store whose responses `intercept` may replace. */
-async function readAll(name: string, intercept: Answer): Promise<{ ids: string[]; store: StoreReader }> {
-  const url = await serve((...request) => intercept(...request) ?? programs[name]?.(...request));
+/** Reads all traces from a backend. `intercept` may replace its responses. */
+async function readAll(name: string, intercept: Handler): Promise<{ ids: string[]; store: StoreReader }> {
+  const url = await serve((...request) => intercept(...request) ?? backends[name]?.(...request));
   const store = await StoreReader.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
-  const pieces = store.readTraces({ fromMs: nowMs - 7 * 86_400_000, toMs: nowMs + 1 }, async () => undefined);
+  const records = store.readTraces({ fromMs: nowMs - 7 * 86_400_000, toMs: nowMs + 1 }, async () => undefined);
   const ids: string[] = [];
-  for await (const { location } of pieces) ids.push(location.replace('trace ', ''));
+  for await (const { location } of records) ids.push(location.replace('trace ', ''));
   return { ids, store };
 }
 
 const isSearch = (path: string): boolean => /^\/api\/(traces|search|v2\/traces)$/.test(path);
 
-describe.each(Object.keys(programs))('a search of %s', (name) => {
+describe.each(Object.keys(backends))('a search of %s', (name) => {
   test.each<[string, unknown]>([
-    ['404', new Reply(404, 'page not found')],
-    ['a login page', new Reply(200, '<html>Sign in</html>', 'text/html')],
-    ['plain text', new Reply(200, 'upstream is starting')],
-    ['an empty body', new Reply(200, '')],
+    ['404', new RawResponse(404, 'page not found')],
+    ['a login page', new RawResponse(200, '<html>Sign in</html>', 'text/html')],
+    ['plain text', new RawResponse(200, 'upstream is starting')],
+    ['an empty body', new RawResponse(200, '')],
     ['the JSON error of a proxy', { error: 'session expired' }],
     ['a result that lists errors', { data: [], errors: [{ code: 500, msg: 'shard failed' }] }],
-    ['401', new Reply(401, 'unauthorized')],
-    ['400 for every period', new Reply(400, 'bad query')],
+    ['401', new RawResponse(401, 'unauthorized')],
+    ['400 for every period', new RawResponse(400, 'bad query')],
   ])('that returns %s fails the import', async (_, response) => {
     await expect(readAll(name, (path) => (isSearch(path) ? response : undefined))).rejects.toThrow(CommandError);
   });
 });
 
-test.each<[string, string, Answer]>([
+test.each<[string, string, Handler]>([
   [
     'Tempo',
     'limits the time range',
     (path, query) =>
       isSearch(path) && Number(query('end')) - Number(query('start')) > 10_000
-        ? new Reply(400, 'range specified by start and end exceeds 2h46m40s')
+        ? new RawResponse(400, 'range specified by start and end exceeds 2h46m40s')
         : undefined,
   ],
   [
     'Tempo',
     'rejects a large limit',
     (path, query) =>
-      isSearch(path) && Number(query('limit')) > 300 ? new Reply(400, 'limit 10000 exceeds max limit 300') : undefined,
+      isSearch(path) && Number(query('limit')) > 300
+        ? new RawResponse(400, 'limit 10000 exceeds max limit 300')
+        : undefined,
   ],
   [
     'Jaeger',
     'fails on large responses',
     (path, query) =>
-      isSearch(path) && within(Number(query('start')) / 1_000, Number(query('end')) / 1_000, 999).length > 30
-        ? new Reply(500, 'grpc: received message larger than max (5000000 vs. 4194304)')
+      isSearch(path) && findTraces(Number(query('start')) / 1_000, Number(query('end')) / 1_000, 999).length > 30
+        ? new RawResponse(500, 'grpc: received message larger than max (5000000 vs. 4194304)')
         : undefined,
   ],
   [
     'Zipkin',
     'silently returns at most 20 traces',
-    (path, query, headers) => programs['Zipkin']?.(path, (name) => (name === 'limit' ? '20' : query(name)), headers),
+    (path, query, headers) => backends['Zipkin']?.(path, (name) => (name === 'limit' ? '20' : query(name)), headers),
   ],
 ])('every trace is read from a %s that %s', async (name, _, intercept) => {
   const { ids, store } = await readAll(name, intercept);
@@ -161,19 +165,19 @@ test.each<[string, string, Answer]>([
   expect([...store.gaps].filter((gap) => !gap.includes('ff06'))).toEqual([]);
 });
 
-test('a limit that the shortest period exceeds is reported', async () => {
+test('reports a gap if even the shortest period exceeds the result limit', async () => {
   const { ids, store } = await readAll('Tempo', (path, query) =>
-    isSearch(path) && Number(query('limit')) > 50 ? new Reply(400, 'limit 100 exceeds max limit 50') : undefined,
+    isSearch(path) && Number(query('limit')) > 50 ? new RawResponse(400, 'limit 100 exceeds max limit 50') : undefined,
   );
   expect(ids.length).toBeLessThan(traces.length);
   expect([...store.gaps]).toContainEqual(expect.stringContaining('only 50 traces'));
 });
 
 test.each<[string, unknown]>([
-  ['404', new Reply(404, '')],
+  ['404', new RawResponse(404, '')],
   ['no spans', Buffer.from('0a00', 'hex')],
   ['an empty body', Buffer.alloc(0)],
-  ['422', new Reply(422, 'trace exceeds max size')],
+  ['422', new RawResponse(422, 'trace exceeds max size')],
 ])('a listed trace whose lookup returns %s is counted as missing', async (_, response) => {
   const { ids, store } = await readAll('Tempo', (path) => (path.endsWith('/ff03') ? response : undefined));
   expect(ids).toHaveLength(traces.length - 1);
@@ -181,22 +185,22 @@ test.each<[string, unknown]>([
   expect([...store.gaps]).toContainEqual(expect.stringContaining('trace ff03'));
 });
 
-test('an import that was stopped leaves what is newer, and what is older', () => {
-  const whole = { fromMs: 100, toMs: 900 };
-  expect(getRemainingPeriods(whole, null)).toEqual([whole]);
-  expect(getRemainingPeriods(whole, { fromMs: 400, toMs: 600 })).toEqual([
+test('an interrupted import resumes with the newer and then the older period', () => {
+  const fullPeriod = { fromMs: 100, toMs: 900 };
+  expect(getRemainingPeriods(fullPeriod, null)).toEqual([fullPeriod]);
+  expect(getRemainingPeriods(fullPeriod, { fromMs: 400, toMs: 600 })).toEqual([
     { fromMs: 600, toMs: 900 },
     { fromMs: 100, toMs: 400 },
   ]);
-  // It was stopped before it came to traces that are complete for sure.
-  expect(getRemainingPeriods(whole, { fromMs: 700, toMs: 600 })).toEqual([
+  // The import stopped before it reached the traces that are old enough to be complete.
+  expect(getRemainingPeriods(fullPeriod, { fromMs: 700, toMs: 600 })).toEqual([
     { fromMs: 600, toMs: 900 },
     { fromMs: 100, toMs: 700 },
   ]);
-  expect(getRemainingPeriods(whole, { fromMs: 50, toMs: 600 })).toEqual([{ fromMs: 600, toMs: 900 }]);
+  expect(getRemainingPeriods(fullPeriod, { fromMs: 50, toMs: 600 })).toEqual([{ fromMs: 600, toMs: 900 }]);
 });
 
-test('another server is named, and one that is away', async () => {
+test('reports an unrecognized or unreachable server', async () => {
   const url = await serve(() => '<!doctype html>');
   await expect(StoreReader.open(new StoreClient(url, {}, 0))).rejects.toThrow(
     /answers neither as Jaeger, Tempo, Zipkin nor Quorate\. Give --from the address/,

@@ -1,4 +1,7 @@
-/** No state that `kill -9` can leave is reported as damage. Each test drives one multi-step write through all of its states. */
+/**
+ * No state that `kill -9` can leave is reported as corruption. Each test drives one multi-step write through all of its
+ * states.
+ */
 import { describe, expect, test } from 'vitest';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { entryKey, journalKey } from '../../../src/store/log/log-keys.ts';
@@ -8,32 +11,32 @@ import type { SimNode } from '../../sim/sim-node.ts';
 import { isDeep } from '../../support/depth.ts';
 import { CrashPointCluster, type CrashPointOptions, verifyDisk } from './crash-points.ts';
 
-interface Scene {
+interface Fixture {
   readonly cluster: CrashPointCluster;
   readonly leader: SimNode;
   readonly follower: SimNode;
 }
 
-async function startScene(options: CrashPointOptions): Promise<Scene> {
+async function startFixture(options: CrashPointOptions): Promise<Fixture> {
   const cluster = new CrashPointCluster(options);
   await cluster.start();
   const leader = await cluster.findLeader();
-  // Founding has a test of its own.
+  // Bootstrapping has its own test.
   cluster.findings.clear();
   return { cluster, leader, follower: cluster.nodes.find((node) => node !== leader) as SimNode };
 }
 
-const lastIndexOf = ({ store }: SimNode): number => store?.cluster.replicaStatus?.last ?? 0;
+const getLastIndex = ({ store }: SimNode): number => store?.cluster.replicaStatus?.last ?? 0;
 
-describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every point (seed %i)', (seed) => {
-  test('of founding a cluster', async () => {
+describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every crash point (seed %i)', (seed) => {
+  test('while bootstrapping a cluster', async () => {
     const cluster = new CrashPointCluster({ seed });
     await cluster.start();
     expect([...cluster.findings]).toEqual([]);
   });
 
-  test('of removing deleted traces from the log and the index', async () => {
-    const { cluster, leader } = await startScene({ seed });
+  test('while purging deleted traces from the log and the index', async () => {
+    const { cluster, leader } = await startFixture({ seed });
     const traceIds = await cluster.write(leader, 6);
     for (const deleted of [traceIds.slice(0, 2), traceIds.slice(4)]) {
       await cluster.delete(leader, deleted);
@@ -43,22 +46,22 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every point (seed %
     expect([...cluster.findings]).toEqual([]);
   });
 
-  test('of replacing the uncommitted entries of a former leader', async () => {
-    const { cluster, leader } = await startScene({ seed });
+  test('while replacing the uncommitted entries of a former leader', async () => {
+    const { cluster, leader } = await startFixture({ seed });
     disconnect(cluster.links, leader, cluster.nodes);
-    const committed = lastIndexOf(leader);
+    const committed = getLastIndex(leader);
     // Several blocks, so that the new log is also shorter.
     for (let sent = 0; sent < 3; sent += 1) cluster.send(leader, 2_000);
-    await cluster.runUntil(() => lastIndexOf(leader) >= committed + 2);
-    const next = await cluster.findLeader(cluster.nodes.filter((node) => node !== leader));
+    await cluster.runUntil(() => getLastIndex(leader) >= committed + 2);
+    const newLeader = await cluster.findLeader(cluster.nodes.filter((node) => node !== leader));
     cluster.links.heal();
-    await cluster.write(next, 3);
+    await cluster.write(newLeader, 3);
     await cluster.runFor(2_000);
     expect([...cluster.findings]).toEqual([]);
   });
 
-  test('of flushing an index that is ahead of the log', async () => {
-    const { cluster, leader, follower } = await startScene({ seed });
+  test('while flushing an index that is ahead of the log', async () => {
+    const { cluster, leader, follower } = await startFixture({ seed });
     follower.crash('process');
     await cluster.write(leader, 26);
     follower.disk.latency = { ...follower.disk.latency, syncMs: [1, 800] };
@@ -68,21 +71,21 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every point (seed %
     expect([...cluster.findings]).toEqual([]);
   });
 
-  test('of trimming, and of catching up after the deletions have been trimmed', async () => {
-    const { cluster, leader, follower } = await startScene({ seed, retentionBytes: 4_000 });
+  test('while trimming, and while catching up after the deletions have been trimmed', async () => {
+    const { cluster, leader, follower } = await startFixture({ seed, retentionBytes: 4_000 });
     const traceIds = await cluster.write(leader, 2);
     follower.crash('process');
     for (const traceId of traceIds) await cluster.delete(leader, [traceId]);
-    const deletedAt = lastIndexOf(leader);
+    const deletionIndex = getLastIndex(leader);
     await cluster.write(leader, 12);
-    await cluster.runUntil(() => leader.view.base > deletedAt);
+    await cluster.runUntil(() => leader.view.base > deletionIndex);
     await cluster.start();
     await cluster.runUntil(() => cluster.nodes.every((node) => node.reportsPurged));
     expect([...cluster.findings]).toEqual([]);
   });
 
-  test('of writing and draining the own log in mode ap', async () => {
-    const { cluster, leader, follower } = await startScene({ seed, mode: 'ap' });
+  test('while writing and draining the local log in AP mode', async () => {
+    const { cluster, leader, follower } = await startFixture({ seed, mode: 'ap' });
     disconnect(cluster.links, follower, cluster.nodes);
     const traceIds = await cluster.write(follower, 5);
     cluster.links.heal();
@@ -94,7 +97,7 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every point (seed %
 });
 
 test('verify passes if a kill falls between the two copies of the hard state', async () => {
-  const { cluster, leader } = await startScene({ seed: 1 });
+  const { cluster, leader } = await startFixture({ seed: 1 });
   await cluster.write(leader, 1);
   const { slotBytes } = hardStateSlots;
   const { offset, bytes } =
@@ -105,17 +108,17 @@ test('verify passes if a kill falls between the two copies of the hard state', a
   expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/one of two copies is damaged/)]);
 });
 
-describe('verify still reports damage that resembles a crash', () => {
-  test('an acknowledged entry that is lost', async () => {
-    const { cluster, leader, follower } = await startScene({ seed: 1 });
+describe('verify still reports corruption that resembles a crash', () => {
+  test('an acknowledged entry is missing', async () => {
+    const { cluster, leader, follower } = await startFixture({ seed: 1 });
     await cluster.write(leader, 2);
     await cluster.runFor(500);
-    follower.disk.keyValue('log').contents.set(toByteKey(entryKey(lastIndexOf(follower))), undefined);
+    follower.disk.keyValue('log').contents.set(toByteKey(entryKey(getLastIndex(follower))), undefined);
     expect(await verifyDisk(follower.disk)).toEqual([expect.stringMatching(/^hard state, the end of the log/)]);
   });
 
-  test('a trimmed deletion that the node had applied', async () => {
-    const { cluster, leader } = await startScene({ seed: 1, retentionBytes: 4_000 });
+  test('an applied and trimmed deletion is missing from the journal', async () => {
+    const { cluster, leader } = await startFixture({ seed: 1, retentionBytes: 4_000 });
     await cluster.delete(leader, await cluster.write(leader, 1));
     const index = leader.store?.deletions.all[0]?.index ?? expect.fail('nothing was deleted');
     await cluster.write(leader, 12);

@@ -1,6 +1,6 @@
 /**
- * A simulated cluster that runs `verify --data` on a node after every write to its disk. `kill -9` keeps exactly the writes that have
- * completed, so this checks every state that a kill could leave, without killing the node.
+ * A simulated cluster that runs `verify --data` on a node after every write to its disk. `kill -9` keeps exactly the
+ * writes that have completed, so this checks every state that a kill could leave, without killing the node.
  */
 import { bug } from '../../../src/common/errors.ts';
 import { verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
@@ -19,7 +19,7 @@ import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 /** Simulated time after which a condition is considered unreachable. */
-const conditionMsMax = 120_000;
+const conditionTimeoutMs = 120_000;
 
 export interface CrashPointOptions {
   readonly seed: number;
@@ -61,9 +61,10 @@ export class CrashPointCluster {
     await this.runUntil(() => this.nodes.every(({ store }) => store?.ready === true));
   }
 
-  /** Runs until one of the nodes leads, and returns it. */
-  async findLeader(among = this.nodes): Promise<SimNode> {
-    const find = (): SimNode | undefined => among.find(({ store }) => store?.cluster.replicaStatus?.role === 'leader');
+  /** Runs until one of the candidates is the leader, and returns it. */
+  async findLeader(candidates = this.nodes): Promise<SimNode> {
+    const find = (): SimNode | undefined =>
+      candidates.find(({ store }) => store?.cluster.replicaStatus?.role === 'leader');
     await this.runUntil(() => find() !== undefined);
     return find() as SimNode;
   }
@@ -71,11 +72,11 @@ export class CrashPointCluster {
   /** Sends one trace without waiting for the response. `stored` resolves with false if the write fails. */
   send(node: SimNode, noiseBytes = 0): { readonly traceId: string; readonly stored: Promise<boolean> } {
     const { body, traceId } = createSmallExport(this.#random, { spans: 2, noiseBytes });
-    const stored = storeOf(node).write(body);
+    const stored = getStore(node).write(body);
     return { traceId, stored: stored.then(Boolean, () => false) };
   }
 
-  /** Sends traces one after the other, and returns their IDs. */
+  /** Sends traces sequentially, and returns their IDs. */
   async write(node: SimNode, count: number): Promise<string[]> {
     const traceIds: string[] = [];
     while (traceIds.length < count) {
@@ -87,8 +88,8 @@ export class CrashPointCluster {
   }
 
   async delete(node: SimNode, traceIds: readonly string[]): Promise<void> {
-    const order = { traceIds: Buffer.from(traceIds.join(''), 'hex'), spans: traceIds.length, ticket: null, by: null };
-    await this.#complete(storeOf(node).deletions.deleteTraces(order));
+    const request = { traceIds: Buffer.from(traceIds.join(''), 'hex'), spans: traceIds.length, ticket: null, by: null };
+    await this.#complete(getStore(node).deletions.deleteTraces(request));
   }
 
   async runFor(durationMs: number): Promise<void> {
@@ -97,7 +98,7 @@ export class CrashPointCluster {
   }
 
   async runUntil(isDone: () => boolean): Promise<void> {
-    const deadlineMs = this.#scheduler.nowMs + conditionMsMax;
+    const deadlineMs = this.#scheduler.nowMs + conditionTimeoutMs;
     // The first step lets pending promises schedule their events.
     this.#scheduler.after(0, () => undefined);
     while (!isDone()) {
@@ -128,7 +129,7 @@ export class CrashPointCluster {
   }
 }
 
-function storeOf({ id, store }: SimNode): TraceStore {
+function getStore({ id, store }: SimNode): TraceStore {
   if (store === null) throw new Error(`${id} is not running`);
   return store;
 }

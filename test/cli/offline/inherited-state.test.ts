@@ -14,16 +14,16 @@ import { hasTrace } from '../../archive/memory-worker.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
-import { alone, backup, machineFor } from './simulated-recovery.ts';
+import { startSingleNode, createBackup, bootPlatform } from './simulated-recovery.ts';
 
 const everyMs = 1_000;
-const idOf = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
+const toHexTraceId = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
 
 type Backup = Pick<RestoreOptions, 'files' | 'journal' | 'deletions'>;
 
-class Disaster extends StoreCluster {
+class RecoveryCluster extends StoreCluster {
   readonly location: MemoryLocation;
-  /** What the last recovery or restore reported. */
+  /** The losses that the last recovery or restore reported. */
   losses: readonly string[] = [];
 
   constructor(location = new MemoryLocation()) {
@@ -36,18 +36,21 @@ class Disaster extends StoreCluster {
     this.location = location;
   }
 
-  /** Trace 1 is held, trace 2 is deleted, and traces 1 and 3 are archived. `early` is a backup without the file `archive`, from before any of that has expired. */
-  static async prepare(): Promise<readonly [cluster: Disaster, early: Backup]> {
-    const cluster = new Disaster();
+  /**
+   * Starts a cluster in which trace 1 is held, trace 2 is deleted, and traces 1 and 3 are archived. `earlyBackup` was
+   * taken before those entries expired, and has no `archive` file.
+   */
+  static async prepare(): Promise<readonly [cluster: RecoveryCluster, earlyBackup: Backup]> {
+    const cluster = new RecoveryCluster();
     await cluster.start(...cluster.nodes);
     await cluster.caughtUp();
     await cluster.until(() => cluster.first.opened.archive.status?.holdsBack === true);
     await cluster.write(cluster.first, [1, 2, 3]);
     await cluster.hold(cluster.first, 1);
-    await cluster.erase(cluster.first, 2);
-    const early = { ...(await cluster.backUp()), journal: [] };
+    await cluster.deleteTrace(cluster.first, 2);
+    const earlyBackup = { ...(await cluster.backUp()), journal: [] };
     for (const trace of [10, 11, 12]) await cluster.archiveAndTrim(cluster.first, trace);
-    return [cluster, early];
+    return [cluster, earlyBackup];
   }
 
   get first(): ClusterNode {
@@ -62,7 +65,7 @@ class Disaster extends StoreCluster {
   hold({ opened: { archive } }: ClusterNode, trace: number): Promise<void> {
     const change = {
       what: 'hold',
-      traceId: idOf(trace),
+      traceId: toHexTraceId(trace),
       ticket: 'case 12',
       by: 'ada',
       seen: archive.latestEntryIndex,
@@ -71,10 +74,12 @@ class Disaster extends StoreCluster {
   }
 
   release({ opened }: ClusterNode, trace: number): Promise<void> {
-    return this.scheduler.complete(opened.archive.change({ what: 'release', traceId: idOf(trace), ticket: null }));
+    return this.scheduler.complete(
+      opened.archive.change({ what: 'release', traceId: toHexTraceId(trace), ticket: null }),
+    );
   }
 
-  erase({ opened }: ClusterNode, trace: number): Promise<number> {
+  deleteTrace({ opened }: ClusterNode, trace: number): Promise<number> {
     return this.scheduler.complete(
       opened.deletions.deleteTraces({ traceIds: makeTraceId(trace), spans: 1, ticket: null, by: null }),
     );
@@ -82,7 +87,7 @@ class Disaster extends StoreCluster {
 
   async backUp(): Promise<Backup> {
     const { archive, cluster } = this.first.opened;
-    const files = [await backup(this, this.first)];
+    const files = [await createBackup(this, this.first)];
     const journal = decodeJournal(await this.scheduler.complete(archive.takeOverService.copyJournal()), 'the journal');
     return { files, journal, deletions: await this.scheduler.complete(cluster.copyDeletions()) };
   }
@@ -95,26 +100,26 @@ class Disaster extends StoreCluster {
     this.crashAll();
     const disk = new SimDiskState(this.random.fork('restored'));
     const restoring = restoreBackup({
-      platform: machineFor(this, disk),
+      platform: bootPlatform(this, disk),
       node: asNodeId('n7'),
       until: null,
       ...options,
     });
     ({ losses: this.losses } = await this.scheduler.complete(restoring));
-    return alone(this, 'n7', disk);
+    return startSingleNode(this, 'n7', disk);
   }
 
-  async recover(kept = this.first, ...others: readonly ClusterNode[]): Promise<ClusterNode> {
+  async recover(keptNode = this.first, ...others: readonly ClusterNode[]): Promise<ClusterNode> {
     this.crashAll();
     const read = ({ disk, id }: ClusterNode): ReturnType<typeof readRecoverySource> =>
-      this.scheduler.complete(readRecoverySource(machineFor(this, disk).disk, id));
-    const chosen = await read(kept);
+      this.scheduler.complete(readRecoverySource(bootPlatform(this, disk).disk, id));
+    const chosen = await read(keptNode);
     const sources = [chosen];
     for (const node of others) sources.push(await read(node));
     const carried = planCarryOver(sources, chosen);
     this.losses = carried.losses;
-    await this.scheduler.complete(recoverDirectory(machineFor(this, kept.disk), chosen, carried));
-    return alone(this, kept.id, kept.disk);
+    await this.scheduler.complete(recoverDirectory(bootPlatform(this, keptNode.disk), chosen, carried));
+    return startSingleNode(this, keptNode.id, keptNode.disk);
   }
 
   async takeOver({ opened: { archive } }: ClusterNode, acceptLoss = false): Promise<void> {
@@ -122,22 +127,22 @@ class Disaster extends StoreCluster {
     await this.until(() => archive.status?.ownership === 'owned');
   }
 
-  async heldTraces({ opened: { archive } }: ClusterNode): Promise<readonly string[]> {
+  async listHeldTraces({ opened: { archive } }: ClusterNode): Promise<readonly string[]> {
     await this.scheduler.complete(archive.loadFiles());
     return archive.holds.map(({ traceId }) => traceId).toSorted();
   }
 
-  /** The traces among these that are in the given files, by default in any file of the location. */
-  archived(traces: readonly number[], names: Iterable<string> = this.location.files.keys()): readonly number[] {
+  /** Returns the traces that occur in the named files, by default in any file of the location. */
+  filterArchived(traces: readonly number[], names: Iterable<string> = this.location.files.keys()): readonly number[] {
     const entries = [...names].flatMap((name) => this.location.files.get(name) ?? []);
-    return traces.filter((trace) => entries.some(({ payload }) => hasTrace(payload, idOf(trace))));
+    return traces.filter((trace) => entries.some(({ payload }) => hasTrace(payload, toHexTraceId(trace))));
   }
 
-  async passDays(days: number, node: ClusterNode): Promise<void> {
+  async advanceDays(days: number, node: ClusterNode): Promise<void> {
     for (const { skew } of [...this.nodes, ...this.newcomers]) skew.offsetMs += days * 86_400_000;
     await this.runFor(2_000);
     await this.archiveAndTrim(node, 90 + days);
-    // A new leader does not pace the expiry from its earlier time.
+    // Restart the leader, which resets the rate-limited expiry clock.
     const leader = this.leader as ClusterNode;
     leader.crash();
     await this.start(leader);
@@ -145,10 +150,11 @@ class Disaster extends StoreCluster {
   }
 }
 
-const namesIn = ({ opened }: ClusterNode): readonly string[] => opened.archive.files.map(({ name }) => name).toSorted();
+const listFileNames = ({ opened }: ClusterNode): readonly string[] =>
+  opened.archive.files.map(({ name }) => name).toSorted();
 
 describe('the new cluster keeps the state, and changes the archive only after a take-over', () => {
-  const disasters: Record<string, (cluster: Disaster, early: Backup) => Promise<ClusterNode>> = {
+  const scenarios: Record<string, (cluster: RecoveryCluster, earlyBackup: Backup) => Promise<ClusterNode>> = {
     recover: (cluster) => cluster.recover(),
     'recover twice': async (cluster) => cluster.recover(await cluster.recover()),
     restore: async (cluster) => cluster.restore(await cluster.backUp()),
@@ -156,19 +162,19 @@ describe('the new cluster keeps the state, and changes the archive only after a 
       const saved = await cluster.backUp();
       return cluster.restore({ ...saved, until: { index: (saved.files[0]?.first ?? 0) + 1 } });
     },
-    'restore of an old backup that has no file `archive`': (cluster, early) => cluster.restore(early),
+    'restore of an old backup that has no file `archive`': (cluster, earlyBackup) => cluster.restore(earlyBackup),
   };
 
-  test.each(Object.entries(disasters))('%s', async (_, strike) => {
-    const [cluster, early] = await Disaster.prepare();
-    const node = await strike(cluster, early);
+  test.each(Object.entries(scenarios))('%s', async (_, runScenario) => {
+    const [cluster, earlyBackup] = await RecoveryCluster.prepare();
+    const node = await runScenario(cluster, earlyBackup);
     const before = [...cluster.location.files.keys()];
     expect(cluster.losses).toEqual([]);
-    expect(await cluster.heldTraces(node)).toEqual([idOf(1)]);
+    expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1)]);
     expect(node.opened.deletions.all).toHaveLength(1);
-    await expect(cluster.erase(node, 1)).rejects.toMatchObject({ code: 'conflict' });
+    await expect(cluster.deleteTrace(node, 1)).rejects.toMatchObject({ code: 'conflict' });
 
-    await cluster.erase(node, 3);
+    await cluster.deleteTrace(node, 3);
     for (const trace of [20, 21]) await cluster.archiveAndTrim(node, trace);
     expect([...cluster.location.files.keys()]).toEqual(before);
     expect(await cluster.textsOf(node, 20)).toHaveLength(1);
@@ -177,72 +183,72 @@ describe('the new cluster keeps the state, and changes the archive only after a 
 
     await cluster.takeOver(node);
     await cluster.runFor(8_000);
-    expect(namesIn(node)).toEqual([...cluster.location.files.keys()].toSorted());
-    expect(cluster.archived([1, 2, 3, 10, 11, 12, 20, 21])).toEqual([1, 10, 11, 12, 20, 21]);
+    expect(listFileNames(node)).toEqual([...cluster.location.files.keys()].toSorted());
+    expect(cluster.filterArchived([1, 2, 3, 10, 11, 12, 20, 21])).toEqual([1, 10, 11, 12, 20, 21]);
     expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: false, alarm: null, failure: null });
   });
 });
 
 test('holds and deletions after --until stay in force, and a released hold returns', async () => {
-  const [cluster] = await Disaster.prepare();
+  const [cluster] = await RecoveryCluster.prepare();
   await cluster.hold(cluster.first, 10);
   const until = { index: (await cluster.write(cluster.first, [4, 5])).get(5) ?? 0 };
   await cluster.hold(cluster.first, 4);
   for (const trace of [1, 10]) await cluster.release(cluster.first, trace);
-  await cluster.erase(cluster.first, 10);
+  await cluster.deleteTrace(cluster.first, 10);
   const saved = await cluster.backUp();
   const node = await cluster.restore({ ...saved, until });
-  expect(await cluster.heldTraces(node)).toEqual([idOf(1), idOf(4)].toSorted());
+  expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1), toHexTraceId(4)].toSorted());
   expect(node.opened.deletions.all).toHaveLength(2);
 });
 
 test('a deletion after --until stays in force although the list of deletions is out of date', async () => {
-  const cluster = new Disaster();
+  const cluster = new RecoveryCluster();
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
-  await cluster.erase(cluster.first, 2);
+  await cluster.deleteTrace(cluster.first, 2);
   const { deletions } = await cluster.backUp();
   await cluster.write(cluster.first, [4, 5]);
   await cluster.caughtUp();
   const until = { index: cluster.first.opened.cluster.replicaStatus?.applied ?? 0 };
-  await cluster.erase(cluster.first, 5);
+  await cluster.deleteTrace(cluster.first, 5);
   const node = await cluster.restore({ ...(await cluster.backUp()), deletions: deletions ?? null, until });
   expect([await cluster.textsOf(node, 4), await cluster.textsOf(node, 5)]).toEqual([['span of 4'], []]);
   expect(node.opened.deletions.all).toHaveLength(2);
 });
 
 test('a backup that lacks the holds is restored only with --accept-loss', async () => {
-  const [cluster] = await Disaster.prepare();
+  const [cluster] = await RecoveryCluster.prepare();
   const saved = { ...(await cluster.backUp()), journal: [] };
   await expect(cluster.restore(saved)).rejects.toThrow('--accept-loss');
   const node = await cluster.restore({ ...saved, acceptLoss: true });
   expect(cluster.losses).toEqual([expect.stringContaining('legal holds'), expect.stringContaining('archived files')]);
   await cluster.takeOver(node);
-  expect(await cluster.heldTraces(node)).toEqual([idOf(1)]);
-  expect(cluster.archived([1, 3, 12], namesIn(node))).toEqual([1, 3, 12]);
+  expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1)]);
+  expect(cluster.filterArchived([1, 3, 12], listFileNames(node))).toEqual([1, 3, 12]);
 });
 
 test('a recovery that keeps a shorter log carries over the holds and deletions of the longer one', async () => {
-  const [cluster] = await Disaster.prepare();
+  const [cluster] = await RecoveryCluster.prepare();
   const behind = cluster.nodes.find((node) => node !== cluster.leader) as ClusterNode;
   const ahead = cluster.leader as ClusterNode;
   behind.crash();
   await cluster.hold(ahead, 10);
-  await cluster.erase(ahead, 11);
+  await cluster.deleteTrace(ahead, 11);
   const node = await cluster.recover(behind, ahead);
-  expect(await cluster.heldTraces(node)).toEqual([idOf(1), idOf(10)].toSorted());
+  expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1), toHexTraceId(10)].toSorted());
   expect(node.opened.deletions.all).toHaveLength(2);
 });
 
-test('a recovery lists the holds as lost if their entry is damaged, and still starts', async () => {
-  const [cluster] = await Disaster.prepare();
+test('a recovery reports the holds as lost if their entry is corrupt, and the node still starts', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
   const { journal = [] } = await cluster.backUp();
   cluster.crashAll();
   const index = journal.at(-1)?.index ?? asIndex(0);
   cluster.first.disk.flipBit('log', { gte: journalKey(index), lt: journalKey(asIndex(index + 1)) });
   const node = await cluster.recover();
   expect(cluster.losses).toEqual([expect.stringContaining('legal holds')]);
-  expect(await cluster.heldTraces(node)).toEqual([]);
+  expect(await cluster.listHeldTraces(node)).toEqual([]);
 });
 
 describe('the previous cluster held a trace after the backup, and its file expired', () => {
@@ -250,38 +256,44 @@ describe('the previous cluster held a trace after the backup, and its file expir
     ['the published hold is added', true, 'case 12'],
     ['without published state, the copy implies a hold', false, unknownHoldTicket],
   ])('%s', async (_, hasState, ticket) => {
-    const [cluster] = await Disaster.prepare();
+    const [cluster] = await RecoveryCluster.prepare();
     const saved = await cluster.backUp();
     await cluster.hold(cluster.first, 10);
-    await cluster.passDays(3, cluster.first);
-    expect(cluster.archived([1, 3, 10, 11])).toEqual([1, 10]);
+    await cluster.advanceDays(3, cluster.first);
+    expect(cluster.filterArchived([1, 3, 10, 11])).toEqual([1, 10]);
     const node = await cluster.restore(saved);
     if (!hasState) cluster.location.state.clear();
     await cluster.takeOver(node);
     await cluster.runFor(5_000);
-    expect(node.opened.archive.holds).toMatchObject([{ traceId: idOf(1) }, { traceId: idOf(10), ticket }]);
-    expect(namesIn(node)).toEqual([...cluster.location.files.keys()].toSorted());
-    expect(namesIn(node).flatMap((name) => parseHeldTraceId(name) ?? [])).toEqual([idOf(1), idOf(10)]);
+    expect(node.opened.archive.holds).toMatchObject([
+      { traceId: toHexTraceId(1) },
+      { traceId: toHexTraceId(10), ticket },
+    ]);
+    expect(listFileNames(node)).toEqual([...cluster.location.files.keys()].toSorted());
+    expect(listFileNames(node).flatMap((name) => parseHeldTraceId(name) ?? [])).toEqual([
+      toHexTraceId(1),
+      toHexTraceId(10),
+    ]);
   });
 });
 
-test('a take-over adds the deletions after the backup, also of a trace that was held then', async () => {
-  const [cluster] = await Disaster.prepare();
+test('a take-over applies deletions made after the backup, including that of a trace that was held at the time', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
   await cluster.write(cluster.first, [4]);
   const saved = await cluster.backUp();
   await cluster.release(cluster.first, 1);
-  for (const trace of [1, 4]) await cluster.erase(cluster.first, trace);
+  for (const trace of [1, 4]) await cluster.deleteTrace(cluster.first, trace);
   await cluster.runFor(4_000);
   const node = await cluster.restore(saved);
   await cluster.takeOver(node);
   await cluster.runFor(4_000);
-  expect(await cluster.heldTraces(node)).toEqual([]);
+  expect(await cluster.listHeldTraces(node)).toEqual([]);
   expect(node.opened.deletions.all).toHaveLength(3);
-  expect(cluster.archived([1, 3, 4])).toEqual([3]);
+  expect(cluster.filterArchived([1, 3, 4])).toEqual([3]);
 });
 
-test('a cluster whose log ends before the archive began finds that it must take over', async () => {
-  const cluster = new Disaster();
+test('a cluster whose log predates the archive detects that it needs a take-over', async () => {
+  const cluster = new RecoveryCluster();
   for (const node of cluster.nodes) node.archive = null;
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
@@ -293,8 +305,8 @@ test('a cluster whose log ends before the archive began finds that it must take 
   expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: true, files: 0 });
 });
 
-test('a node that joins the restored cluster learns the inherited state, and can request the take-over', async () => {
-  const [cluster] = await Disaster.prepare();
+test('a node that joins the restored cluster receives the inherited state, and can request the take-over', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
   const restored = await cluster.restore(await cluster.backUp());
   const node = cluster.newcomer('n8');
   await cluster.start(node);
@@ -302,15 +314,15 @@ test('a node that joins the restored cluster learns the inherited state, and can
   const change = { kind: 'add', node: node.id, replaces: null, expected: null } as const;
   await cluster.scheduler.complete(restored.opened.cluster.changeMembers(change));
   await cluster.until(() => node.opened.ready);
-  expect(await cluster.heldTraces(node)).toEqual([idOf(1)]);
-  expect(cluster.archived([1, 3, 12], namesIn(node))).toEqual([1, 3, 12]);
+  expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1)]);
+  expect(cluster.filterArchived([1, 3, 12], listFileNames(node))).toEqual([1, 3, 12]);
   await cluster.takeOver(node);
   expect(cluster.location.owner).toBe(node.opened.cluster.status.clusterId);
 });
 
 test('a take-over resumes after a crash, and reports a file that it cannot read', async () => {
-  const [cluster, early] = await Disaster.prepare();
-  const node = await cluster.restore(early);
+  const [cluster, earlyBackup] = await RecoveryCluster.prepare();
+  const node = await cluster.restore(earlyBackup);
   const { location } = cluster;
   location.state.delete('files');
   const unreadable = [...location.files.keys()].at(-1);
@@ -324,20 +336,20 @@ test('a take-over resumes after a crash, and reports a file that it cannot read'
   location.beforeInspect = (name) => (name === unreadable ? Promise.reject(new Error('cold')) : Promise.resolve());
   await cluster.start(node);
   await cluster.until(() => node.opened.archive.status?.unadoptedFiles === 1);
-  await cluster.erase(node, 3);
+  await cluster.deleteTrace(node, 3);
   await cluster.runFor(5_000);
-  expect(cluster.archived([3, 12])).toEqual([12]);
+  expect(cluster.filterArchived([3, 12])).toEqual([12]);
 
   location.beforeInspect = () => Promise.resolve();
   await cluster.takeOver(node);
   expect(node.opened.archive.status?.unadoptedFiles).toBe(0);
-  expect(namesIn(node)).toContain(unreadable);
+  expect(listFileNames(node)).toContain(unreadable);
 });
 
-test('an empty location needs --accept-loss, and then gets the spans that the log still has', async () => {
-  const [cluster] = await Disaster.prepare();
+test('taking over an empty location requires --accept-loss, and then archives the spans still in the log', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
   await cluster.write(cluster.first, [4]);
-  await cluster.until(() => cluster.archived([4], namesIn(cluster.first)).length > 0);
+  await cluster.until(() => cluster.filterArchived([4], listFileNames(cluster.first)).length > 0);
   const node = await cluster.recover();
   const { location } = cluster;
   location.owner = 'unrelated';
@@ -347,5 +359,5 @@ test('an empty location needs --accept-loss, and then gets the spans that the lo
   await expect(cluster.takeOver(node)).rejects.toThrow('--accept-loss');
   await cluster.takeOver(node, true);
   await cluster.runFor(4_000);
-  expect(cluster.archived([1, 4], namesIn(node))).toEqual([4]);
+  expect(cluster.filterArchived([1, 4], listFileNames(node))).toEqual([4]);
 });

@@ -1,4 +1,4 @@
-/** What `quorate recover` makes of the directories it is given (rule A2). */
+/** Tests the plan that `quorate recover` derives from the given directories (rule A2). */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asNodeId, asReplicaId, asTerm, type LogPosition } from '../../../src/raft/types.ts';
@@ -6,20 +6,24 @@ import { planRecovery, type RecoveryPlan } from '../../../src/cli/offline/recove
 import type { RecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { freshState } from '../../service/lone-node.ts';
 
-const at = (term: number, index: number): LogPosition => ({
+const position = (term: number, index: number): LogPosition => ({
   term: asTerm(term),
   index: asIndex(index),
   hash: asHash(`${term}/${index}`),
 });
 const voters = ['n1#1', 'n2#2', 'n3#3'].map(asReplicaId);
 
-interface Given {
+interface LogEnds {
   readonly end: LogPosition;
-  /** Where it differs from the end: what the disk lost. */
+  /** The durable tail, which defaults to `end`. A later position means that the disk has lost entries. */
   readonly promised?: LogPosition;
 }
 
-function source(node: number, { end, promised = end }: Given, others: Partial<RecoverySource> = {}): RecoverySource {
+function createSource(
+  node: number,
+  { end, promised = end }: LogEnds,
+  overrides: Partial<RecoverySource> = {},
+): RecoverySource {
   return {
     directory: `/n${node}`,
     replica: asReplicaId(`n${node}#${node}`),
@@ -33,35 +37,35 @@ function source(node: number, { end, promised = end }: Given, others: Partial<Re
     configuration: { index: asIndex(0), configuration: createVoterConfiguration(voters) },
     localBlocks: 0,
     interruptedRecovery: null,
-    ...others,
+    ...overrides,
   };
 }
 
 const plan = (
   sources: readonly RecoverySource[],
-  wish: { readonly keep?: string; readonly acceptLoss?: boolean } = {},
+  options: { readonly keep?: string; readonly acceptLoss?: boolean } = {},
 ): RecoveryPlan =>
   planRecovery(sources, {
-    keep: wish.keep === undefined ? null : asNodeId(wish.keep),
-    acceptLoss: wish.acceptLoss ?? false,
+    keep: options.keep === undefined ? null : asNodeId(options.keep),
+    acceptLoss: options.acceptLoss ?? false,
   });
 
-test('the longest log is that of the last term, then of the last index', () => {
-  const lost = at(9, 9);
+test('compares logs by last term, and then by last index', () => {
+  const lostTail = position(9, 9);
   const sources = [
-    source(1, { end: at(2, 90), promised: lost }),
-    source(2, { end: at(3, 10), promised: lost }),
-    source(3, { end: at(3, 12), promised: lost }),
+    createSource(1, { end: position(2, 90), promised: lostTail }),
+    createSource(2, { end: position(3, 10), promised: lostTail }),
+    createSource(3, { end: position(3, 12), promised: lostTail }),
   ];
   expect(plan(sources).chosen.directory).toBe('/n3');
   expect(plan(sources).longest.directory).toBe('/n3');
 });
 
-test('no candidate satisfies a majority of promised tails: the entry that no disk holds is named', () => {
+test('reports the entry that no disk has if no candidate covers a majority of the durable tails', () => {
   const { losses, rejection } = plan([
-    source(1, { end: at(2, 10) }),
-    source(2, { end: at(2, 8), promised: at(2, 20) }),
-    source(3, { end: at(2, 8), promised: at(2, 20) }),
+    createSource(1, { end: position(2, 10) }),
+    createSource(2, { end: position(2, 8), promised: position(2, 20) }),
+    createSource(3, { end: position(2, 8), promised: position(2, 20) }),
   ]);
   expect(rejection).toBeNull();
   expect(losses[0]).toBe(
@@ -69,32 +73,35 @@ test('no candidate satisfies a majority of promised tails: the entry that no dis
   );
 });
 
-test('a majority that can elect is started, not recovered', () => {
-  const { rejection } = plan([source(1, { end: at(2, 10) }), source(2, { end: at(2, 8) })]);
+test('rejects a recovery if the given nodes can elect a leader', () => {
+  const { rejection } = plan([createSource(1, { end: position(2, 10) }), createSource(2, { end: position(2, 8) })]);
   expect(rejection).toBe(
     'the given nodes are a majority of the voters, and n1 has every log entry that they confirmed: start them, no recovery is needed',
   );
 });
 
-test('a candidate is judged by its own promise, too', () => {
+test('also checks a candidate against its own durable tail', () => {
   const sources = [
-    source(1, { end: at(2, 10), promised: at(2, 11) }),
-    source(2, { end: at(2, 8) }),
-    source(3, { end: at(2, 6), promised: at(2, 9) }),
+    createSource(1, { end: position(2, 10), promised: position(2, 11) }),
+    createSource(2, { end: position(2, 8) }),
+    createSource(3, { end: position(2, 6), promised: position(2, 9) }),
   ];
   expect(plan(sources)).toMatchObject({ chosen: { directory: '/n1' }, rejection: null });
 });
 
-test('what the disks that are not there may have acknowledged is told', () => {
-  expect(plan([source(1, { end: at(2, 10) })]).losses).toEqual([
+test('reports what the missing nodes may have acknowledged', () => {
+  expect(plan([createSource(1, { end: position(2, 10) })]).losses).toEqual([
     'n2 and n3 could acknowledge spans without the given nodes: those after entry 10 of term 2 are lost, and no given directory shows how many',
   ]);
 });
 
-test('a shorter log is kept only if one says so', () => {
-  const sources = [source(1, { end: at(2, 10), promised: at(3, 1) }), source(2, { end: at(2, 8), promised: at(3, 1) })];
-  const refused = plan(sources, { keep: 'n2' });
-  expect(refused.rejection).toBe(
+test('keeps a shorter log only with --accept-loss', () => {
+  const sources = [
+    createSource(1, { end: position(2, 10), promised: position(3, 1) }),
+    createSource(2, { end: position(2, 8), promised: position(3, 1) }),
+  ];
+  const rejected = plan(sources, { keep: 'n2' });
+  expect(rejected.rejection).toBe(
     'n1 has a longer log (up to entry 10 of term 2, that of n2 up to entry 8 of term 2): keep n1, or accept the loss with --accept-loss',
   );
   const accepted = plan(sources, { keep: 'n2', acceptLoss: true });
@@ -105,23 +112,27 @@ test('a shorter log is kept only if one says so', () => {
   );
 });
 
-test('a directory that is nobody’s, or damaged inside, is not made a cluster', () => {
+test('rejects a directory that has no node identity, or has a hole in its log', () => {
   expect(
-    plan([source(1, { end: at(2, 10) }, { replica: null, state: null, hasDurableTail: false })]).rejection,
+    plan([createSource(1, { end: position(2, 10) }, { replica: null, state: null, hasDurableTail: false })]).rejection,
   ).toMatch(/^\/n1 does not say which node it belongs to/);
   const holes = [{ index: asIndex(4), reason: 'it is missing' }];
-  expect(plan([source(1, { end: at(2, 10) }, { holes })]).rejection).toMatch(/is damaged at entry 4 \(it is missing\)/);
+  expect(plan([createSource(1, { end: position(2, 10) }, { holes })]).rejection).toMatch(
+    /is damaged at entry 4 \(it is missing\)/,
+  );
 });
 
-test('directories of two clusters, or a node that is none of them, are a mistake', () => {
-  const one = source(1, { end: at(2, 10) });
-  expect(() => plan([one, source(2, { end: at(2, 10) }, { clusterId: 'c2' })])).toThrow('/n2 belongs to cluster c2');
-  expect(() => plan([one], { keep: 'n7' })).toThrow('none of the given directories belongs to n7');
+test('rejects directories of different clusters, and an unknown node to keep', () => {
+  const first = createSource(1, { end: position(2, 10) });
+  expect(() => plan([first, createSource(2, { end: position(2, 10) }, { clusterId: 'c2' })])).toThrow(
+    '/n2 belongs to cluster c2',
+  );
+  expect(() => plan([first], { keep: 'n7' })).toThrow('none of the given directories belongs to n7');
 });
 
-test('a recovery that was cut short goes on, whatever else is given', () => {
+test('resumes an interrupted recovery, regardless of the other directories', () => {
   const interruptedRecovery = { clusterId: 'c1', replica: asReplicaId('n1#1') };
-  const half = source(1, { end: at(3, 11) }, { clusterId: 'c1.1.x', interruptedRecovery });
-  const { chosen, rejection } = plan([source(2, { end: at(2, 20) }), half]);
-  expect([chosen, rejection]).toEqual([half, null]);
+  const interrupted = createSource(1, { end: position(3, 11) }, { clusterId: 'c1.1.x', interruptedRecovery });
+  const { chosen, rejection } = plan([createSource(2, { end: position(2, 20) }), interrupted]);
+  expect([chosen, rejection]).toEqual([interrupted, null]);
 });

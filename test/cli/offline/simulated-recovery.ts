@@ -8,18 +8,18 @@ import type { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { bootSimPlatform, type SimPlatform } from '../../sim/platform/platform.ts';
 import { ClusterNode, type StoreCluster } from '../../service/store-cluster.ts';
 
-/** The whole log of a node, as `quorate backup` stores it. */
-export async function backup(cluster: StoreCluster, { opened }: ClusterNode): Promise<BackupFile> {
+/** Returns a node's whole log, as `quorate backup` stores it. */
+export async function createBackup(cluster: StoreCluster, { opened }: ClusterNode): Promise<BackupFile> {
   return cluster.scheduler.complete(
     (async () => {
       const chunks: Uint8Array[] = [];
       for await (const chunk of (await opened.cluster.copyLog(null)).segment) chunks.push(chunk);
-      return fileOf(chunks);
+      return toBackupFile(chunks);
     })(),
   );
 }
 
-export async function fileOf(chunks: readonly Uint8Array[]): Promise<BackupFile> {
+export async function toBackupFile(chunks: readonly Uint8Array[]): Promise<BackupFile> {
   const read = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
     yield* chunks;
   };
@@ -30,11 +30,11 @@ export async function fileOf(chunks: readonly Uint8Array[]): Promise<BackupFile>
   return { ...range, name: formatBackupFileName(range), read };
 }
 
-export const machineFor = ({ scheduler, random }: StoreCluster, disk: SimDiskState): SimPlatform =>
+export const bootPlatform = ({ scheduler, random }: StoreCluster, disk: SimDiskState): SimPlatform =>
   bootSimPlatform({ scheduler, disk, skew: new ClockSkew() }, random.fork(`command at ${scheduler.nowMs}`));
 
-/** Starts the only node of a directory. */
-export async function alone(cluster: StoreCluster, id: string, disk: SimDiskState): Promise<ClusterNode> {
+/** Starts a single-node cluster on the given disk, and waits until it is ready. */
+export async function startSingleNode(cluster: StoreCluster, id: string, disk: SimDiskState): Promise<ClusterNode> {
   const node = new ClusterNode(asNodeId(id), cluster, [asNodeId(id)], disk);
   cluster.newcomers.push(node);
   await cluster.start(node);

@@ -1,4 +1,4 @@
-/** `quorate archive write` with one node: each run adds what is new, and refuses a place that is not meant. */
+/** Runs `quorate archive write` against one node. Each run adds the new spans, and rejects a foreign location. */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -26,10 +26,10 @@ async function store(spans: number, { url } = node): Promise<void> {
 }
 
 const write = (to = archive, from = node): Promise<Outcome> => run(['archive', 'write', '--url', from.url, '--to', to]);
-const filesOf = (folder: string): string[] =>
+const listFiles = (folder: string): string[] =>
   readdirSync(join(archive, folder), { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
 
-test('each run adds what is new', async () => {
+test('each run adds only the new spans', async () => {
   await store(3);
   expect(await write()).toMatchObject({
     code: 0,
@@ -39,25 +39,25 @@ test('each run adds what is new', async () => {
   await store(1);
   expect(await write()).toMatchObject({ code: 0, stdout: expect.stringMatching(/^1 span was added to .*: 1 file, /) });
   expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('has no new spans for') });
-  expect(filesOf('spans')).toHaveLength(2);
+  expect(listFiles('spans')).toHaveLength(2);
   expect(
-    filesOf('filters')
+    listFiles('filters')
       .map((name) => name.replace('.filter', '.parquet'))
       .toSorted(),
-  ).toEqual(filesOf('spans').toSorted());
+  ).toEqual(listFiles('spans').toSorted());
   expect(readdirSync(join(archive, 'unfinished'))).toEqual([]);
 });
 
-deepTest('an archive of another cluster, and a directory with other files, stay as they are', async () => {
-  const other = await OneNode.start();
+deepTest('leaves the archive of another cluster, and a directory with other files, unchanged', async () => {
+  const otherNode = await OneNode.start();
   try {
-    await store(1, other);
-    expect(await write(archive, other)).toMatchObject({
+    await store(1, otherNode);
+    expect(await write(archive, otherNode)).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('has the archive of the cluster'),
     });
   } finally {
-    await other.stop();
+    await otherNode.stop();
   }
   const home = join(directory, 'home');
   mkdirSync(home);

@@ -1,4 +1,4 @@
-/** `quorate login`: somebody signs in on the command line, with any browser, and all commands then act for them. */
+/** With `quorate login`, a user signs in through any browser, and later commands use that user's session. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { spawn } from 'node:child_process';
@@ -10,50 +10,53 @@ import { IdentityProvider, UserAgent } from '../../../support/identity-provider.
 import { type OidcFiles, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { cleanEnvironment, quorate, run } from '../../run-quorate.ts';
 
-const state = { XDG_STATE_HOME: createTestDirectory('login', afterAll) };
+const environment = { XDG_STATE_HOME: createTestDirectory('login', afterAll) };
 let provider: IdentityProvider;
 let files: OidcFiles;
 let node: OneNode;
-let other: OneNode;
+let nodeWithoutOidc: OneNode;
 
 beforeAll(async () => {
   provider = await IdentityProvider.start();
   files = writeOidcFiles(provider.url, provider.url);
   node = await OneNode.start({ auth: files.auth, oidc: files.oidc });
-  other = await OneNode.start({ auth: files.auth });
+  nodeWithoutOidc = await OneNode.start({ auth: files.auth });
 });
 afterAll(async () => {
-  await Promise.all([node.stop(), other.stop()]);
+  await Promise.all([node.stop(), nodeWithoutOidc.stop()]);
   await provider.stop();
 });
 
-test('somebody signs in, asks the cluster, and signs out', async () => {
-  const status = (url: string) => run(['cluster', 'status', '--url', url], state);
-  const before = await status(node.url);
+test('a user signs in, queries the cluster, and signs out', async () => {
+  const runStatus = (url: string) => run(['cluster', 'status', '--url', url], environment);
+  const before = await runStatus(node.url);
   expect([before.code, before.stderr]).toEqual([1, expect.stringContaining('`quorate login` signs people in')]);
 
-  const command = spawn(quorate, ['login', '--url', node.url], { env: { ...cleanEnvironment(), ...state } });
-  const said = text(command.stderr);
-  let shown = '';
-  for await (const piece of command.stdout) {
-    const isFirst = shown === '';
-    shown += String(piece);
-    const [address] = /http\S+/.exec(shown) ?? [];
+  const command = spawn(quorate, ['login', '--url', node.url], { env: { ...cleanEnvironment(), ...environment } });
+  const loginStderr = text(command.stderr);
+  let output = '';
+  for await (const chunk of command.stdout) {
+    const isFirst = output === '';
+    output += String(chunk);
+    const [address] = /http\S+/.exec(output) ?? [];
     if (isFirst && address !== undefined) await new UserAgent('ada').submitForms(address);
   }
-  expect([shown, await said]).toEqual([expect.stringContaining('You are signed in as ada@example.com until'), '']);
-  expect(statSync(join(state.XDG_STATE_HOME, 'quorate/sessions.json')).mode & 0o777).toBe(0o600);
+  expect([output, await loginStderr]).toEqual([
+    expect.stringContaining('You are signed in as ada@example.com until'),
+    '',
+  ]);
+  expect(statSync(join(environment.XDG_STATE_HOME, 'quorate/sessions.json')).mode & 0o777).toBe(0o600);
 
-  expect(await status(node.url)).toMatchObject({ code: 0, stderr: '' });
-  // The same key would open the session there, too, but another address may be that of anybody.
-  expect((await status(other.url)).code).toBe(1);
+  expect(await runStatus(node.url)).toMatchObject({ code: 0, stderr: '' });
+  // The session would be valid there too, but it is not sent to another address, which may be untrusted.
+  expect((await runStatus(nodeWithoutOidc.url)).code).toBe(1);
 
-  expect((await run(['logout', '--url', node.url], state)).stdout).toBe('ada@example.com is signed out.\n');
-  expect((await status(node.url)).code).toBe(1);
-  expect((await run(['logout', '--url', node.url], state)).stderr).toContain('Nobody is signed in at');
+  expect((await run(['logout', '--url', node.url], environment)).stdout).toBe('ada@example.com is signed out.\n');
+  expect((await runStatus(node.url)).code).toBe(1);
+  expect((await run(['logout', '--url', node.url], environment)).stderr).toContain('Nobody is signed in at');
 });
 
-test('a cluster without an identity provider says so', async () => {
-  const { code, stderr } = await run(['login', '--url', other.url], state);
-  expect([code, stderr]).toEqual([1, `Nobody can sign in at ${other.url}: its nodes need --oidc.\n`]);
+test('reports that the cluster has no identity provider', async () => {
+  const { code, stderr } = await run(['login', '--url', nodeWithoutOidc.url], environment);
+  expect([code, stderr]).toEqual([1, `Nobody can sign in at ${nodeWithoutOidc.url}: its nodes need --oidc.\n`]);
 });

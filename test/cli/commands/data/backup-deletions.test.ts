@@ -1,4 +1,4 @@
-/** `quorate backup` takes deleted traces out of a backup, also if something is wrong with that backup. */
+/** `quorate backup` purges deleted traces from a backup, even if that backup is corrupt or cannot be extended. */
 import { once } from 'node:events';
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
@@ -16,8 +16,8 @@ import { type Outcome, run } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('backup-deletions', afterAll);
 const data = join(directory, 'n1');
-const [secret, other] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
-const [deleted, kept] = ['1'.repeat(32), '2'.repeat(32)];
+const [secret, keptWord] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
+const [deletedId, keptId] = ['1'.repeat(32), '2'.repeat(32)];
 let node: OneNode;
 
 async function store({ url }: OneNode, traceId: string, word: string): Promise<void> {
@@ -26,20 +26,20 @@ async function store({ url }: OneNode, traceId: string, word: string): Promise<v
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
-async function erase({ url }: OneNode, traceId: string): Promise<void> {
+async function deleteTrace({ url }: OneNode, traceId: string): Promise<void> {
   const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ traceId })];
   expect((await fetch(`${url}/api/v1/deletions`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
 const backUp = (to: string, { url } = node): Promise<Outcome> => run(['backup', '--url', url, '--to', to]);
 
-/** A backup of before the deletion. The second one of its two files has the trace. */
-function oldBackup(name: string): string {
+/** Copies a backup that predates the deletion. The second of its two files contains the trace. */
+function copyOldBackup(name: string): string {
   cpSync(join(directory, 'old'), join(directory, name), { recursive: true });
   return join(directory, name);
 }
 
-function damage(path: string): void {
+function corruptFile(path: string): void {
   const bytes = readFileSync(path);
   bytes[bytes.length - 1] = (bytes.at(-1) ?? 0) ^ 1;
   writeFileSync(path, bytes);
@@ -49,77 +49,81 @@ beforeAll(async () => {
   mkdirSync(data);
   node = await OneNode.start({}, data);
   for (const [traceId, word] of [
-    [kept, other],
-    [deleted, secret],
+    [keptId, keptWord],
+    [deletedId, secret],
   ] as const) {
     await store(node, traceId, word);
     expect((await backUp(join(directory, 'old'))).code).toBe(0);
   }
-  await erase(node, deleted);
+  await deleteTrace(node, deletedId);
 });
 afterAll(async () => node.stop());
 
-test('a damaged file does not keep the others from being cleaned', async () => {
-  const backup = oldBackup('damaged');
+test('a corrupt file does not prevent purging the others', async () => {
+  const backup = copyOldBackup('damaged');
   const [first = ''] = readdirSync(backup).toSorted();
-  damage(join(backup, first));
+  corruptFile(join(backup, first));
   const { code, stderr } = await backUp(backup);
   expect(await findStoredKeywords(backup, [secret])).toEqual([]);
   expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is damaged`)]);
   expect(stderr).toContain('may still have deleted traces');
 });
 
-deepTest('a damaged list of deletions is noticed before a restore needs it', async () => {
-  const backup = oldBackup('list');
+deepTest('detects a corrupt deletion list before a restore needs it', async () => {
+  const backup = copyOldBackup('list');
   expect((await backUp(backup)).code).toBe(0);
-  damage(join(backup, 'deletions'));
+  corruptFile(join(backup, 'deletions'));
   const advice = expect.stringMatching(/deletions is damaged.*Delete that file/);
   expect(await run(['backup', 'verify', backup])).toMatchObject({ code: 1, stdout: advice });
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: advice });
 });
 
-deepTest('a list of deletions that cannot be written is refused with the name of its flag', async () => {
+deepTest('names the flag if the deletion list cannot be written', async () => {
   const outcome = await run(['deletions', '--export', join(directory, 'none/list'), '--url', node.url]);
   expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/cannot be written .*--export/) });
 });
 
-test('a backup that cannot go on, because the deletion has expired, loses the trace all the same', async () => {
+test('purges the trace even if the backup cannot be extended because the deletion has expired from the log', async () => {
   await store(node, '3'.repeat(32), 'later');
   const { appliedIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { appliedIndex: number };
   await node.stopAndKeepData();
   await trimLog(data, appliedIndex);
   node = await OneNode.start({}, data);
-  const backup = oldBackup('behind');
+  const backup = copyOldBackup('behind');
   const { code, stderr } = await backUp(backup);
   expect([code, stderr]).toEqual([1, expect.stringContaining('they have expired')]);
-  expect(await findStoredKeywords(backup, [secret, other])).toEqual([other]);
+  expect(await findStoredKeywords(backup, [secret, keptWord])).toEqual([keptWord]);
 
   const restored = join(directory, 'restored');
   expect((await run(['restore', '--from', backup, '--data', restored])).code).toBe(0);
-  const again = await OneNode.start({}, restored);
-  onTestFinished(async () => again.stop());
-  await store(again, deleted, secret);
-  const statusOf = async (id: string): Promise<number> => (await fetch(`${again.url}/api/v1/traces/${id}`)).status;
-  expect([await statusOf(deleted), await statusOf(kept)]).toEqual([404, 200]);
+  const restoredNode = await OneNode.start({}, restored);
+  onTestFinished(async () => restoredNode.stop());
+  await store(restoredNode, deletedId, secret);
+  const getLookupStatus = async (id: string): Promise<number> =>
+    (await fetch(`${restoredNode.url}/api/v1/traces/${id}`)).status;
+  expect([await getLookupStatus(deletedId), await getLookupStatus(keptId)]).toEqual([404, 200]);
 });
 
 test('a cluster that was restored to an earlier entry still removes its deleted traces from the backup', async () => {
-  const [backup, restored] = [oldBackup('diverged'), join(directory, 'earlier')];
-  // The last entry of the first file, which has the trace `kept`.
+  const [backup, restored] = [copyOldBackup('diverged'), join(directory, 'earlier')];
+  // The last entry of the first file, which contains the trace `keptId`.
   const until = String((await listBackupFiles(backup))[0]?.last);
   expect((await run(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
-  const again = await OneNode.start({}, restored);
-  onTestFinished(async () => again.stop());
-  await store(again, '4'.repeat(32), 'later');
-  await erase(again, kept);
-  expect(await backUp(backup, again)).toMatchObject({ code: 1, stderr: expect.stringContaining('another entry') });
-  expect(await findStoredKeywords(backup, [secret, other])).toEqual([secret]);
+  const restoredNode = await OneNode.start({}, restored);
+  onTestFinished(async () => restoredNode.stop());
+  await store(restoredNode, '4'.repeat(32), 'later');
+  await deleteTrace(restoredNode, keptId);
+  expect(await backUp(backup, restoredNode)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('another entry'),
+  });
+  expect(await findStoredKeywords(backup, [secret, keptWord])).toEqual([secret]);
   expect((await run(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
 });
 
-test('a node of a release without deletions can be backed up', async () => {
+test('backs up a node whose release does not support deletions', async () => {
   const proxy = createServer((request, response) => {
-    // Such a node responds to this route as to any other that it does not know.
+    // An older node treats this route like any other unknown route.
     const path = request.url === '/api/v1/deletions/traces' ? '/api/v1/unknown' : request.url;
     get(node.url + (path ?? ''), { headers: request.headers }, (upstream) =>
       upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers)),
@@ -131,12 +135,12 @@ test('a node of a release without deletions can be backed up', async () => {
   expect(await run(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
 });
 
-test('the backup of another cluster loses nothing', async () => {
-  const stranger = await OneNode.start();
-  onTestFinished(async () => stranger.stop());
+test('purges nothing from the backup of another cluster', async () => {
+  const otherCluster = await OneNode.start();
+  onTestFinished(async () => otherCluster.stop());
   const backup = join(directory, 'other');
-  await store(stranger, deleted, secret);
-  expect((await backUp(backup, stranger)).code).toBe(0);
+  await store(otherCluster, deletedId, secret);
+  expect((await backUp(backup, otherCluster)).code).toBe(0);
   const before = readdirSync(backup);
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: expect.stringContaining('they have expired') });
   expect([readdirSync(backup), await findStoredKeywords(backup, [secret])]).toEqual([before, [secret]]);

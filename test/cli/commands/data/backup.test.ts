@@ -1,4 +1,7 @@
-/** `quorate backup` and `quorate restore` with one node: what goes on where, what is refused, and the way back in time. */
+/**
+ * Runs `quorate backup` and `quorate restore` against one node: incremental backups, invalid arguments, and
+ * point-in-time restores.
+ */
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -26,12 +29,12 @@ async function store({ url }: OneNode): Promise<string> {
   return traceId;
 }
 
-const isIn = async ({ url }: OneNode, traceId: string): Promise<boolean> =>
+const hasTrace = async ({ url }: OneNode, traceId: string): Promise<boolean> =>
   (await fetch(`${url}/api/v1/traces/${traceId}`)).status === 200;
 
 const backUp = (from: OneNode): Promise<Outcome> => run(['backup', '--url', from.url, '--to', backup]);
-/** Resolves once the shared log has everything that the node acknowledged. */
-async function copied({ url }: OneNode): Promise<void> {
+/** Resolves once the Raft log contains everything that the node has acknowledged. */
+async function waitForReplication({ url }: OneNode): Promise<void> {
   await expect
     .poll(async () => {
       const { members } = (await (await fetch(`${url}/api/v1/cluster`)).json()) as {
@@ -41,37 +44,37 @@ async function copied({ url }: OneNode): Promise<void> {
     })
     .toBe(0);
 }
-const endOf = (): number => Number(readdirSync(backup).toSorted().at(-1)?.slice(13, 25));
+const getLastBackupIndex = (): number => Number(readdirSync(backup).toSorted().at(-1)?.slice(13, 25));
 
-async function restored(name: string, ...until: readonly string[]): Promise<OneNode> {
+async function startRestored(name: string, ...until: readonly string[]): Promise<OneNode> {
   const data = join(directory, name);
   expect(await run(['restore', '--from', backup, '--data', data, ...until])).toMatchObject({ code: 0, stderr: '' });
-  const again = await OneNode.start({}, data);
-  onTestFinished(async () => again.stop());
-  return again;
+  const restoredNode = await OneNode.start({}, data);
+  onTestFinished(async () => restoredNode.stop());
+  return restoredNode;
 }
 
-test('each backup adds what is new, and a restore can go back to any entry', async () => {
+test('backups are incremental, and a restore can stop at any entry', async () => {
   const early = await store(node);
-  await copied(node);
+  await waitForReplication(node);
   expect((await backUp(node)).stdout).toMatch(
     /were added to .* It has entries 1 to \d+, written until .*\nIn mode ap, spans that only one node had until now are not in this backup\./,
   );
-  const end = endOf();
+  const end = getLastBackupIndex();
   expect((await backUp(node)).stdout).toMatch(/ has nothing new\. .* has entries 1 to \d+\./);
   const late = await store(node);
-  await copied(node);
+  await waitForReplication(node);
   expect((await backUp(node)).code).toBe(0);
 
-  const whole = await restored('whole');
-  expect([await isIn(whole, early), await isIn(whole, late)]).toEqual([true, true]);
-  const past = await restored('past', '--until', String(end));
-  expect([await isIn(past, early), await isIn(past, late)]).toEqual([true, false]);
+  const full = await startRestored('whole');
+  expect([await hasTrace(full, early), await hasTrace(full, late)]).toEqual([true, true]);
+  const past = await startRestored('past', '--until', String(end));
+  expect([await hasTrace(past, early), await hasTrace(past, late)]).toEqual([true, false]);
 
-  // Its log ends before the backup, and then has other entries than the backup.
+  // The restored log is first shorter than the backup, and then diverges from it.
   expect((await backUp(past)).stderr).toMatch(/has the log only up to entry \d+|has another entry/);
   for (let entries = 0; entries < 6; entries += 1) await store(past);
-  await copied(past);
+  await waitForReplication(past);
   expect((await backUp(past)).stderr).toMatch(
     /has another entry \d+ than the backup in .*: it belongs to another cluster/,
   );
@@ -98,11 +101,11 @@ test.each(
     ],
     [['backup', 'verify', join(directory, 'nowhere')], /cannot be read/],
   ]),
-)('%j is refused', async (words, message) => {
-  expect(await run(words)).toMatchObject({ code: 1, stderr: expect.stringMatching(message) });
+)('rejects %j', async (args, message) => {
+  expect(await run(args)).toMatchObject({ code: 1, stderr: expect.stringMatching(message) });
 });
 
-test('two commands do not write to one backup', async () => {
+test('rejects a concurrent backup to the same directory', async () => {
   writeFileSync(join(backup, 'partial'), '');
   onTestFinished(() => rmSync(join(backup, 'partial')));
   expect((await backUp(node)).stderr).toMatch(/^Another `quorate backup` writes to /);
@@ -111,11 +114,11 @@ test('two commands do not write to one backup', async () => {
 test.each(
   sampleCases(2, [
     ['a file', 'file', 'is a file, but a directory is needed there: move the file, or choose another --to'],
-    ['a place in a file', 'file/monday', 'or choose another --to'],
+    ['a path below a file', 'file/monday', 'or choose another --to'],
   ]),
-)('a backup into %s says so', async (_what, place, message) => {
+)('rejects %s as the backup directory', async (_label, target, message) => {
   writeFileSync(join(directory, 'file'), 'old');
-  const { code, stderr } = await run(['backup', '--url', node.url, '--to', join(directory, place)]);
+  const { code, stderr } = await run(['backup', '--url', node.url, '--to', join(directory, target)]);
   expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(message) });
   expect(stderr).not.toMatch(/Another|--data/);
 });
@@ -125,7 +128,7 @@ test.each(
     ['backup', '--to', backup],
     ['trace', 'search'],
   ]),
-)('%s %s names the file that it cannot use', async (...command) => {
+)('%s %s names an unusable credentials file', async (...command) => {
   const quoted = join(directory, 'token');
   writeFileSync(quoted, '"a"\n');
   for (const [flag, file] of sampleCases(2, [

@@ -1,4 +1,4 @@
-/** `quorate import` as a user runs it: it is stopped, and goes on; the cluster is away, and comes back. */
+/** Runs `quorate import` as a user would, including resuming after an interruption and waiting for a busy cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
@@ -14,28 +14,31 @@ import { cleanEnvironment, quorate, run } from '../../run-quorate.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 
 const directory = createTestDirectory('import', afterAll);
-let state: string;
+let stateDirectory: string;
 beforeEach(() => {
-  state = mkdtempSync(join(directory, 'state-'));
+  stateDirectory = mkdtempSync(join(directory, 'state-'));
 });
 
-interface Cluster {
+interface MockCluster {
   readonly url: string;
   readonly server: Server;
-  /** The names of the spans of each export. */
+  /** The span names of each export. */
   readonly exports: string[][];
 }
 
-/** A cluster that answers the export of this number with this status; null: not at all. */
-async function cluster(statusOf: (number: number) => number | null = () => 200, clusterId = 'c1'): Promise<Cluster> {
+/** `getStatus` returns the HTTP status for each export, or null to never respond. */
+async function startMockCluster(
+  getStatus: (exportIndex: number) => number | null = () => 200,
+  clusterId = 'c1',
+): Promise<MockCluster> {
   const exports: string[][] = [];
   const server = createServer((request, response) => {
-    const parts: Buffer[] = [];
-    request.on('data', (part: Buffer) => parts.push(part));
+    const chunks: Buffer[] = [];
+    request.on('data', (chunk: Buffer) => chunks.push(chunk));
     request.on('end', () => {
       if (request.url === '/api/v1/cluster') return response.end(JSON.stringify({ clusterId }));
-      const status = statusOf(exports.length);
-      const names = readTrace(Buffer.concat(parts)).map(({ name }) => name);
+      const status = getStatus(exports.length);
+      const names = readTrace(Buffer.concat(chunks)).map(({ name }) => name);
       exports.push(status === 200 ? names : []);
       if (status === null) return response;
       const isOdd = names.includes('odd');
@@ -51,11 +54,14 @@ async function cluster(statusOf: (number: number) => number | null = () => 200, 
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, server, exports };
 }
 
-/** A line for each span. Each line is an export of its own. */
-function write(name: string, spans: readonly string[], padding = 0): string {
+/** Writes one line per span. Each line is a separate export. */
+function writeExportFile(name: string, spans: readonly string[], padding = 0): string {
   const path = join(directory, name);
-  const lines = spans.map((span, at) => {
-    const ids = { traceId: (at + 1).toString(16).padStart(32, '0'), spanId: (at + 1).toString(16).padStart(16, '0') };
+  const lines = spans.map((span, index) => {
+    const ids = {
+      traceId: (index + 1).toString(16).padStart(32, '0'),
+      spanId: (index + 1).toString(16).padStart(16, '0'),
+    };
     const attributes = [{ key: 'padding', value: { stringValue: 'x'.repeat(padding) } }];
     return JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, name: span, attributes }] }] }] });
   });
@@ -63,73 +69,73 @@ function write(name: string, spans: readonly string[], padding = 0): string {
   return path;
 }
 
-const names = Array.from({ length: 12 }, (_, at) => `s${at}`);
-const large = 600_000;
+const names = Array.from({ length: 12 }, (_, index) => `s${index}`);
+const largePadding = 600_000;
 
-test('an import that was killed goes on where it was, but gives another cluster everything', async () => {
-  const file = write('killed.json', names, large);
-  const silent = await cluster((number) => (number < 2 ? 200 : null));
-  const env = { ...cleanEnvironment(), XDG_STATE_HOME: state };
-  const child = spawn(quorate, ['import', file, '--url', silent.url], { env, stdio: 'ignore' });
-  // The first acknowledgement is noted when the next ones are awaited.
-  await expect.poll(() => silent.exports.length >= 5 && notes().length).toBe(1);
+test('a killed import resumes from its checkpoint, but sends everything to a different cluster', async () => {
+  const file = writeExportFile('killed.json', names, largePadding);
+  const stalled = await startMockCluster((exportIndex) => (exportIndex < 2 ? 200 : null));
+  const env = { ...cleanEnvironment(), XDG_STATE_HOME: stateDirectory };
+  const child = spawn(quorate, ['import', file, '--url', stalled.url], { env, stdio: 'ignore' });
+  // The first acknowledgement is checkpointed while the import waits for the next ones.
+  await expect.poll(() => stalled.exports.length >= 5 && listCheckpoints().length).toBe(1);
   child.kill('SIGKILL');
   await once(child, 'close');
 
-  const [same, other] = [await cluster(), await cluster(() => 200, 'c2')];
-  const again = await run(['import', file, '--url', same.url], { XDG_STATE_HOME: state });
-  expect(again).toMatchObject({ code: 0, stderr: '' });
-  expect(again.stdout).toMatch(/An import that was stopped had sent the others\.\n$/);
-  expect(same.exports.flat()).not.toContain('s0');
-  expect(new Set([...silent.exports.flat(), ...same.exports.flat()])).toEqual(new Set(names));
-  expect(notes()).toEqual([]);
-  const whole = await run(['import', file, '--url', other.url], { XDG_STATE_HOME: state });
-  expect(whole.stdout).toBe(`12 spans of 12 traces were sent to ${other.url}.\n`);
+  const [sameCluster, otherCluster] = [await startMockCluster(), await startMockCluster(() => 200, 'c2')];
+  const resumed = await run(['import', file, '--url', sameCluster.url], { XDG_STATE_HOME: stateDirectory });
+  expect(resumed).toMatchObject({ code: 0, stderr: '' });
+  expect(resumed.stdout).toMatch(/An import that was stopped had sent the others\.\n$/);
+  expect(sameCluster.exports.flat()).not.toContain('s0');
+  expect(new Set([...stalled.exports.flat(), ...sameCluster.exports.flat()])).toEqual(new Set(names));
+  expect(listCheckpoints()).toEqual([]);
+  const full = await run(['import', file, '--url', otherCluster.url], { XDG_STATE_HOME: stateDirectory });
+  expect(full.stdout).toBe(`12 spans of 12 traces were sent to ${otherCluster.url}.\n`);
 });
-const notes = (): string[] => {
+const listCheckpoints = (): string[] => {
   try {
-    return readdirSync(join(state, 'quorate/imports')).filter((name) => name.endsWith('.json'));
+    return readdirSync(join(stateDirectory, 'quorate/imports')).filter((name) => name.endsWith('.json'));
   } catch {
     return [];
   }
 };
 
-test('a file that was replaced is sent whole, and one that has grown from where it was', async () => {
-  vi.stubEnv('XDG_STATE_HOME', state);
+test('resends a replaced file in full, and only the new part of a file that has grown', async () => {
+  vi.stubEnv('XDG_STATE_HOME', stateDirectory);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const { url, exports } = await cluster();
-  /** What a run sends that is stopped before it ends. */
-  const sent = async (spans: readonly string[]): Promise<string[]> => {
+  const { url, exports } = await startMockCluster();
+  /** Runs an import that stops before its final cleanup, and returns the spans that it sent. */
+  const importSpans = async (spans: readonly string[]): Promise<string[]> => {
     exports.length = 0;
-    const path = write('changing.json', spans);
+    const path = writeExportFile('changing.json', spans);
     const { size: bytes, mtimeMs: changedAtMs } = statSync(path);
     await new ImportRun(url, 'c1').importFiles([{ path, bytes, changedAtMs, isFile: true }]);
     return exports.flat();
   };
-  expect(await sent(['a', 'b', 'c'])).toEqual(['a', 'b', 'c']);
-  expect(await sent(['a', 'b', 'c', 'd', 'e'])).toEqual(['d', 'e']);
-  expect(await sent(['a', 'b'])).toEqual(['a', 'b']);
-  expect(await sent(['x', 'y', 'z'])).toEqual(['x', 'y', 'z']);
+  expect(await importSpans(['a', 'b', 'c'])).toEqual(['a', 'b', 'c']);
+  expect(await importSpans(['a', 'b', 'c', 'd', 'e'])).toEqual(['d', 'e']);
+  expect(await importSpans(['a', 'b'])).toEqual(['a', 'b']);
+  expect(await importSpans(['x', 'y', 'z'])).toEqual(['x', 'y', 'z']);
 });
 
 test('a resumed import fails if the interrupted one skipped something', async () => {
-  vi.stubEnv('XDG_STATE_HOME', state);
-  const { url } = await cluster();
-  const path = write('damaged.json', ['a', 'b']);
+  vi.stubEnv('XDG_STATE_HOME', stateDirectory);
+  const { url } = await startMockCluster();
+  const path = writeExportFile('damaged.json', ['a', 'b']);
   writeFileSync(path, `{"name":"no trace"}\n${readFileSync(path, 'utf8')}`);
   const { size: bytes, mtimeMs: changedAtMs } = statSync(path);
   vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   await new ImportRun(url, 'c1').importFiles([{ path, bytes, changedAtMs, isFile: true }]);
-  const { code, stdout } = await run(['import', path, '--url', url], { XDG_STATE_HOME: state });
+  const { code, stdout } = await run(['import', path, '--url', url], { XDG_STATE_HOME: stateDirectory });
   expect([code, stdout]).toEqual([1, expect.stringContaining('interrupted import skipped')]);
 });
 
-test('it waits for a busy cluster, and names what is not taken', async () => {
-  const { url, exports } = await cluster((number) => (number < 2 ? 503 : 200));
-  const good = write('good.json', ['a', 'odd', 'b']);
+test('waits for a busy cluster, and reports rejected spans and unreadable files', async () => {
+  const { url, exports } = await startMockCluster((exportIndex) => (exportIndex < 2 ? 503 : 200));
+  const good = writeExportFile('good.json', ['a', 'odd', 'b']);
   const bad = join(directory, 'bad.json');
   writeFileSync(bad, '{"resourceSpans":[{"reso');
-  const { code, stdout, stderr } = await run(['import', bad, good, '--url', url], { XDG_STATE_HOME: state });
+  const { code, stdout, stderr } = await run(['import', bad, good, '--url', url], { XDG_STATE_HOME: stateDirectory });
   expect(exports.flat()).toEqual(['a', 'odd', 'b']);
   expect(stdout).toBe(`2 spans of 3 traces were sent to ${url}.\nRejected: 1 span, because it is odd.\n`);
   expect(stderr).toBe(
@@ -138,12 +144,12 @@ test('it waits for a busy cluster, and names what is not taken', async () => {
   expect(code).toBe(1);
 });
 
-deepTest('a mistake in the command is named before anything is sent', async () => {
-  const { url, exports } = await cluster();
-  const file = write('one.json', ['a']);
-  const said = async (...args: string[]): Promise<string> => (await run(['import', ...args, '--url', url])).stderr;
-  expect(await said(file, 'none.json')).toBe('There is no file none.json. Nothing was sent.\n');
-  expect(await said()).toMatch(/^A file is missing\./);
-  expect(await said(file, '--from', url)).toMatch(/^Traces come either from files or from --from URL\./);
+deepTest('reports a usage error before sending anything', async () => {
+  const { url, exports } = await startMockCluster();
+  const file = writeExportFile('one.json', ['a']);
+  const getStderr = async (...args: string[]): Promise<string> => (await run(['import', ...args, '--url', url])).stderr;
+  expect(await getStderr(file, 'none.json')).toBe('There is no file none.json. Nothing was sent.\n');
+  expect(await getStderr()).toMatch(/^A file is missing\./);
+  expect(await getStderr(file, '--from', url)).toMatch(/^Traces come either from files or from --from URL\./);
   expect(exports).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** `quorate verify --data` and `quorate reindex` on the files of a real node. */
+/** Runs `quorate verify --data` and `quorate reindex` on the files of a real node. */
 import { createHash } from 'node:crypto';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { run } from '../../run-quorate.ts';
 
 let root = '';
-let whole = '';
+let intact = '';
 let data = '';
 const traces: { readonly traceId: string; readonly spanIds: readonly string[] }[] = [];
 
@@ -39,13 +39,13 @@ async function fill(node: OneNode, count: number, random: SeededRandom): Promise
   client.close();
 }
 
-/** Log and index in a table and in a write-ahead log. */
+/** Runs the node twice, so that the log and the index each have data in a LevelDB table and in a write-ahead log. */
 beforeAll(async () => {
   root = mkdtempSync(join(tmpdir(), 'quorate-verify-'));
-  whole = join(root, 'whole');
+  intact = join(root, 'whole');
   const random = new SeededRandom(1);
   for (const count of [60, 40]) {
-    const node = await OneNode.start({}, whole);
+    const node = await OneNode.start({}, intact);
     await fill(node, count, random);
     await node.stopAndKeepData();
   }
@@ -54,11 +54,11 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 beforeEach(() => {
   data = join(root, 'data');
   rmSync(data, { recursive: true, force: true });
-  cpSync(whole, data, { recursive: true });
+  cpSync(intact, data, { recursive: true });
 });
 
-/** Every file below, with a hash of what is in it. */
-function contentsOf(directory: string): Record<string, string> {
+/** Returns the SHA-256 of every file under the directory, by path. */
+function hashFiles(directory: string): Record<string, string> {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
   return Object.fromEntries(
     files.map(({ parentPath, name }) => {
@@ -68,42 +68,42 @@ function contentsOf(directory: string): Record<string, string> {
   );
 }
 
-/** What verify does, in this process; `part where: what` of each finding. */
-async function findings(): Promise<string[]> {
-  const before = contentsOf(data);
+/** Runs the checks of `verify` in this process. Returns each finding as `part where: what`. */
+async function listFindings(): Promise<string[]> {
+  const before = hashFiles(data);
   const copy = await copyDirectory(data);
-  const found: string[] = [];
+  const results: string[] = [];
   try {
     for (const store of ['log', 'index'])
       for (const { file, what } of await checkLevelFiles(join(copy.path, store)))
-        found.push(`files ${store}/${file}: ${what}`);
+        results.push(`files ${store}/${file}: ${what}`);
     const { disk, codec } = await openRealPlatform({ dataDir: copy.path });
     await verifyDirectory({
       disk,
       codec,
-      onFinding: ({ part, where, what }) => found.push(`${part} ${where}: ${what}`),
+      onFinding: ({ part, where, what }) => results.push(`${part} ${where}: ${what}`),
     });
   } finally {
     await copy.remove();
   }
-  expect(contentsOf(data)).toEqual(before);
+  expect(hashFiles(data)).toEqual(before);
   expect(readdirSync(root)).toHaveLength(2);
-  return found;
+  return results;
 }
 
-const besideMiddle = 64;
+const offsetFromMiddle = 64;
 
-function hurt(store: 'log' | 'index', suffix: string, how: FileDamage['how'], extent = 0): void {
+function corruptFile(store: 'log' | 'index', suffix: string, how: FileDamage['how'], extent = 0): void {
   const directory = join(data, store);
-  const size = (file: string): number => statSync(join(directory, file)).size;
+  const getSize = (file: string): number => statSync(join(directory, file)).size;
   const files = readdirSync(directory).filter((file) => file.endsWith(suffix) || file.startsWith(suffix));
-  const [file = ''] = files.sort((a, b) => size(b) - size(a));
-  // A little beside the middle, which falls into a value. Where it falls into a key LevelDB ends the process, and that is this one.
-  const at = Math.floor(size(file) / 2) + (suffix === '.ldb' ? besideMiddle : 0);
-  inflict(directory, { file, kind: 'table', how, at, extent });
+  const [file = ''] = files.sort((a, b) => getSize(b) - getSize(a));
+  // This offset falls inside a value. A corrupt key would make LevelDB abort the process, which is the test's own.
+  const offset = Math.floor(getSize(file) / 2) + (suffix === '.ldb' ? offsetFromMiddle : 0);
+  inflict(directory, { file, kind: 'table', how, at: offset, extent });
 }
 
-/** Changes records as no disk would, with checksums that fit. */
+/** Modifies records through LevelDB, so that their checksums stay valid. */
 async function rewrite(store: 'log' | 'index', change: (keyValue: KeyValueStore) => Promise<void>): Promise<void> {
   const options = { compression: false, writeBufferBytes: 4 * 1024 * 1024, dataDir: data };
   const keyValue = await openLevel(join(data, store), options);
@@ -120,108 +120,120 @@ async function changeEntry(index: number, change: (record: Uint8Array) => Uint8A
 }
 
 describe('verify --data', () => {
-  it('finds nothing in what a node left, from the command line too (invariant X8)', async () => {
-    expect(await findings()).toEqual([]);
+  it('finds nothing in an intact directory, both in process and from the command line (invariant X8)', async () => {
+    expect(await listFindings()).toEqual([]);
     const { code, stdout } = await run(['verify', '--data', data]);
     expect(stdout).toMatch(/entries 1 to 102, 100 blocks, \d+ bytes; index up to 102: sound\.\n$/);
     expect(code).toBe(0);
     expect(readdirSync(root).toSorted()).toEqual(['data', 'whole']);
   });
 
-  it('refuses while a node runs on it, and lets one start again afterwards', async () => {
+  it('is rejected while a node is running, and does not prevent a later start', async () => {
     const node = await OneNode.start({}, data);
     try {
-      // From another process: a lock keeps out others alone.
+      // Use a child process, because the lock excludes only other processes.
       const { code, stderr } = await run(['verify', '--data', data]);
       expect(stderr).toMatch(/^A node runs on .*`quorate verify --url http:\/\/HOST:4318`/);
       expect(code).toBe(1);
     } finally {
       await node.stopAndKeepData();
     }
-    expect(await findings()).toEqual([]);
+    expect(await listFindings()).toEqual([]);
     await (await OneNode.start({}, data)).stopAndKeepData();
   });
 
-  it('refuses what is no data directory', async () => {
+  it('rejects a path that is not a data directory', async () => {
     await expect(copyDirectory(join(root, 'nothing'))).rejects.toThrow(/does not exist/);
     await expect(copyDirectory(dirname(data))).rejects.toThrow(/is not a data directory/);
   });
 
-  const damages: readonly [what: string, damage: () => void, found: readonly RegExp[]][] = [
+  const corruptions: readonly [label: string, corrupt: () => void, expected: readonly RegExp[]][] = [
     [
-      'a bit in a table of the log',
-      () => hurt('log', '.ldb', 'flip'),
+      'a flipped bit in a table of the log',
+      () => corruptFile('log', '.ldb', 'flip'),
       [/^files log\/\d+\.ldb: the block at byte \d+ fails/, /^log entry \d+: its checksum does not match/],
     ],
-    ['a bit in the write-ahead log', () => hurt('log', '.log', 'flip'), [/^files log\/\d+\.log: the record at byte/]],
     [
-      'a write-ahead log cut',
-      () => hurt('log', '.log', 'cut'),
+      'a flipped bit in the write-ahead log',
+      () => corruptFile('log', '.log', 'flip'),
+      [/^files log\/\d+\.log: the record at byte/],
+    ],
+    [
+      'a truncated write-ahead log',
+      () => corruptFile('log', '.log', 'cut'),
       [/^hard state the end of the log: this node confirmed entries up to 102, but the log ends at entry \d+/],
     ],
     [
-      'a write-ahead log lost',
-      () => hurt('log', '.log', 'delete'),
+      'a missing write-ahead log',
+      () => corruptFile('log', '.log', 'delete'),
       [
         /^hard state the end of the log: /,
         /^index the flush record: the index goes up to entry 102, but the log ends at/,
       ],
     ],
-    ['a table lost', () => hurt('log', '.ldb', 'delete'), [/^log its store: it does not open/]],
-    ['a bit in MANIFEST', () => hurt('log', 'MANIFEST', 'flip'), [/^files log\/MANIFEST-\d+: the record/]],
-    ['CURRENT lost', () => hurt('log', 'CURRENT', 'delete'), [/^files log\/CURRENT: it is missing/]],
-    ['CURRENT changed', () => hurt('log', 'CURRENT', 'flip'), [/^files log\/CURRENT: it (names|does not name)/]],
+    ['a missing table', () => corruptFile('log', '.ldb', 'delete'), [/^log its store: it does not open/]],
     [
-      'a copy of the hard state',
+      'a flipped bit in MANIFEST',
+      () => corruptFile('log', 'MANIFEST', 'flip'),
+      [/^files log\/MANIFEST-\d+: the record/],
+    ],
+    ['a missing CURRENT', () => corruptFile('log', 'CURRENT', 'delete'), [/^files log\/CURRENT: it is missing/]],
+    [
+      'a flipped bit in CURRENT',
+      () => corruptFile('log', 'CURRENT', 'flip'),
+      [/^files log\/CURRENT: it (names|does not name)/],
+    ],
+    [
+      'a corrupt copy of the hard state',
       () => {
         const bytes = readFileSync(join(data, 'hard-state'));
         writeFileSync(join(data, 'hard-state'), bytes.fill(7, 100, 200));
       },
       [/^hard state its copies: /],
     ],
-    ['the hard state lost', () => rmSync(join(data, 'hard-state')), [/^hard state the file: it is empty/]],
-    ['the log lost', () => rmSync(join(data, 'log'), { recursive: true }), [/^log the base record: it is missing/]],
+    ['a missing hard state', () => rmSync(join(data, 'hard-state')), [/^hard state the file: it is empty/]],
+    ['a missing log', () => rmSync(join(data, 'log'), { recursive: true }), [/^log the base record: it is missing/]],
     [
-      'a bit in a table of the index',
-      () => hurt('index', '.ldb', 'flip'),
+      'a flipped bit in a table of the index',
+      () => corruptFile('index', '.ldb', 'flip'),
       [/^files index\/\d+\.ldb: the block at byte/],
     ],
   ];
-  it.each(damages)('%s', async (_, damage, expected) => {
-    damage();
-    const found = await findings();
-    for (const pattern of expected) expect(found).toContainEqual(expect.stringMatching(pattern));
+  it.each(corruptions)('reports %s', async (_, corrupt, expected) => {
+    corrupt();
+    const results = await listFindings();
+    for (const pattern of expected) expect(results).toContainEqual(expect.stringMatching(pattern));
   });
 
-  it('an entry whose payload is another one, its checksum made to fit', async () => {
+  it('reports an entry with a modified payload and a valid checksum', async () => {
     await changeEntry(20, (record) => {
       const { payload, ...entry } = decodeEntry(record);
-      const other = Uint8Array.from(payload);
-      other[payload.length - 1] = (other[payload.length - 1] ?? 0) ^ 1;
-      return encodeEntry({ ...entry, payload: other });
+      const modified = Uint8Array.from(payload);
+      modified[payload.length - 1] = (modified[payload.length - 1] ?? 0) ^ 1;
+      return encodeEntry({ ...entry, payload: modified });
     });
-    expect(await findings()).toEqual(['log entry 20: its payload does not have the hash in its header']);
+    expect(await listFindings()).toEqual(['log entry 20: its payload does not have the hash in its header']);
   });
 
-  it('an entry of another log in the place of one', async () => {
+  it('reports an entry that was replaced by one from another log', async () => {
     await changeEntry(20, (record) => {
-      const { hash: _, ...draft } = decodeEntry(record);
-      return encodeEntry(sealEntry({ ...draft, timeMs: draft.timeMs + 1 }));
+      const { hash: _, ...unsealed } = decodeEntry(record);
+      return encodeEntry(sealEntry({ ...unsealed, timeMs: unsealed.timeMs + 1 }));
     });
-    expect(await findings()).toContain('log entry 21: it does not follow entry 20: the hash chain is broken');
+    expect(await listFindings()).toContain('log entry 21: it does not follow entry 20: the hash chain is broken');
   });
 
-  it('entries that are missing, as one line', async () => {
+  it('reports consecutive missing entries as one finding', async () => {
     await rewrite('log', (keyValue) =>
       keyValue.batch(
         [30, 31, 32].map((index) => ({ type: 'del', key: entryKey(index) })),
         { sync: true },
       ),
     );
-    expect(await findings()).toEqual(['log entries 30 to 32: they are missing']);
+    expect(await listFindings()).toEqual(['log entries 30 to 32: they are missing']);
   });
 
-  /** Rewrites the first bucket of window 0 that holds anything. */
+  /** Rewrites the first non-empty bucket of window 0. */
   async function changePostings(change: (indices: readonly number[]) => number[]): Promise<void> {
     await rewrite('index', async (keyValue) => {
       for (let bucket = 0; bucket < 256; bucket += 1) {
@@ -238,20 +250,22 @@ describe('verify --data', () => {
     });
   }
 
-  it('a block that the index does not find through a trace in it', async () => {
+  it('reports a block that is missing from the postings of one of its traces', async () => {
     await changePostings(() => []);
-    expect(await findings()).toEqual([expect.stringMatching(/^index window 0: block \d+ is not found through trace/)]);
+    expect(await listFindings()).toEqual([
+      expect.stringMatching(/^index window 0: block \d+ is not found through trace/),
+    ]);
   });
 
-  it('a block that the index names for a trace that is not in it', async () => {
+  it('reports a posting for a block that does not contain the trace', async () => {
     await changePostings((indices) => [...indices, 60]);
-    expect(await findings()).toEqual([
+    expect(await listFindings()).toEqual([
       expect.stringMatching(/^index window 0: it names block 60 for trace .* not in it/),
     ]);
   });
 
   it('prints a line for each finding, or JSON, and exits 1', async () => {
-    hurt('log', '.ldb', 'flip');
+    corruptFile('log', '.ldb', 'flip');
     const table = await run(['verify', '--data', data]);
     expect(table.code).toBe(1);
     expect(table.stdout).toMatch(
@@ -266,11 +280,11 @@ describe('verify --data', () => {
 
 describe('reindex', () => {
   const lines: string[] = [];
-  const note = (_: object, message: string): void => void lines.push(message);
-  const logger: Logger = { debug: note, info: note, warn: note, error: note };
+  const record = (_: object, message: string): void => void lines.push(message);
+  const logger: Logger = { debug: record, info: record, warn: record, error: record };
 
-  /** The node starts on it, finds everything, and makes no index again. */
-  async function expectUsed(): Promise<void> {
+  /** Asserts that a node starts, finds every trace, and does not rebuild the index. */
+  async function expectIndexUsed(): Promise<void> {
     lines.length = 0;
     const node = await OneNode.start({}, data, logger);
     const client = new QuorateClient({ id: 'n1', url: node.url });
@@ -281,27 +295,27 @@ describe('reindex', () => {
     expect(lines.filter((line) => line.includes('rebuilt'))).toEqual([]);
   }
 
-  it('makes a damaged index again, and the next start uses it', async () => {
-    hurt('index', 'MANIFEST', 'flip');
+  it('rebuilds a corrupt index, and the next start uses it', async () => {
+    corruptFile('index', 'MANIFEST', 'flip');
     const { code, stdout } = await run(['reindex', '--data', data]);
     expect(stdout).toMatch(/^The index of .* is complete, up to log entry 10[12]\. Start the node\.\n$/);
     expect(code).toBe(0);
-    expect(await findings()).toEqual([]);
-    await expectUsed();
+    expect(await listFindings()).toEqual([]);
+    await expectIndexUsed();
   });
 
-  it('that is stopped half-way leaves an index that goes less far', async () => {
+  it('leaves a usable partial index when it is interrupted', async () => {
     let steps = 0;
     const platform = await openRealPlatform({ dataDir: data });
     const shouldStop = (): boolean => (steps += 1) > 1;
     const { indexedTo, last } = await reindexDirectory({ platform, shouldStop, batchSize: 30 });
     expect([indexedTo, last >= 101]).toEqual([30, true]);
-    expect(await findings()).toEqual([]);
-    await expectUsed();
+    expect(await listFindings()).toEqual([]);
+    await expectIndexUsed();
   });
 
-  it('refuses a log that is not whole, and says that the node mends it', async () => {
-    hurt('log', '.log', 'delete');
+  it('rejects an incomplete log, and explains that the node repairs it from its peers', async () => {
+    corruptFile('log', '.log', 'delete');
     const platform = await openRealPlatform({ dataDir: data });
     await expect(reindexDirectory({ platform, shouldStop: () => false })).rejects.toThrow(
       /start the node\. It gets them from the other nodes/,

@@ -1,4 +1,4 @@
-/** `quorate trace delete` and `quorate deletions`, against a node that answers as the API promises. */
+/** Runs `quorate trace delete` and `quorate deletions` against a mock node. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
@@ -21,16 +21,16 @@ const deletion: Deletion = {
 
 let server: Server;
 let url: string;
-let asked: [request: string, body: string][];
-let found: object[];
+let requests: [request: string, body: string][];
+let searchLines: object[];
 let result: DeletionResult;
 
 beforeEach(async () => {
-  asked = [];
+  requests = [];
   result = { ...deletion, gaps: [] };
-  const sums = { traces: 2, spans: 4_870, matching: 3, uncopied: [], gaps: [] };
-  found = [{ ...sums, traceIds: ids, searchedTo: null }, sums];
-  server = createServer((request, response) => void answer(request, response));
+  const totals = { traces: 2, spans: 4_870, matching: 3, uncopied: [], gaps: [] };
+  searchLines = [{ ...totals, traceIds: ids, searchedTo: null }, totals];
+  server = createServer((request, response) => void handleRequest(request, response));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 });
@@ -39,42 +39,42 @@ afterEach(() => {
   server.close();
 });
 
-async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const path = request.url ?? '';
   const body = await buffer(request);
-  asked.push([`${request.method} ${path}`, body.toString(path.startsWith('/api/v1/deletions?') ? 'hex' : 'utf8')]);
+  requests.push([`${request.method} ${path}`, body.toString(path.startsWith('/api/v1/deletions?') ? 'hex' : 'utf8')]);
   const isSearch = path.endsWith('/found');
   response.writeHead(200, { 'content-type': isSearch ? 'application/x-ndjson' : 'application/json' });
-  if (isSearch) response.end(found.map((line) => `${JSON.stringify(line)}\n`).join(''));
+  if (isSearch) response.end(searchLines.map((line) => `${JSON.stringify(line)}\n`).join(''));
   else
     response.end(JSON.stringify(request.method === 'GET' && path.endsWith('s') ? { deletions: [deletion] } : result));
 }
 
-const quorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: url, TZ: 'UTC' });
+const runQuorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: url, TZ: 'UTC' });
 
 describe('quorate trace delete', () => {
-  it('says what matches, and deletes nothing without a confirmation', async () => {
-    const { code, stdout } = await quorate('trace', 'delete', '--where', 'user.id=4711', '--from', '1h');
+  it('reports the matches, and deletes nothing without --confirm', async () => {
+    const { code, stdout } = await runQuorate('trace', 'delete', '--where', 'user.id=4711', '--from', '1h');
     expect(code).toBe(0);
     expect(stdout).toBe(
       '3 spans in 2 traces match. All 4,870 spans of these traces will be deleted.\nNothing was deleted. Add --confirm 2 to delete them.\n',
     );
-    expect(asked).toEqual([
+    expect(requests).toEqual([
       ['POST /api/v1/deletions/found', expect.stringMatching(/^\{"where":"user.id=4711","from":"[^"]+"\}$/)],
     ]);
   });
 
-  it('deletes exactly what it has found, if the number is right', async () => {
+  it('deletes exactly the matching traces if --confirm has the right count', async () => {
     const flags = ['--where', 'user.id=4711', '--ticket', 'DSR-812', '--confirm'];
-    const wrong = await quorate('trace', 'delete', ...flags, '3');
-    expect([wrong.code, wrong.stderr]).toEqual([
+    const mismatch = await runQuorate('trace', 'delete', ...flags, '3');
+    expect([mismatch.code, mismatch.stderr]).toEqual([
       1,
       expect.stringMatching(/^2 traces match, not 3, so nothing was deleted/),
     ]);
-    expect(asked).toHaveLength(1);
-    const { stdout } = await quorate('trace', 'delete', ...flags, '2');
+    expect(requests).toHaveLength(1);
+    const { stdout } = await runQuorate('trace', 'delete', ...flags, '2');
     expect(stdout).toContain('`quorate deletions 17`');
-    expect(asked.at(-1)).toEqual(['POST /api/v1/deletions?ticket=DSR-812&spans=4870', ids.join('')]);
+    expect(requests.at(-1)).toEqual(['POST /api/v1/deletions?ticket=DSR-812&spans=4870', ids.join('')]);
   });
 
   const unreadable = { ...createGap('archive-unreadable', ['a.parquet'], 'a.parquet is corrupt.'), cell: 'b' };
@@ -85,7 +85,7 @@ describe('quorate trace delete', () => {
   const confirmed = [...where, '--confirm', '2'];
 
   it.each([
-    // Scenario, arguments, matches, gaps of the search and of the deletion, exit code, output, whether it deletes.
+    // Columns: scenario, arguments, matches, search gaps, deletion gaps, exit code, output, whether it deletes.
     ['no match', where, 0, [], [], 0, /nothing to delete/, false],
     ['no match in a time range', where, 0, [range], [], 0, /in this time range\.\nNote: Only/, false],
     ['no match in an incomplete search', where, 0, [unreadable], [], 1, /was incomplete\.\nIncomplete/, false],
@@ -95,71 +95,71 @@ describe('quorate trace delete', () => {
     ['a node that is down', confirmed, 2, [], [down], 0, /Note: Not connected: n3/, true],
     ['a node that is behind', confirmed, 2, [], [behind], 1, /Incomplete: Not applied on n3/, true],
     ['an ID in an unreadable file', [ids[0] ?? ''], 0, [], [unreadable], 1, /a\.parquet/, true],
-  ])('reports %s', async (...[, args, traces, gaps, eraseGaps, exitCode, output, deletes]) => {
-    const sums = { traces, spans: traces, matching: traces, uncopied: [], gaps };
-    found = [{ ...sums, traceIds: ids.slice(0, traces), searchedTo: null }, sums];
-    result = { ...deletion, gaps: eraseGaps };
-    const { code, stdout } = await quorate('trace', 'delete', ...args);
+  ])('reports %s', async (...[, args, traces, gaps, deletionGaps, exitCode, output, shouldDelete]) => {
+    const totals = { traces, spans: traces, matching: traces, uncopied: [], gaps };
+    searchLines = [{ ...totals, traceIds: ids.slice(0, traces), searchedTo: null }, totals];
+    result = { ...deletion, gaps: deletionGaps };
+    const { code, stdout } = await runQuorate('trace', 'delete', ...args);
     expect([code, stdout]).toEqual([exitCode, expect.stringMatching(output)]);
-    expect(asked.some(([request]) => !request.endsWith('/found'))).toBe(deletes);
+    expect(requests.some(([request]) => !request.endsWith('/found'))).toBe(shouldDelete);
     if (exitCode !== 0) expect(stdout).not.toMatch(/nothing to delete|Nobody can read/);
   });
 
   it('completes an unfinished deletion although nothing matches any more', async () => {
     const unfinished = { traces: 2, cells: ['b'], confirm: 2 };
-    found = [{ traces: 0, spans: 0, matching: 0, uncopied: [], gaps: [], unfinished }];
-    const { code, stdout } = await quorate('trace', 'delete', ...confirmed);
+    searchLines = [{ traces: 0, spans: 0, matching: 0, uncopied: [], gaps: [], unfinished }];
+    const { code, stdout } = await runQuorate('trace', 'delete', ...confirmed);
     expect([code, stdout]).toEqual([0, expect.stringContaining('unfinished in cell b')]);
-    expect(asked.at(-1)).toEqual(['POST /api/v1/deletions?spans=0', '']);
+    expect(requests.at(-1)).toEqual(['POST /api/v1/deletions?spans=0', '']);
   });
 
   it('trusts a deletion by ID on a server that reports no gaps only if it has no archive', async () => {
     result = deletion;
-    expect((await quorate('trace', 'delete', ids[0] ?? '')).code).toBe(1);
+    expect((await runQuorate('trace', 'delete', ids[0] ?? '')).code).toBe(1);
     result = { ...deletion, archive: null };
-    expect((await quorate('trace', 'delete', ids[0] ?? '')).code).toBe(0);
+    expect((await runQuorate('trace', 'delete', ids[0] ?? '')).code).toBe(0);
   });
 
   it('reports that it recorded the ID of a trace without spans', async () => {
     result = { ...result, traces: 1, spans: 0 };
-    const { code, stdout } = await quorate('trace', 'delete', ids[0] ?? '');
+    const { code, stdout } = await runQuorate('trace', 'delete', ids[0] ?? '');
     expect([code, stdout]).toEqual([0, expect.stringMatching(/No span .* recorded as deletion 17/)]);
   });
 
-  it('deletes nothing if the answer breaks off', async () => {
-    found.pop();
-    const { code, stderr } = await quorate('trace', 'delete', '--where', 'user.id=4711', '--confirm', '2');
+  it('deletes nothing if the search response is truncated', async () => {
+    searchLines.pop();
+    const { code, stderr } = await runQuorate('trace', 'delete', '--where', 'user.id=4711', '--confirm', '2');
     expect([code, stderr]).toEqual([1, expect.stringContaining('broke off')]);
-    expect(asked).toHaveLength(1);
+    expect(requests).toHaveLength(1);
   });
 
-  it('deletes no trace by its id if a flag seems to limit that', async () => {
-    const { code, stderr } = await quorate('trace', 'delete', ids[0] ?? '', '--to', '1h');
-    expect([code, stderr, asked]).toEqual([1, expect.stringContaining('need --where'), []]);
+  it('rejects a time range combined with a trace ID', async () => {
+    const { code, stderr } = await runQuorate('trace', 'delete', ids[0] ?? '', '--to', '1h');
+    expect([code, stderr, requests]).toEqual([1, expect.stringContaining('need --where'), []]);
   });
 
-  it('takes the id of one trace', async () => {
-    expect((await quorate('trace', 'delete', ids[0] ?? '')).code).toBe(0);
-    expect(asked).toEqual([['POST /api/v1/deletions', `{"traceId":"${ids[0]}"}`]]);
+  it('deletes a trace by its ID', async () => {
+    expect((await runQuorate('trace', 'delete', ids[0] ?? '')).code).toBe(0);
+    expect(requests).toEqual([['POST /api/v1/deletions', `{"traceId":"${ids[0]}"}`]]);
   });
 
   it.each([[[]], [['--where', '']], [['user.id=4711']], [[ids[0] ?? '', '--where', 'user.id=4711']]])(
-    'refuses %j without a request',
+    'rejects %j without sending a request',
     async (args) => {
-      expect((await quorate('trace', 'delete', ...args)).code).toBe(1);
-      expect(asked).toEqual([]);
+      expect((await runQuorate('trace', 'delete', ...args)).code).toBe(1);
+      expect(requests).toEqual([]);
     },
   );
 });
 
 describe('quorate deletions', () => {
-  it('lists them, with the places that still have the traces', async () => {
-    const { stdout } = await quorate('deletions');
+  it('lists deletions, with the nodes that still store the traces', async () => {
+    const { stdout } = await runQuorate('deletions');
     expect(stdout.split('\n')[1]).toMatch(/^ +17 +2026-11-25 13:52 +2 +4870 +ada +DSR-812 +n3$/);
   });
 
-  it('says for one where it is clean, and what it does not reach', async () => {
-    const { stdout } = await quorate('deletions', '17');
+  it('shows the purge status of one deletion, and the copies that it cannot reach', async () => {
+    const { stdout } = await runQuorate('deletions', '17');
     expect(stdout)
       .toBe(`2 traces with 4,870 spans, deleted by ada on 2026-11-25 13:52 (DSR-812). Nobody can read them since then.
 n1, n2   clean since 2026-11-25 13:53

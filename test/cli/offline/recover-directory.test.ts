@@ -1,4 +1,4 @@
-/** `quorate recover` on the disks of simulated machines: what is kept, what comes back, and a run that is cut short anywhere. */
+/** Runs `quorate recover` on simulated disks, including runs that are interrupted at every step. */
 import { describe, expect, test } from 'vitest';
 import { asIndex, asNodeId, zeroHash } from '../../../src/raft/types.ts';
 import { decodeBaseRecord, encodeBaseRecord } from '../../../src/store/log/base-record.ts';
@@ -17,8 +17,8 @@ import { ClusterNode, StoreCluster, type StoreClusterOptions } from '../../servi
 
 const traces = [1, 2, 3, 4, 5];
 
-/** Three nodes that held `traces`, and do not run any more. */
-async function lost(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
+/** Returns three nodes that stored `traces` and then crashed. */
+async function createCrashedCluster(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, ...options });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
@@ -29,48 +29,48 @@ async function lost(options: Partial<StoreClusterOptions> = {}): Promise<StoreCl
   return cluster;
 }
 
-/** The machine of a node, on which a command runs; `run` decides what chance does. */
-function machineOf({ scheduler, random }: StoreCluster, node: ClusterNode, run = ''): SimPlatform {
-  return bootSimPlatform({ scheduler, disk: node.disk, skew: new ClockSkew() }, random.fork(`command ${run}`));
+/** Boots a platform for running a command on the node's disk. `runId` selects the random stream. */
+function bootPlatform({ scheduler, random }: StoreCluster, node: ClusterNode, runId = ''): SimPlatform {
+  return bootSimPlatform({ scheduler, disk: node.disk, skew: new ClockSkew() }, random.fork(`command ${runId}`));
 }
 
-async function look(cluster: StoreCluster, node: ClusterNode): Promise<RecoverySource> {
-  const platform = machineOf(cluster, node);
+async function readSource(cluster: StoreCluster, node: ClusterNode): Promise<RecoverySource> {
+  const platform = bootPlatform(cluster, node);
   return cluster.scheduler.complete(readRecoverySource(platform.disk, node.id));
 }
 
-/** Reads, plans, carries out: what the command does with --yes. */
+/** Reads, plans and executes a recovery, as the command does with --yes. */
 async function recover(cluster: StoreCluster, node: ClusterNode): ReturnType<typeof recoverDirectory> {
-  const { chosen, rejection } = planRecovery([await look(cluster, node)], { keep: null, acceptLoss: false });
+  const { chosen, rejection } = planRecovery([await readSource(cluster, node)], { keep: null, acceptLoss: false });
   if (rejection !== null) throw new Error(rejection);
-  return cluster.scheduler.complete(recoverDirectory(machineOf(cluster, node), chosen));
+  return cluster.scheduler.complete(recoverDirectory(bootPlatform(cluster, node), chosen));
 }
 
-/** The node whose directory was recovered, started again as the only one that it is told of. */
-async function alone(cluster: StoreCluster, { id, disk }: ClusterNode): Promise<ClusterNode> {
+/** Restarts a recovered node, with itself as the only configured member. */
+async function startSingleNode(cluster: StoreCluster, { id, disk }: ClusterNode): Promise<ClusterNode> {
   const node = new ClusterNode(id, cluster, [id], disk);
   cluster.newcomers.push(node);
   await cluster.start(node);
   return node;
 }
 
-async function tracesOf(cluster: StoreCluster, node: ClusterNode): Promise<string[]> {
+async function readSpanTexts(cluster: StoreCluster, node: ClusterNode): Promise<string[]> {
   const texts: string[] = [];
   for (const trace of traces) texts.push(...(await cluster.textsOf(node, trace)));
   return texts;
 }
-const all = traces.map((trace) => `span of ${trace}`);
+const expectedTexts = traces.map((trace) => `span of ${trace}`);
 
-describe('a cluster of which one disk is left', () => {
-  test('serves everything that was on it, takes new nodes in, and refuses a voter of before (invariant W5)', async () => {
-    const cluster = await lost();
+describe('a cluster recovered from one disk', () => {
+  test('serves all data on that disk, accepts new nodes, and rejects a former voter (invariant W5)', async () => {
+    const cluster = await createCrashedCluster();
     const { clusterId, replica, lastRetained } = await recover(cluster, cluster.nodes[0]);
     expect(clusterId).toMatch(/^[0-9a-f]{32}\.1\.[0-9a-f]{16}$/);
-    const first = await alone(cluster, cluster.nodes[0]);
+    const first = await startSingleNode(cluster, cluster.nodes[0]);
     await cluster.until(() => first.opened.ready);
     expect(first.opened.cluster.status.clusterId).toBe(clusterId);
     expect(first.opened.cluster.replicaStatus?.configuration.configuration.voters).toEqual([replica]);
-    expect(await tracesOf(cluster, first)).toEqual(all);
+    expect(await readSpanTexts(cluster, first)).toEqual(expectedTexts);
 
     for (const id of ['n4', 'n5']) {
       const node = cluster.newcomer(id);
@@ -79,8 +79,8 @@ describe('a cluster of which one disk is left', () => {
       const change = { kind: 'add', node: asNodeId(id), replaces: null, expected: null } as const;
       await cluster.scheduler.complete(first.opened.cluster.changeMembers(change));
       await cluster.until(() => node.opened.ready);
-      expect(await tracesOf(cluster, node)).toEqual(all);
-      // Consumers of events go on there.
+      expect(await readSpanTexts(cluster, node)).toEqual(expectedTexts);
+      // Event consumers can resume from this index.
       const ancestors = await cluster.scheduler.complete(node.opened.events.listAncestors());
       expect([...ancestors.values()]).toEqual([lastRetained.index]);
     }
@@ -95,13 +95,13 @@ describe('a cluster of which one disk is left', () => {
     expect(first.opened.cluster.status.members.map(({ id, voter }) => [id, voter])).not.toContainEqual(['n2', true]);
   });
 
-  test('keeps what was not known to be committed: it may have been acknowledged', async () => {
-    const cluster = await lost();
+  test('keeps entries that were not known to be committed, because they may have been acknowledged', async () => {
+    const cluster = await createCrashedCluster();
     const [node] = cluster.nodes;
-    const { end, state } = await look(cluster, node);
+    const { end, state } = await readSource(cluster, node);
     await cluster.scheduler.complete(
       (async () => {
-        const log = await BlockLog.open({ keyValue: await machineOf(cluster, node).disk.openKeyValue('log') });
+        const log = await BlockLog.open({ keyValue: await bootPlatform(cluster, node).disk.openKeyValue('log') });
         log.stage({ sequence: 1, truncateFrom: null, entries: makeEntriesAfter(end, [end.term]) });
         await log.flush();
         await log.close();
@@ -112,19 +112,19 @@ describe('a cluster of which one disk is left', () => {
     expect(state?.commit).toBeLessThanOrEqual(end.index);
   });
 
-  test('takes over the archive, though the base knows a later entry of the old one than the log has', async () => {
+  test('takes over the archive, even if the base refers to an archive entry beyond the end of the log', async () => {
     const worker = new MemoryLocation();
     const archive = { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker };
-    const cluster = await lost({ archive });
+    const cluster = await createCrashedCluster({ archive });
     const [node] = cluster.nodes;
-    // As after a restore from a backup up to a time.
+    // This state occurs after a point-in-time restore.
     const base = decodeBaseRecord(node.disk.peek('log', baseKey) as Uint8Array);
     const newest = { index: asIndex(1_000), hash: zeroHash };
     const later = { epoch: 'older', newest, to: asIndex(900), holdsBack: true };
     const value = encodeBaseRecord({ ...base, facts: { modeEpoch: 0, early: {}, archive: later } });
     node.disk.keyValue('log').apply([{ key: toByteKey(baseKey), value }], true);
     await recover(cluster, node);
-    const first = await alone(cluster, node);
+    const first = await startSingleNode(cluster, node);
     await cluster.until(() => first.opened.ready);
     await cluster.scheduler.complete(
       first.opened.archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
@@ -135,16 +135,16 @@ describe('a cluster of which one disk is left', () => {
     expect(first.opened.cluster.replicaStatus?.last).toBeLessThan(30);
   });
 
-  test('is recovered once: what is whole needs no second time', async () => {
-    const cluster = await lost();
+  test('rejects a repeated recovery, because the node is already the only voter', async () => {
+    const cluster = await createCrashedCluster();
     await recover(cluster, cluster.nodes[0]);
     await expect(recover(cluster, cluster.nodes[0])).rejects.toThrow('the only voter of its cluster');
   });
 
-  test('a second loss makes a second epoch', async () => {
-    const cluster = await lost();
+  test('starts a second epoch when it is recovered after another loss', async () => {
+    const cluster = await createCrashedCluster();
     const { clusterId: before } = await recover(cluster, cluster.nodes[0]);
-    const first = await alone(cluster, cluster.nodes[0]);
+    const first = await startSingleNode(cluster, cluster.nodes[0]);
     await cluster.until(() => first.opened.ready);
     const node = cluster.newcomer('n4');
     await cluster.start(node);
@@ -160,49 +160,50 @@ describe('a cluster of which one disk is left', () => {
   });
 });
 
-describe('cut short', () => {
-  /** Ends the machine after `events` steps of a recovery; false when it was done by then. */
-  async function cutAfter(
+describe('an interrupted recovery', () => {
+  /** Crashes the machine after `events` steps of a recovery. Returns false if the recovery had finished by then. */
+  async function crashAfter(
     cluster: StoreCluster,
-    { events, chance, kind }: { events: number; chance: number; kind: 'process' | 'power' },
+    { events, trial, kind }: { events: number; trial: number; kind: 'process' | 'power' },
   ): Promise<boolean> {
     const [node] = cluster.nodes;
-    const source = await look(cluster, node);
-    const platform = machineOf(cluster, node, `${events} ${chance}`);
-    let done = false;
-    void recoverDirectory(platform, source, { archive: null, deletions: null }).then(() => (done = true));
-    for (let event = 0; event < events && !done; event += 1) await cluster.scheduler.step();
+    const source = await readSource(cluster, node);
+    const platform = bootPlatform(cluster, node, `${events} ${trial}`);
+    let isDone = false;
+    void recoverDirectory(platform, source, { archive: null, deletions: null }).then(() => (isDone = true));
+    for (let event = 0; event < events && !isDone; event += 1) await cluster.scheduler.step();
     platform.disk.crash(kind);
-    return !done;
+    return !isDone;
   }
 
   test.each(['process', 'power'] as const)(
-    'by the end of its %s: of the old cluster, or finished by another run',
+    'after a %s failure, leaves the old cluster intact or is completed by another run',
     async (kind) => {
       const outcomes = new Set<string>();
-      let cut = true;
-      for (let events = 0; cut; events += 1) {
-        // What a power cut leaves of a write is chance.
-        for (let chance = 0; chance < (isDeep ? 4 : 1); chance += 1) {
-          const cluster = await lost();
+      let wasInterrupted = true;
+      for (let events = 0; wasInterrupted; events += 1) {
+        // What a power failure leaves of a write is random.
+        for (let trial = 0; trial < (isDeep ? 4 : 1); trial += 1) {
+          const cluster = await createCrashedCluster();
           const [node] = cluster.nodes;
-          const before = await look(cluster, node);
-          cut = await cutAfter(cluster, { events, chance, kind });
-          const { interruptedRecovery, clusterId, state, end } = await look(cluster, node);
-          const outcome = interruptedRecovery !== null ? 'half' : clusterId === before.clusterId ? 'before' : 'after';
+          const before = await readSource(cluster, node);
+          wasInterrupted = await crashAfter(cluster, { events, trial, kind });
+          const { interruptedRecovery, clusterId, state, end } = await readSource(cluster, node);
+          const outcome =
+            interruptedRecovery !== null ? 'interrupted' : clusterId === before.clusterId ? 'before' : 'after';
           outcomes.add(outcome);
-          if (outcome === 'half')
-            await expect(alone(cluster, node)).rejects.toThrow('`quorate recover` was interrupted');
+          if (outcome === 'interrupted')
+            await expect(startSingleNode(cluster, node)).rejects.toThrow('`quorate recover` was interrupted');
           else expect(state?.clusterId).toBe(clusterId);
           node.crash();
           if (outcome === 'before') expect(end).toEqual(before.end);
           if (outcome !== 'after') await recover(cluster, node);
-          const first = await alone(cluster, node);
+          const first = await startSingleNode(cluster, node);
           await cluster.until(() => first.opened.ready);
-          expect(await tracesOf(cluster, first)).toEqual(all);
+          expect(await readSpanTexts(cluster, first)).toEqual(expectedTexts);
         }
       }
-      expect([...outcomes].toSorted()).toEqual(['after', 'before', 'half']);
+      expect([...outcomes].toSorted()).toEqual(['after', 'before', 'interrupted']);
     },
   );
 });

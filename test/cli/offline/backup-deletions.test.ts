@@ -1,4 +1,4 @@
-/** Deleted traces do not come back from a backup, and vanish from its files. */
+/** A restore does not bring back deleted traces, and they are purged from backup files. */
 import { expect, test } from 'vitest';
 import { type BackupFile, checkBackupFile } from '../../../src/cli/offline/backup-file.ts';
 import { BackupPurger } from '../../../src/cli/offline/backup-purger.ts';
@@ -18,16 +18,16 @@ import { simCodec } from '../../sim/platform/codec.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { ClusterNode, StoreCluster, type StoreClusterOptions } from '../../service/store-cluster.ts';
-import { alone, backup, fileOf, machineFor } from './simulated-recovery.ts';
+import { startSingleNode, createBackup, toBackupFile, bootPlatform } from './simulated-recovery.ts';
 
-async function started(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
+async function startCluster(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, ...options });
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   return cluster;
 }
 
-async function erase(
+async function deleteTraces(
   cluster: StoreCluster,
   { opened }: ClusterNode,
   ...traces: readonly number[]
@@ -39,110 +39,117 @@ async function erase(
   return decodeDeletions(encodeDeletions(list), 'the list');
 }
 
-interface Restoring {
+interface RestoreTarget {
   readonly id: string;
   readonly deletions: DeletionList | null;
 }
 
-async function restoredDisk(
+async function restoreToDisk(
   cluster: StoreCluster,
   files: readonly BackupFile[],
-  { id, deletions }: Restoring,
+  { id, deletions }: RestoreTarget,
 ): Promise<SimDiskState> {
   const disk = new SimDiskState(cluster.random.fork(id));
-  const options = { platform: machineFor(cluster, disk), files, node: asNodeId(id), until: null, deletions };
+  const options = { platform: bootPlatform(cluster, disk), files, node: asNodeId(id), until: null, deletions };
   await cluster.scheduler.complete(restoreBackup(options));
   return disk;
 }
 
-const restore = async (cluster: StoreCluster, files: readonly BackupFile[], how: Restoring): Promise<ClusterNode> =>
-  alone(cluster, how.id, await restoredDisk(cluster, files, how));
+const restore = async (
+  cluster: StoreCluster,
+  files: readonly BackupFile[],
+  target: RestoreTarget,
+): Promise<ClusterNode> => startSingleNode(cluster, target.id, await restoreToDisk(cluster, files, target));
 
-const textsOf = async (cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<number[]> => {
+const countSpans = async (cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<number[]> => {
   const counts: number[] = [];
   for (const trace of traces) counts.push((await cluster.textsOf(node, trace)).length);
   return counts;
 };
 
-test('a backup of before the deletion is restored without it, and knows it from then on', async () => {
-  const cluster = await started();
+test('restoring a backup that predates a deletion omits the trace, and keeps the deletion in force', async () => {
+  const cluster = await startCluster();
   const [first] = cluster.nodes;
   await cluster.write(first, [1, 2, 3]);
-  const old = await backup(cluster, first);
-  const deletions = await erase(cluster, first, 2);
-  const node = await restore(cluster, [old], { id: 'n7', deletions });
-  expect(await textsOf(cluster, node, [1, 2, 3])).toEqual([1, 0, 1]);
+  const oldBackup = await createBackup(cluster, first);
+  const deletions = await deleteTraces(cluster, first, 2);
+  const node = await restore(cluster, [oldBackup], { id: 'n7', deletions });
+  expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 1]);
   expect(node.opened.deletions.all).toMatchObject([{ deletion: 1, traces: 1, ticket: 'DSR-812', by: 'ada' }]);
   // The client sends the trace again, and another deletion follows.
   await cluster.write(node, [2, 4]).catch(() => undefined);
-  const both = await erase(cluster, node, 3);
-  expect(await textsOf(cluster, node, [1, 2, 3, 4])).toEqual([1, 0, 0, 1]);
+  const newDeletions = await deleteTraces(cluster, node, 3);
+  expect(await countSpans(cluster, node, [1, 2, 3, 4])).toEqual([1, 0, 0, 1]);
 
-  // The list of the old cluster and that of the new one: each deletion counts once.
-  const joined = mergeDeletionLists([deletions, both]);
-  expect(joined?.parts.map(({ deletion }) => deletion)).toEqual([1, 2]);
-  const again = await restore(cluster, [old], { id: 'n8', deletions: joined });
-  expect(await textsOf(cluster, again, [1, 2, 3])).toEqual([1, 0, 0]);
+  // Merging the lists of the old and the new cluster counts each deletion once.
+  const merged = mergeDeletionLists([deletions, newDeletions]);
+  expect(merged?.parts.map(({ deletion }) => deletion)).toEqual([1, 2]);
+  const restoredAgain = await restore(cluster, [oldBackup], { id: 'n8', deletions: merged });
+  expect(await countSpans(cluster, restoredAgain, [1, 2, 3])).toEqual([1, 0, 0]);
 });
 
-test('a file of a backup loses deleted traces, and is whole', async () => {
-  const cluster = await started();
+test('purging a backup file removes deleted traces, and leaves a valid file', async () => {
+  const cluster = await startCluster();
   const [first] = cluster.nodes;
   await cluster.write(first, [1, 2, 3]);
-  const old = await backup(cluster, first);
-  const deletions = await erase(cluster, first, 2);
-  const cleaner = new BackupPurger(deletions, simCodec);
-  expect(await cleaner.needsPurge(old, null)).toBe(true);
+  const oldBackup = await createBackup(cluster, first);
+  const deletions = await deleteTraces(cluster, first, 2);
+  const purger = new BackupPurger(deletions, simCodec);
+  expect(await purger.needsPurge(oldBackup, null)).toBe(true);
   const chunks: Uint8Array[] = [];
-  for await (const chunk of cleaner.readPurged(old, null)) chunks.push(chunk);
-  const clean = await fileOf(chunks);
-  expect(clean.name).toBe(old.name);
-  expect(await cleaner.needsPurge(clean, null)).toBe(false);
-  await checkBackupFile(clean, null);
-  const node = await restore(cluster, [clean], { id: 'n7', deletions: null });
-  expect(await textsOf(cluster, node, [1, 2, 3])).toEqual([1, 0, 1]);
+  for await (const chunk of purger.readPurged(oldBackup, null)) chunks.push(chunk);
+  const purged = await toBackupFile(chunks);
+  expect(purged.name).toBe(oldBackup.name);
+  expect(await purger.needsPurge(purged, null)).toBe(false);
+  await checkBackupFile(purged, null);
+  const node = await restore(cluster, [purged], { id: 'n7', deletions: null });
+  expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 1]);
 });
 
-test('after the deletion has expired from the log, a backup and a recovered node still know it', async () => {
+test('a deletion that has expired from the log stays in force after a restore or a recovery', async () => {
   const retention = { ageMs: 6_000, bytes: null };
-  const cluster = await started({ retention, tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 } });
+  const cluster = await startCluster({ retention, tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 } });
   const [first] = cluster.nodes;
   await cluster.write(first, [1, 2]);
-  const old = await backup(cluster, first);
-  await erase(cluster, first, 2);
+  const oldBackup = await createBackup(cluster, first);
+  await deleteTraces(cluster, first, 2);
   for (let trace = 10; trace < 30; trace += 1) {
     await cluster.write(first, [trace]);
     await cluster.runFor(1_000);
   }
   const deletions = await cluster.scheduler.complete(first.opened.cluster.copyDeletions());
-  const late = await backup(cluster, first);
-  expect(late.first).toBeGreaterThan(deletions.parts[0]?.index ?? 0);
-  // Without its list, nobody would know what must not come back.
-  await expect(restore(cluster, [late], { id: 'n6', deletions: null })).rejects.toThrow('give --deletions FILE');
-  const restored = await restore(cluster, [old], { id: 'n7', deletions });
-  expect(await textsOf(cluster, restored, [1, 2])).toEqual([1, 0]);
+  const lateBackup = await createBackup(cluster, first);
+  expect(lateBackup.first).toBeGreaterThan(deletions.parts[0]?.index ?? 0);
+  // Without the deletion list, the restore could not tell which traces must stay deleted.
+  await expect(restore(cluster, [lateBackup], { id: 'n6', deletions: null })).rejects.toThrow('give --deletions FILE');
+  const restored = await restore(cluster, [oldBackup], { id: 'n7', deletions });
+  expect(await countSpans(cluster, restored, [1, 2])).toEqual([1, 0]);
 
   for (const node of cluster.nodes) node.crash();
-  const machine = machineFor(cluster, first.disk);
+  const machine = bootPlatform(cluster, first.disk);
   await cluster.scheduler.complete(
     readRecoverySource(machine.disk, first.id).then((source) => recoverDirectory(machine, source)),
   );
-  const recovered = await alone(cluster, first.id, first.disk);
+  const recovered = await startSingleNode(cluster, first.id, first.disk);
   expect(recovered.opened.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
   await cluster.write(recovered, [2, 3]).catch(() => undefined);
-  expect(await textsOf(cluster, recovered, [2, 3])).toEqual([0, 1]);
+  expect(await countSpans(cluster, recovered, [2, 3])).toEqual([0, 1]);
 });
 
-test('a restored node knows the deletions before it has read its log', async () => {
-  const cluster = await started();
+test('a restored node has the deletions before it has replayed its log', async () => {
+  const cluster = await startCluster();
   const [first] = cluster.nodes;
   await cluster.write(first, [1, 2, 3]);
-  const old = await backup(cluster, first);
-  const deletions = await erase(cluster, first, 2);
-  const disk = await restoredDisk(cluster, [old], { id: 'n7', deletions });
+  const oldBackup = await createBackup(cluster, first);
+  const deletions = await deleteTraces(cluster, first, 2);
+  const disk = await restoreToDisk(cluster, [oldBackup], { id: 'n7', deletions });
   const findings: Finding[] = [];
   const verified = await cluster.scheduler.complete(
-    verifyDirectory({ disk: machineFor(cluster, disk).disk, codec: simCodec, onFinding: (one) => findings.push(one) }),
+    verifyDirectory({
+      disk: bootPlatform(cluster, disk).disk,
+      codec: simCodec,
+      onFinding: (finding) => findings.push(finding),
+    }),
   );
   expect({ ...verified, findings }).toMatchObject({ deletedTraces: 1, uncleanBlocks: 1, findings: [] });
   const node = new ClusterNode(asNodeId('n7'), cluster, [asNodeId('n7')], disk);
@@ -150,37 +157,37 @@ test('a restored node knows the deletions before it has read its log', async () 
   expect(node.opened.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
 });
 
-test('a deletion counts that the files of a backup have, and its list lacks: that run was interrupted', async () => {
-  const cluster = await started();
+test('applies a deletion that is in the backup files but missing from the list after an interrupted backup', async () => {
+  const cluster = await startCluster();
   const [first] = cluster.nodes;
   await cluster.write(first, [1, 2, 3]);
-  const deletions = await erase(cluster, first, 2);
-  await erase(cluster, first, 3);
-  const node = await restore(cluster, [await backup(cluster, first)], { id: 'n7', deletions });
+  const deletions = await deleteTraces(cluster, first, 2);
+  await deleteTraces(cluster, first, 3);
+  const node = await restore(cluster, [await createBackup(cluster, first)], { id: 'n7', deletions });
   await cluster.scheduler.complete(node.stop());
   await cluster.start(node);
   await cluster.until(() => node.opened.ready);
   await cluster.write(node, [3]).catch(() => undefined);
-  expect(await textsOf(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
+  expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
   expect(node.opened.deletions.all).toMatchObject([{ deletion: 1 }, { deletion: 2 }]);
 });
 
-test('a backup of before the upgrade is restored without the trace, and a node that joins knows the deletion', async () => {
+test('restoring a backup from before the format upgrade omits the trace, and a joining node receives the deletion', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   const [first, , last] = cluster.nodes;
   last.formats = { oldest: 1, newest: 4 };
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await cluster.write(first, [1, 2, 3]);
-  const old = await backup(cluster, first);
+  const oldBackup = await createBackup(cluster, first);
   await cluster.scheduler.complete(last.stop());
   last.formats = first.formats;
   await cluster.start(last);
   await cluster.until(() => first.opened.cluster.replicaStatus?.formatLevel === first.formats.newest);
-  const deletions = await erase(cluster, first, 2);
+  const deletions = await deleteTraces(cluster, first, 2);
   for (const node of cluster.nodes) node.crash();
 
-  const { opened } = await restore(cluster, [old], { id: 'n7', deletions });
+  const { opened } = await restore(cluster, [oldBackup], { id: 'n7', deletions });
   const node = cluster.newcomer('n8');
   await cluster.start(node);
   await cluster.until(() => opened.cluster.status.applicants.length > 0);
@@ -188,7 +195,7 @@ test('a backup of before the upgrade is restored without the trace, and a node t
     opened.cluster.changeMembers({ kind: 'add', node: node.id, replaces: null, expected: null }),
   );
   await cluster.until(() => node.opened.ready);
-  await erase(cluster, node, 3);
-  expect(await textsOf(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
+  await deleteTraces(cluster, node, 3);
+  expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
   await cluster.until(() => node.opened.deletions.getNodeStatuses(2).every(({ state }) => state === 'clean'));
 });

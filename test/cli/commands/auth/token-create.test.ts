@@ -1,4 +1,4 @@
-/** Tokens as an operator uses them: made by `quorate token create`, and sent by the commands. */
+/** Tests tokens as an operator uses them: created by `quorate token create`, and sent by other commands. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -24,16 +24,16 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-test('the line for --auth has the hash and not the token', async () => {
+test('the entry for --auth contains the hash, not the token', async () => {
   const { stdout, stderr } = await run(['token', 'create', 'ops', '--roles', 'read']);
   expect(stdout).toMatch(/^qrt_[\w-]{43}\n$/);
   expect(stdout.trim()).not.toBe(token);
   expect(stderr).not.toContain(stdout.trim());
-  // The token does not follow where its reader is no terminal, so nothing announces it.
+  // When stdout is not a terminal, the token does not appear after the entry, so no line introduces it.
   expect(stderr).toMatch(/\}\n$/);
 });
 
-test('a switch of the mode says which roles it needs', async () => {
+test('a mode switch reports the roles that it requires', async () => {
   const admin = join(directory, 'switch.token');
   writeFileSync(admin, deriveTestToken('switch'));
   const { code, stderr } = await run(['cluster', 'mode', 'ap', '--url', node.url, '--token-file', admin]);
@@ -52,27 +52,27 @@ test.each(
     [['verify']],
     [['backup', '--to', join(directory, 'backup')]],
   ]),
-)('%j sends the token of --token-file', async (words) => {
-  const asked = [...words, '--url', node.url];
-  // Some commands fail later, because a lone node has no other ones.
-  expect((await run([...asked, '--token-file', file])).stderr).not.toContain('(401)');
-  expect((await run(asked, { QUORATE_TOKEN_FILE: file })).stderr).not.toContain('(401)');
-  const { code, stderr } = await run(asked);
+)('%j sends the token from --token-file', async (command) => {
+  const args = [...command, '--url', node.url];
+  // Some commands fail after authentication, because the cluster has only one node.
+  expect((await run([...args, '--token-file', file])).stderr).not.toContain('(401)');
+  expect((await run(args, { QUORATE_TOKEN_FILE: file })).stderr).not.toContain('(401)');
+  const { code, stderr } = await run(args);
   expect([code, stderr]).toEqual([1, expect.stringContaining('(401): this needs a token with the role')]);
   expect(stderr).toContain('Commands send the token of --token-file.');
 });
 
-test('a wrong file is named, and never quoted', async () => {
-  const wrong = join(directory, 'wrong');
-  writeFileSync(wrong, `${token}\n${token}\n`);
-  for (const path of [wrong, `${wrong}-missing`]) {
+test('names an invalid token file without printing its contents', async () => {
+  const invalidFile = join(directory, 'wrong');
+  writeFileSync(invalidFile, `${token}\n${token}\n`);
+  for (const path of [invalidFile, `${invalidFile}-missing`]) {
     const { code, stderr } = await run(['cluster', 'status', '--url', node.url, '--token-file', path]);
     expect([code, stderr]).toEqual([1, expect.stringContaining(`--token-file: the file ${path} `)]);
     expect(stderr).not.toContain('qrt_');
   }
 });
 
-test('a token is no flag, because every user of the machine could see it', async () => {
+test('rejects a token in a flag, where every user of the machine could see it', async () => {
   const { code, stderr } = await run(['cluster', 'status', '--url', node.url, '--token', token]);
   expect([code, stderr]).toEqual([1, expect.stringContaining('--token is not a setting of this command')]);
   expect(stderr).not.toContain(token);

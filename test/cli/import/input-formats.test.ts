@@ -1,0 +1,320 @@
+/** Every supported file format and encoding yields the same spans, and unreadable input is reported. */
+import { Readable } from 'node:stream';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
+import { expect, test } from 'vitest';
+import { readRecords } from '../../../src/cli/import/read-records.ts';
+import { RecordError, translateRecords } from '../../../src/cli/import/to-otlp.ts';
+import { SourceError, decodeInput } from '../../../src/cli/import/decode-input.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
+import { iterateSpans } from '../../../src/otlp/read-trace.ts';
+import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
+import { writeObject } from '../../../src/otlp/write-object.ts';
+import { encodeBytesField } from '../../../src/otlp/wire.ts';
+
+const createExport = (id: string, service = 'till') => ({
+  resourceSpans: [
+    {
+      resource: { attributes: [{ key: 'service.name', value: { stringValue: service } }] },
+      scopeSpans: [
+        {
+          scope: { name: 'shop' },
+          spans: [
+            {
+              traceId: id.padStart(32, '0'),
+              spanId: id.padStart(16, '0'),
+              name: `sell {"resource ${id}\\ ü`,
+              kind: 2,
+              startTimeUnixNano: '1797523200000000001',
+              endTimeUnixNano: '1797523200000000002',
+              attributes: [
+                { key: 'count', value: { intValue: '9007199254740993' } },
+                { key: 'raw', value: { bytesValue: 'AAH/' } },
+              ],
+              status: { code: 2, message: 'sold out' },
+            },
+          ],
+        },
+      ],
+    },
+  ],
+});
+const exports = ['a1', 'a2', 'a3'].map((id) => createExport(id));
+const lines = exports.map((body) => `${JSON.stringify(body)}\n`);
+const text = lines.join('');
+const messages = exports.map((body) => Buffer.from(decodeJsonExport(Buffer.from(JSON.stringify(body))).request));
+
+function frameMessages(payloads: readonly Uint8Array[]): Buffer {
+  return Buffer.concat(
+    payloads.flatMap((message) => {
+      const length = Buffer.alloc(4);
+      length.writeUInt32BE(message.length);
+      return [length, message];
+    }),
+  );
+}
+
+const encodeZipkinProtobuf = (
+  spans: readonly { readonly traceId: string; readonly id: string; readonly timestamp: number }[],
+): Uint8Array =>
+  writeObject(listOfSpans, {
+    spans: spans.map((span) => ({ ...span, traceId: span.traceId.padStart(16, '0'), id: span.id.padStart(16, '0') })),
+  });
+
+interface ReadResult {
+  readonly spans: object[];
+  readonly problems: string[];
+}
+
+/** Decodes and translates a file, which is supplied in chunks of `chunkBytes`. */
+async function read(file: Uint8Array | string, chunkBytes = 1_000): Promise<ReadResult> {
+  const bytes = Buffer.from(file as string);
+  const chunks = async function* (): AsyncGenerator<Buffer, void, undefined> {
+    for (let offset = 0; offset < bytes.length; offset += chunkBytes) yield bytes.subarray(offset, offset + chunkBytes);
+  };
+  const result: ReadResult = { spans: [], problems: [] };
+  try {
+    for await (const record of readRecords(decodeInput(chunks()))) {
+      if (record.problem === null) {
+        try {
+          const { requests, rejected, otherSignalCounts, warnings, truncated } = translateRecords([record]);
+          result.spans.push(...requests.flatMap((request) => [...iterateSpans(request)]));
+          result.problems.push(...rejected.keys(), ...otherSignalCounts.keys(), ...warnings.keys(), ...truncated);
+        } catch (error) {
+          if (!(error instanceof RecordError)) throw error;
+          result.problems.push(`${record.location}: ${error.message}`);
+        }
+      } else result.problems.push(`${record.location}: ${record.problem}`);
+    }
+  } catch (error) {
+    if (!(error instanceof SourceError)) throw error;
+    result.problems.push(error.message);
+  }
+  return result;
+}
+
+const utf16be = Buffer.from(text, 'utf16le').swap16();
+/** Tempo uses the standard protobuf JSON mapping, which encodes IDs in base64. */
+const tempo = JSON.stringify({
+  trace: exports[0],
+  batches: exports.flatMap((body) => body.resourceSpans),
+}).replaceAll(
+  /"(traceId|spanId)":"(\w+)"/g,
+  (_, name: string, id: string) => `"${name}":"${Buffer.from(id, 'hex').toString('base64')}"`,
+);
+
+test.each<[string, Uint8Array | string]>([
+  ['JSON Lines', text],
+  ['CRLF line endings with a byte order mark', `\uFEFF${text.replaceAll('\n', '\r\n')}`],
+  ['JSON Lines without a final newline', text.trimEnd()],
+  ['UTF-16 with a byte order mark', Buffer.from(`\uFEFF${text}`, 'utf16le')],
+  ['UTF-16 without a byte order mark', Buffer.from(text, 'utf16le')],
+  ['big-endian UTF-16', utf16be],
+  ['pretty-printed JSON values', exports.map((body) => JSON.stringify(body, null, 2)).join('\n')],
+  ['a JSON array', JSON.stringify(exports, null, 1)],
+  ['a file with leading zeros left by log rotation', `${'\0'.repeat(9_999)}${text}`],
+  ['concatenated gzip members', Buffer.concat(lines.map((line) => gzipSync(line)))],
+  ['concatenated zstd frames', Buffer.concat(lines.map((line) => zstdCompressSync(Buffer.from(line))))],
+  ['length-prefixed messages', frameMessages(messages)],
+  ['length-prefixed compressed messages', frameMessages(messages.map((message) => zstdCompressSync(message)))],
+  ['length-prefixed compressed JSON', frameMessages(lines.map((line) => zstdCompressSync(Buffer.from(line))))],
+  ['a single protobuf message', Buffer.concat(messages)],
+  ['Tempo protobuf', encodeBytesField(1, Buffer.concat(messages))],
+  [
+    'Tempo JSON',
+    tempo.replace('"kind":2', '"kind":"SPAN_KIND_SERVER"').replace('"code":2', '"code":"STATUS_CODE_ERROR"'),
+  ],
+  ['snake_case field names', text.replaceAll('resourceSpans', 'resource_spans').replaceAll('traceId', 'trace_id')],
+  ['JSON from an older Tempo', tempo.replaceAll('scopeSpans', 'instrumentationLibrarySpans')],
+])('reads %s', async (_, file) => {
+  const expected = messages.flatMap((message) => [...iterateSpans(message)]);
+  for (const chunkBytes of [7, 1_000, 1_000_000]) {
+    const { spans, problems } = await read(file, chunkBytes);
+    expect(problems).toEqual([]);
+    expect(new Set(spans.map((span) => JSON.stringify(span, replaceBigInt)))).toEqual(
+      new Set(expected.map((span) => JSON.stringify(span, replaceBigInt))),
+    );
+  }
+});
+const replaceBigInt = (_: string, value: unknown): unknown => (typeof value === 'bigint' ? String(value) : value);
+
+const zipkin = ['a1', 'a2', 'a3'].map((id) => ({ traceId: id, id, name: 'sell', timestamp: 1_797_523_200_000_000 }));
+/** A server span that shares the client's span ID, and has no timestamp of its own. */
+const shared = { traceId: 'a1', id: 'a1', kind: 'SERVER', shared: true };
+const elastic = { traceID: 'a1', spanID: 'a1', startTime: 1, process: { serviceName: 'till', tags: [] }, tags: [] };
+
+const containing = (substring: string): string => expect.stringContaining(substring) as string;
+const createGrafanaJson = (...changes: readonly unknown[]): string => {
+  const [span] = exports[0]?.resourceSpans[0]?.scopeSpans[0]?.spans ?? [];
+  const spans = changes.map((change) => (change === null ? null : { ...span, ...(change as object) }));
+  return JSON.stringify({ batches: [{ instrumentationLibrarySpans: [{ spans }] }] });
+};
+
+test('tags that Jaeger stored as Elasticsearch fields are kept', async () => {
+  const toFields = (tags: Record<string, unknown>) => ({
+    tag: Object.fromEntries(Object.entries(tags).map(([key, value]) => [key.replaceAll('.', '@'), value])),
+  });
+  const toList = (tags: Record<string, unknown>) => ({
+    tags: Object.entries(tags).map(([key, value]) => ({ key, value })),
+  });
+  const [asFields, asList] = await Promise.all(
+    [toFields, toList].map((format) => {
+      const process = { serviceName: 'till', ...format({ 'host.name': 'oak' }) };
+      return read(
+        JSON.stringify({
+          _source: { ...elastic, ...format({ error: true, 'span.kind': 'server', 'user.id': 7 }), process },
+        }),
+      );
+    }),
+  );
+  expect(JSON.stringify(asFields, replaceBigInt)).toMatch(/host\.name/);
+  expect(asFields).toEqual(asList);
+});
+
+test.each(['-616', String(2n ** 64n - 616n)])(
+  'a Jaeger span with the duration %s ends before it starts',
+  async (micros) => {
+    const { spans, problems } = await read(
+      JSON.stringify({ ...elastic, startTime: 1_000, duration: 'US' }).replace('"US"', micros),
+    );
+    expect(problems).toEqual([]);
+    expect(spans).toMatchObject([{ startTimeUnixNano: 1_000_000n, endTimeUnixNano: 384_000n }]);
+  },
+);
+
+test.each<[string, Uint8Array | string, number, readonly string[]]>([
+  [
+    'a map in stringValue',
+    createGrafanaJson({}, { attributes: [{ key: 'cart', value: { stringValue: { items: 2 } } }] }),
+    2,
+    [],
+  ],
+  ...[null, { startTimeUnixNano: 'now' }, { spanId: 7 }, { attributes: [3] }, { kind: 'odd' }].map(
+    (change): [string, string, number, string[]] => [
+      `a span with ${JSON.stringify(change)}`,
+      createGrafanaJson({}, change),
+      1,
+      [containing('wrong type')],
+    ],
+  ),
+  ['JSON that Tempo truncated', JSON.stringify({ trace: exports[0], status: 'PARTIAL' }), 1, [containing('truncated')]],
+  [
+    'protobuf that Tempo truncated',
+    Buffer.concat([encodeBytesField(1, Buffer.concat(messages)), Buffer.of(0x18, 1)]),
+    3,
+    [containing('truncated')],
+  ],
+  [
+    'a trace that Jaeger truncated',
+    JSON.stringify({ ...elastic, warnings: ['trace has more than 1 spans, showing first 1 spans only'] }),
+    1,
+    ['a1'],
+  ],
+  [
+    'a Jaeger response with traces and errors',
+    JSON.stringify({ data: [{ traceID: 'a1', spans: [elastic] }], errors: [{ msg: 'trace not found' }] }),
+    1,
+    [containing('errors')],
+  ],
+  [
+    'Zipkin protobuf with an invalid ID',
+    encodeZipkinProtobuf([...zipkin, { traceId: 'a1', id: '0', timestamp: 1 }]),
+    3,
+    [containing('hex digits')],
+  ],
+  ['an unknown Zipkin kind', JSON.stringify([{ ...zipkin[0], kind: 'LOCAL' }]), 1, [containing('kind')]],
+  ['a Zipkin timestamp of n/a', JSON.stringify([{ ...zipkin[0], timestamp: 'n/a' }]), 1, [containing('timestamp')]],
+  ['a Zipkin timestamp of null', JSON.stringify([{ ...zipkin[0], timestamp: null }]), 1, [containing('timestamp')]],
+  ['a negative Zipkin duration', JSON.stringify([{ ...zipkin[0], duration: -5 }]), 1, [containing('duration')]],
+  ['Grafana data frames', '[{"schema":{"fields":[]},"data":{"values":[]}}]', 0, [containing('Grafana')]],
+  ['an Elasticsearch response', '{"took":3,"hits":{"hits":[]}}', 0, [containing('jq')]],
+  ['a ClickHouse row', '{"TraceId":"a1","SpanId":"a1"}', 0, [containing('ClickHouse')]],
+  ['a Docker log', '{"log":"{}\\n","stream":"stdout"}', 0, [containing('Docker')]],
+  ['a Java log', 'Jan 9 INFO: {"resource":{}}\nJan 9 INFO: {"resource":{}}\n', 0, [containing('grep')]],
+  ['a Zipkin trace', JSON.stringify([zipkin[0], shared]), 2, []],
+  ['a list of Zipkin traces', JSON.stringify(zipkin.map((span) => [span])), 3, []],
+  ['Zipkin protobuf', encodeZipkinProtobuf(zipkin), 3, []],
+  [
+    'a Zipkin span with an invalid ID',
+    JSON.stringify([...zipkin, { ...zipkin[0], id: 'x' }]),
+    3,
+    ['id must have up to 16 hex digits, and not all zeros'],
+  ],
+  ['a Jaeger span in an Elasticsearch document', JSON.stringify({ _index: 'jaeger-span', _source: elastic }), 1, []],
+  [
+    'a Jaeger span with an invalid time',
+    JSON.stringify({ data: [{ traceID: 'a1', spans: [elastic, { ...elastic, startTime: 'now' }] }] }),
+    1,
+    ['a time must be a whole number of microseconds'],
+  ],
+  ['a truncated last line', text.slice(0, -200), 2, ['line 3: the file ends in the middle of a value']],
+  ['a partial first line', text.slice(200), 2, ['line 1: this is no trace in JSON']],
+  [
+    'a truncated middle line',
+    `${lines[0]}${lines[1]?.slice(0, 200)}\n${lines[2]}`,
+    2,
+    ['line 2: the value breaks off, and another one begins'],
+  ],
+  [
+    'a truncated line without a newline',
+    `${text.slice(0, 300)}${lines[2]}`,
+    1,
+    ['line 1: the value breaks off, and another one begins'],
+  ],
+  ['a truncated message', frameMessages(messages).subarray(0, -9), 2, ['message 3: the file ends in the middle of it']],
+  [
+    'truncated gzip',
+    Buffer.concat([gzipSync(text), gzipSync(text).subarray(0, -60)]),
+    3,
+    ['breaks off: its end is missing'],
+  ],
+  ['an empty file', '', 0, []],
+  ['only whitespace', ' \n\n', 0, []],
+  [
+    'an HTML page',
+    '<!doctype html>\n<p>Sign in',
+    0,
+    ['is a web page, perhaps one for the login: save the answer of the API'],
+  ],
+  ['a ZIP archive', 'PK\u0003\u0004...', 0, ['is a ZIP archive: unpack it first']],
+  ['a CSV file', 'trace,ms\n1,2\n', 0, ['has no traces in a known form: neither JSON nor protobuf']],
+  ['null', 'null', 0, ['line 1: this is no trace in JSON']],
+  ['unrelated JSON', '{"name":"quorate"}', 0, ['line 1: this is no trace of a known form: it has name']],
+  [
+    'an error response',
+    '{"data":null,"errors":[{"code":404,"msg":"trace not found"}]}',
+    0,
+    ['line 1: this is an error message: "trace not found"'],
+  ],
+  ['a response without traces', '{"data":[],"total":0,"errors":null}', 0, []],
+  ['metrics', '{"resourceMetrics":[{}]}', 0, ['metrics']],
+  [
+    "the output of Python's console exporter",
+    '{"name":"x","context":{"trace_id":"0x01"},"start_time":"2025-01-09T14:21:04.800962Z"}',
+    0,
+    [
+      'line 1: this is what the console exporter of an SDK prints: send the spans with its OTLP exporter, or by a Collector',
+    ],
+  ],
+])('%s: imports the readable spans, and reports any problems', async (_, file, spans, problems) => {
+  for (const chunkBytes of [7, 1_000_000]) {
+    const result = await read(file, chunkBytes);
+    expect(result.problems).toEqual(problems);
+    expect(result.spans).toHaveLength(spans);
+  }
+});
+
+test('decodes everything before the truncation in a nested gzip file', async () => {
+  // The outer layer is not compressed, so the truncation falls in the middle of the inner file.
+  const inner = gzipSync(Array.from({ length: 60_000 }, (_, line) => `${(line * 7_919) % 65_537} ${line}\n`).join(''));
+  const outer = gzipSync(inner, { level: 0 });
+  const countDecodedBytes = async (file: Buffer): Promise<number> => {
+    let bytes = 0;
+    const readAll = async (): Promise<void> => {
+      for await (const chunk of decodeInput(Readable.from([file]))) bytes += chunk.length;
+    };
+    await expect(readAll()).rejects.toThrow(new SourceError('breaks off: its end is missing'));
+    return bytes;
+  };
+  const truncate = (file: Buffer): Buffer => file.subarray(0, 0.6 * file.length);
+  expect(await countDecodedBytes(truncate(outer))).toBeGreaterThan(0.8 * (await countDecodedBytes(truncate(inner))));
+});
