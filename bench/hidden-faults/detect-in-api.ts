@@ -13,7 +13,7 @@ import { formatChange } from '../../src/common/format-change.ts';
 import type { DetectedChange, ChangesResponse } from '../../src/common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { roundMinutes } from '../../test/service/changes/bank-round.ts';
-import { type HiddenFault, isNear, type ToldLine } from '../../test/service/changes/hidden-faults.ts';
+import { type HiddenFault, startsNear, type ReportedChange } from '../../test/service/changes/hidden-faults.ts';
 import { parsePositiveInteger, logProgress } from '../harness/command-line.ts';
 import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
 import { summarizeRounds } from '../harness/statistics.ts';
@@ -54,7 +54,7 @@ class BankMonitor {
     const { changes } = (await response.json()) as ChangesResponse;
     this.latestChanges = changes;
     const lines = changes.map((change) => ({ change, line: this.#toReportedChange(change) }));
-    this.reportedFaults = faults.filter((fault) => lines.some(({ line }) => fault.isToldBy(line)));
+    this.reportedFaults = faults.filter((fault) => lines.some(({ line }) => fault.isDetectedBy(line)));
     for (const fault of this.reportedFaults)
       if (!this.detectionDelays.has(fault)) {
         this.detectionDelays.set(fault, minute - fault.minute);
@@ -62,23 +62,23 @@ class BankMonitor {
       }
     for (const { change, line } of lines) {
       // A change that starts together with a fault is another symptom of that fault, not a false positive.
-      if (faults.some((fault) => isNear(line, fault.minute))) continue;
+      if (faults.some((fault) => startsNear(line, fault.minute))) continue;
       const key = [change.kind, change.service, change.operation, change.to, change.attribute?.value].join(' ');
       if (!this.falsePositives.has(key))
-        logProgress(`bank ${name}, FALSE since minute ${line.begin}: ${formatChange(change)}`);
+        logProgress(`bank ${name}, FALSE since minute ${line.startMinute}: ${formatChange(change)}`);
       this.falsePositives.add(key);
     }
   }
 
-  #toReportedChange({ kind, service, to, attribute, time, sinceMs }: DetectedChange): ToldLine {
+  #toReportedChange({ kind, service, to, attribute, time, sinceMs }: DetectedChange): ReportedChange {
     const { bank } = this;
     return {
       kind,
       service,
       callee: to?.replace('.bank.svc', '') ?? null,
       value: attribute?.value ?? null,
-      begin: bank.toScenarioMinute(Number(BigInt(time.from) / nsPerMs)),
-      since: [bank.toScenarioMinute(sinceMs[0]), bank.toScenarioMinute(sinceMs[1])],
+      startMinute: bank.toScenarioMinute(Number(BigInt(time.from) / nsPerMs)),
+      startRange: [bank.toScenarioMinute(sinceMs[0]), bank.toScenarioMinute(sinceMs[1])],
     };
   }
 }

@@ -4,8 +4,8 @@ import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import type { WatchedSpan } from '../../src/service/changes/watched-span.ts';
 import { BankRound, roundStartMs } from '../../test/service/changes/bank-round.ts';
-import { faultsIn, type HiddenFault } from '../../test/service/changes/hidden-faults.ts';
-import { exportOf } from '../../test/service/changes/span-export.ts';
+import { listHiddenFaults, type HiddenFault } from '../../test/service/changes/hidden-faults.ts';
+import { toJsonExport } from '../../test/service/changes/span-export.ts';
 import { logProgress } from '../harness/command-line.ts';
 
 const exportIntervalMs = 10_000;
@@ -36,7 +36,7 @@ export class LiveBank {
     const round = new BankRound(seed, { hasFaults });
     this.name = `${seed}`;
     this.cluster = cluster;
-    this.faults = hasFaults ? faultsIn(round.truth) : [];
+    this.faults = hasFaults ? listHiddenFaults(round.truth) : [];
     this.#traces = round.traces(Infinity);
     this.#clockOffsetMs = Date.now() - pastMinutes * minuteMs - roundStartMs;
   }
@@ -66,7 +66,7 @@ export class LiveBank {
   async #send(): Promise<void> {
     const cutoffMs = Date.now() - this.#clockOffsetMs - exportDelayMs;
     for (let traces = this.#takeBatch(cutoffMs); traces.length > 0; traces = this.#takeBatch(cutoffMs)) {
-      const body = JSON.stringify(exportOf(traces, this.#clockOffsetMs));
+      const body = JSON.stringify(toJsonExport(traces, this.#clockOffsetMs));
       for (let isSent = false; !isSent;) {
         isSent = await this.#post(body).catch((error: unknown) => {
           logProgress(`bank ${this.name} sends again: ${String(error)}`);

@@ -56,7 +56,7 @@ test.for(['bundled', 'installed'])(
             maxGroupSpans: 64,
           }),
         ).not.toBeNull();
-        const traces = log.traces(0, log.entries.length);
+        const traces = log.getTraces(0, log.entries.length);
         const generated = Array.from({ length: queries }, () => generateQuery(random, traces.flat()));
         const statements = generated.map(
           ({ condition, time }, query) =>

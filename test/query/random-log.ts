@@ -56,7 +56,7 @@ export class RandomLog {
   }
 
   /** Returns the spans of each trace in the entries (above, upTo], as a lookup would. */
-  traces(above: number, upTo: number): readonly (readonly NaiveSpan[])[] {
+  getTraces(above: number, upTo: number): readonly (readonly NaiveSpan[])[] {
     const getStoredSpans = this.#spans.slice(above, upTo);
     const traceIds = new Set(
       getStoredSpans.flatMap((spans) => naiveSpans(tracesToJson(spans))).map(({ traceId }) => traceId),

@@ -1,4 +1,4 @@
-/** A search of the archive finds what a full scan finds, in the same order, however its pages are cut. */
+/** An archive search must return the same traces in the same order as a full scan, wherever its pages end. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
@@ -14,9 +14,9 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { createReadView } from '../../src/query/read-view.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
-const always = { fromNs: 0n, toNs: (1n << 64n) - 1n };
+const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 
-function filesOf(log: RandomLog, random: SeededRandom): FileRange[] {
+function splitIntoFiles(log: RandomLog, random: SeededRandom): FileRange[] {
   const files: FileRange[] = [];
   for (let first = 1; first <= log.entries.length;) {
     const last = Math.min(log.entries.length, first + random.below(6));
@@ -27,24 +27,24 @@ function filesOf(log: RandomLog, random: SeededRandom): FileRange[] {
   return files;
 }
 
-test('a search of the archive finds what a full scan finds, in order and in pages', async () => {
-  let found = 0;
+test('returns the same traces in the same order as a full scan, across pages', async () => {
+  let totalMatches = 0;
   await fc.assert(
     fc.asyncProperty(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
       const log = new RandomLog(random, { entries: 2 + random.below(20), includesEdgeCases: random.below(2) === 0 });
-      const archive = new FakeArchive(filesOf(log, random));
-      const stored = log.traces(0, log.entries.length);
+      const archive = new FakeArchive(splitIntoFiles(log, random));
+      const stored = log.getTraces(0, log.entries.length);
       if (stored.length === 0) return;
       const machine = new Machine(random.uint32());
       const { codec, executor } = machine.platform;
       for (let query = 0; query < 5; query += 1) {
         const services = random.below(3) === 0 ? new Set([naiveService(random.pick(stored.flat()))]) : null;
         const traces = generateTraceCondition(random, random.pick(stored), 2);
-        const readable = stored.map((trace) =>
+        const visible = stored.map((trace) =>
           trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))),
         );
-        const expected = naiveSearch(readable.flat(), { traces });
+        const expected = naiveSearch(visible.flat(), { traces });
         const finder = createArchiveFinder(
           { files: archive.all, reader: archive, skipped: new Map() },
           new AbortController().signal,
@@ -53,11 +53,11 @@ test('a search of the archive finds what a full scan finds, in order and in page
         const read = async (id: Uint8Array): Promise<Uint8Array[]> => [
           mergeTraceSync(log.getStoredSpans(0, log.entries.length), id),
         ];
-        const ranks: { readonly traceId: string; readonly rank: bigint }[] = [];
+        const actual: { readonly traceId: string; readonly rank: bigint }[] = [];
         let after: SearchPosition | null = null;
         do {
           const results = search(
-            { traces, time: always, limit: 1 + random.below(9), after },
+            { traces, time: allTime, limit: 1 + random.below(9), after },
             createReadView({
               codec,
               executor,
@@ -70,14 +70,14 @@ test('a search of the archive finds what a full scan finds, in order and in page
           );
           let step = await machine.wait(results.next());
           for (; step.done !== true; step = await machine.wait(results.next()))
-            ranks.push({ traceId: step.value.traceId, rank: step.value.rankNs });
+            actual.push({ traceId: step.value.traceId, rank: step.value.rankNs });
           after = step.value.next;
         } while (after !== null);
-        expect(ranks).toEqual(expected);
-        found += ranks.length;
+        expect(actual).toEqual(expected);
+        totalMatches += actual.length;
       }
     }),
     { numRuns: isDeep ? 500 : 8 },
   );
-  expect(found).toBeGreaterThan(0);
+  expect(totalMatches).toBeGreaterThan(0);
 });

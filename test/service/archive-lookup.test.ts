@@ -1,4 +1,4 @@
-/** A lookup of a trace of which the log has a part, or nothing: the archive gives the rest. */
+/** Lookups of traces that have partly or entirely expired from the log, and are completed from the archive. */
 import { beforeEach, expect, test } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
@@ -16,8 +16,8 @@ import { readTrace } from '../../src/otlp/read-trace.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
-/** One span of trace A, of this service. */
-function slice(name: string, service = 'cart', size = 0, startNs = 1_000n): Uint8Array {
+/** Encodes one span of trace A. Its name is padded to `size`. */
+function encodeSpan(name: string, service = 'cart', size = 0, startNs = 1_000n): Uint8Array {
   const resource = messageField(1, [
     messageField(1, [bytesField(1, 'service.name'), messageField(2, [bytesField(1, service)])]),
   ]);
@@ -30,58 +30,67 @@ function slice(name: string, service = 'cart', size = 0, startNs = 1_000n): Uint
 }
 
 let archive: FakeArchive;
-/** Files of the entries 1 to 9, 10 to 19 and so on, each with one span of trace A. */
-const filled = (...files: readonly Uint8Array[]): FakeArchive =>
+/** Creates an archive with files for the entries 1 to 9, 10 to 19 and so on. Each file has one span of trace A. */
+const createArchive = (...files: readonly Uint8Array[]): FakeArchive =>
   new FakeArchive(
-    files.map((stored, at) => ({ first: 10 * at || 1, last: 10 * at + 9, firstMs: at, lastMs: at, stored: [stored] })),
+    files.map((stored, index) => ({
+      first: 10 * index || 1,
+      last: 10 * index + 9,
+      firstMs: index,
+      lastMs: index,
+      stored: [stored],
+    })),
   );
 
 beforeEach(() => {
-  archive = filled(slice('one'), slice('two', 'payment'), slice('three'));
+  archive = createArchive(encodeSpan('one'), encodeSpan('two', 'payment'), encodeSpan('three'));
 });
 
-interface Asked {
+interface TestLookup {
   readonly trace: Uint8Array | null;
-  readonly gone?: readonly number[];
+  readonly expiredIndexes?: readonly number[];
   readonly traceId?: Uint8Array;
   readonly services?: Services;
   readonly after?: PageCursor | null;
-  /** The first entry that the index knows. */
+  /** The first entry that the index covers. */
   readonly indexedFrom?: number;
-  /** The log begins after this entry. */
+  /** The log starts after this entry. */
   readonly base?: number;
-  /** How long each read of the archive takes. */
+  /** The duration of each archive read. */
   readonly readMs?: number;
 }
 
-/** `trace`: what the log has. */
+/** Completes a lookup from the archive. `trace` is the part that was found in the log. */
 function lookUp({
   trace,
-  gone = [],
+  expiredIndexes = [],
   traceId = traceIdA,
   services = null,
   after = null,
   base = 25,
   indexedFrom = base + 1,
   readMs = 0,
-}: Asked): Promise<TracePage> {
+}: TestLookup): Promise<TracePage> {
   const { platform } = new Machine(1);
   const largeLookups = createLargeLookupSemaphore(platform.clock, 1);
   const page = {
     trace,
     next: null,
     base: asIndex(base),
-    expired: gone.length > 0,
-    expiredBlocks: gone.map(asIndex),
+    expired: expiredIndexes.length > 0,
+    expiredBlocks: expiredIndexes.map(asIndex),
     release: () => {},
   };
-  // The machine's clock stands still, so only reads of the archive take time.
+  // The machine's clock is frozen, so only archive reads advance the time.
   const clock = {
     nowMs: () => platform.clock.nowMs(),
     monotonicMs: () => readMs * archive.requests.length,
     after: () => () => undefined,
   };
-  const executor = { ...platform.executor, run: async <Result>(job: Iterator<void, Result, void>) => ran(job) };
+  const executor = {
+    ...platform.executor,
+    run: async <Result>(job: Iterator<void, Result, void>) => runToCompletion(job),
+  };
   return addArchivedSpans(
     page,
     { traceId, visibility: Visibility.forServices(services), after, indexedFrom: asIndex(indexedFrom) },
@@ -89,85 +98,87 @@ function lookUp({
   );
 }
 
-function ran<Result>(job: Iterator<void, Result, void>): Result {
+function runToCompletion<Result>(job: Iterator<void, Result, void>): Result {
   for (;;) {
     const step = job.next();
     if (step.done === true) return step.value;
   }
 }
 
-const namesOf = ({ trace }: TracePage): string[] =>
+const listSpanNames = ({ trace }: TracePage): string[] =>
   (trace === null ? [] : readTrace(trace)).map(({ name }) => name.replace(/\.+$/, '')).toSorted();
 
-test('a trace with spans in three files and a part in the log is answered whole, each span once', async () => {
-  const log = mergeTraceSync([slice('four'), slice('three')], traceIdA);
-  const page = await lookUp({ trace: log, gone: [4, 12, 20] });
-  expect(namesOf(page)).toEqual(['four', 'one', 'three', 'two']);
+test('merges spans from three files and the log into one trace without duplicates', async () => {
+  const logTrace = mergeTraceSync([encodeSpan('four'), encodeSpan('three')], traceIdA);
+  const page = await lookUp({ trace: logTrace, expiredIndexes: [4, 12, 20] });
+  expect(listSpanNames(page)).toEqual(['four', 'one', 'three', 'two']);
   expect(page).toMatchObject({ next: null, expired: false, isArchived: true });
 });
 
-test('a client that may read one service gets its part, or learns that there is no such trace', async () => {
-  const log = slice('four', 'payment');
-  expect(namesOf(await lookUp({ trace: log, gone: [4], services: new Set(['payment']) }))).toEqual(['four', 'two']);
+test('returns only the visible spans to a restricted client, or no trace if there are none', async () => {
+  const logTrace = encodeSpan('four', 'payment');
+  expect(listSpanNames(await lookUp({ trace: logTrace, expiredIndexes: [4], services: new Set(['payment']) }))).toEqual(
+    ['four', 'two'],
+  );
   expect(await lookUp({ trace: null, services: new Set(['mail']) })).toMatchObject({ trace: null, next: null });
 });
 
-test('nobody asks the archive for a trace that it lacks, or that the log still has whole', async () => {
+test('does not read the archive for a trace that it lacks, or that is still complete in the log', async () => {
   expect(await lookUp({ trace: null, traceId: traceIdB })).toMatchObject({ trace: null });
-  expect(namesOf(await lookUp({ trace: slice('four'), indexedFrom: 1 }))).toEqual(['four']);
+  expect(listSpanNames(await lookUp({ trace: encodeSpan('four'), indexedFrom: 1 }))).toEqual(['four']);
   expect(archive.requests).toEqual([]);
 });
 
-test('what the index of the log has forgotten comes from the archive, too', async () => {
-  const trace = slice('four');
-  expect(namesOf(await lookUp({ trace }))).toEqual(['four', 'one', 'three', 'two']);
-  // The index still knows of the entries after 12 that none of them had the trace.
-  expect(namesOf(await lookUp({ trace, indexedFrom: 13 }))).toEqual(['four', 'one', 'two']);
+test('reads the archive for entries that the index no longer covers', async () => {
+  const trace = encodeSpan('four');
+  expect(listSpanNames(await lookUp({ trace }))).toEqual(['four', 'one', 'three', 'two']);
+  // The index covers the entries after 12, and shows that none of them has the trace.
+  expect(listSpanNames(await lookUp({ trace, indexedFrom: 13 }))).toEqual(['four', 'one', 'two']);
   archive.isDown = true;
   expect(await lookUp({ trace })).toMatchObject({ lacksArchive: true });
 });
 
-test('what expired before the archive began is still called expired', async () => {
-  archive = new FakeArchive([{ first: 10, last: 19, firstMs: 1, lastMs: 1, stored: [slice('two')] }]);
-  expect(await lookUp({ trace: slice('four'), gone: [4, 12] })).toMatchObject({ expired: true });
-  expect(await lookUp({ trace: slice('four'), gone: [12] })).toMatchObject({ expired: false });
+test('reports spans that expired before archiving started as expired', async () => {
+  archive = new FakeArchive([{ first: 10, last: 19, firstMs: 1, lastMs: 1, stored: [encodeSpan('two')] }]);
+  expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4, 12] })).toMatchObject({ expired: true });
+  expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [12] })).toMatchObject({ expired: false });
 });
 
-test('while the archive is away, a part is called a part, and a trace of which the log has nothing is never called unknown', async () => {
+test('while the archive is down, marks a trace as partial, and fails instead of reporting it as not found', async () => {
   archive.isDown = true;
-  const part = await lookUp({ trace: slice('four'), gone: [4] });
-  expect([namesOf(part), part.lacksArchive]).toEqual([['four'], true]);
+  const partial = await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4] });
+  expect([listSpanNames(partial), partial.lacksArchive]).toEqual([['four'], true]);
   await expect(lookUp({ trace: null })).rejects.toMatchObject({
     code: 'unavailable',
     message: expect.stringContaining('the bucket cannot be reached') as string,
   });
 });
 
-test('files of which nothing is known make a trace a part only if they can have more of it', async () => {
+test('marks a trace as partial only if an unindexed file could contain more of it', async () => {
   const [first, ...others] = archive.all as readonly [ArchivedFile, ...ArchivedFile[]];
-  const placesOf = archive.locateTrace.bind(archive);
+  const locateInFiles = archive.locateTrace.bind(archive);
   archive.locateTrace = async (id) => {
-    throw new UnindexedFilesError(new Error('the disk is full'), await placesOf(id, [first]), others);
+    throw new UnindexedFilesError(new Error('the disk is full'), await locateInFiles(id, [first]), others);
   };
-  // What is known is there all the same.
-  const part = await lookUp({ trace: slice('four') });
-  expect([namesOf(part), part.lacksArchive]).toEqual([['four', 'one'], true]);
+  // Spans from indexed files are still returned.
+  const partial = await lookUp({ trace: encodeSpan('four') });
+  expect([listSpanNames(partial), partial.lacksArchive]).toEqual([['four', 'one'], true]);
   await expect(lookUp({ trace: null, traceId: traceIdB })).rejects.toMatchObject({ code: 'unavailable' });
 
   archive.locateTrace = () => Promise.reject(new UnindexedFilesError(new Error('the disk is full'), [], others));
   const twoHoursNs = 7_200_000_000_000n;
-  const whole = await lookUp({ trace: slice('four', 'cart', 0, twoHoursNs) });
-  expect([namesOf(whole), whole.lacksArchive]).toEqual([['four'], undefined]);
-  expect(await lookUp({ trace: slice('four') })).toMatchObject({ lacksArchive: true });
+  const complete = await lookUp({ trace: encodeSpan('four', 'cart', 0, twoHoursNs) });
+  expect([listSpanNames(complete), complete.lacksArchive]).toEqual([['four'], undefined]);
+  expect(await lookUp({ trace: encodeSpan('four') })).toMatchObject({ lacksArchive: true });
 });
 
-test('a large trace comes in pages: first those of the archive, then that of the log', async () => {
-  archive = filled(...['one', 'two', 'three'].map((name) => slice(name, 'cart', 5_000_000)));
+test("paginates a large trace, with the archive's pages before the log's", async () => {
+  archive = createArchive(...['one', 'two', 'three'].map((name) => encodeSpan(name, 'cart', 5_000_000)));
   const names: string[] = [];
   let after: PageCursor | null = null;
   for (let pages = 0; pages < 5; pages += 1) {
-    const page: TracePage = await lookUp({ trace: slice('four'), gone: [4], after });
-    names.push(...namesOf(page));
+    const page: TracePage = await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4], after });
+    names.push(...listSpanNames(page));
     page.release();
     after = page.next;
     if (after === null) break;
@@ -177,70 +188,75 @@ test('a large trace comes in pages: first those of the archive, then that of the
   expect(names.toSorted()).toEqual(['four', 'one', 'three', 'two']);
 });
 
-test('a trace in many files comes in pages before its time is over', async () => {
-  const all = Array.from({ length: 9 }, (_, at) => `span ${at}`);
-  archive = filled(...all.map((name) => slice(name)));
+test('paginates a trace that is spread over many files before the time limit is reached', async () => {
+  const archivedNames = Array.from({ length: 9 }, (_, index) => `span ${index}`);
+  archive = createArchive(...archivedNames.map((name) => encodeSpan(name)));
   const names: string[] = [];
   const pages: number[] = [];
   let after: PageCursor | null = null;
   do {
     archive.requests.length = 0;
-    const page: TracePage = await lookUp({ trace: slice('log'), after, base: 99, readMs: limits.archiveReadMs / 4 });
-    names.push(...namesOf(page));
-    pages.push(namesOf(page).length);
+    const page: TracePage = await lookUp({
+      trace: encodeSpan('log'),
+      after,
+      base: 99,
+      readMs: limits.archiveReadMs / 4,
+    });
+    names.push(...listSpanNames(page));
+    pages.push(listSpanNames(page).length);
     page.release();
     after = page.next;
   } while (after !== null);
-  expect(names.toSorted()).toEqual(['log', ...all]);
+  expect(names.toSorted()).toEqual(['log', ...archivedNames]);
   expect(pages).toEqual([4, 4, 2]);
 });
 
-test('spans that the client may not read fill no page, and do not count as archived', async () => {
-  archive = filled(...['one', 'two', 'three'].map((name) => slice(name, 'payment', 5_000_000)));
+test('does not count invisible spans toward the page size, or report them as archived', async () => {
+  archive = createArchive(...['one', 'two', 'three'].map((name) => encodeSpan(name, 'payment', 5_000_000)));
   const services = new Set(['cart']);
-  const page = await lookUp({ trace: slice('four'), services });
-  expect([namesOf(page), page.next, page.isArchived]).toEqual([['four'], null, false]);
+  const page = await lookUp({ trace: encodeSpan('four'), services });
+  expect([listSpanNames(page), page.next, page.isArchived]).toEqual([['four'], null, false]);
   expect(await lookUp({ trace: null, services })).toMatchObject({ trace: null, next: null, isArchived: false });
 });
 
-test('a corrupt file is skipped and named, and a trace that is only there is never called unknown', async () => {
+test('skips and reports a corrupt file, and fails if the trace could only be in that file', async () => {
   archive.corrupt.add('10');
-  const part = await lookUp({ trace: null });
-  expect(namesOf(part)).toEqual(['one', 'three']);
-  expect(part).toMatchObject({ lacksArchive: true, skippedFiles: [{ name: 'spans/10.parquet' }] });
+  const partial = await lookUp({ trace: null });
+  expect(listSpanNames(partial)).toEqual(['one', 'three']);
+  expect(partial).toMatchObject({ lacksArchive: true, skippedFiles: [{ name: 'spans/10.parquet' }] });
   await expect(lookUp({ trace: null, services: new Set(['payment']) })).rejects.toMatchObject({
     code: 'damaged',
     details: { skippedFiles: [{ name: 'spans/10.parquet' }] },
   });
 });
 
-test('a file whose traces are unknown is named, even if a filter wrongly suggests another file', async () => {
+test('reports an unindexed file even if a filter has a false positive for another file', async () => {
   const [first, second] = archive.all as readonly [ArchivedFile, ArchivedFile];
-  const fault = { name: 'spans/10.parquet', problem: 'cold', reason: '' } as const;
-  const error = new UnindexedFilesError(new ArchiveFileError([fault]), [{ file: first, groups: [0] }], [second]);
+  const fileProblem = { name: 'spans/10.parquet', problem: 'cold', reason: '' } as const;
+  const error = new UnindexedFilesError(new ArchiveFileError([fileProblem]), [{ file: first, groups: [0] }], [second]);
   archive.locateTrace = () => Promise.reject(error);
-  expect(await lookUp({ trace: null })).toMatchObject({ lacksArchive: true, skippedFiles: [fault] });
+  expect(await lookUp({ trace: null })).toMatchObject({ lacksArchive: true, skippedFiles: [fileProblem] });
   await expect(lookUp({ trace: null, traceId: traceIdB })).rejects.toMatchObject({
-    details: { skippedFiles: [fault] },
+    details: { skippedFiles: [fileProblem] },
   });
 });
 
-test('a client that may read only some services does not learn which trace is held', async () => {
+test('masks the ID of a held trace in file names for a restricted client', async () => {
   const file = { ...archive.all[0], name: `keep=hold/date=2026-12-17/687f40c2-1-2-${'a'.repeat(32)}` } as ArchivedFile;
   const cause = new ArchiveFileError([{ name: `spans/${file.name}.parquet`, problem: 'missing', reason: '' }]);
   archive.locateTrace = () => Promise.reject(new UnindexedFilesError(cause, [], [file]));
   const services = new Set(['cart']);
   const masked = [{ name: 'spans/keep=hold/date=2026-12-17/687f40c2-1-2-*.parquet' }];
-  expect(await lookUp({ trace: slice('four'), services })).toMatchObject({ skippedFiles: masked });
+  expect(await lookUp({ trace: encodeSpan('four'), services })).toMatchObject({ skippedFiles: masked });
   await expect(lookUp({ trace: null, services })).rejects.toMatchObject({
     message: expect.not.stringContaining('aaaa') as string,
     details: { skippedFiles: masked },
   });
 });
 
-test('a file that is rewritten during a lookup is not reported as faulty', async () => {
+test('does not report a file that is rewritten during a lookup as corrupt', async () => {
   archive.corrupt.add('10');
-  const lists = [archive.all, archive.all.filter(({ name }) => name !== '10')];
-  Object.assign(archive, { files: async () => lists.shift() });
+  const fileListings = [archive.all, archive.all.filter(({ name }) => name !== '10')];
+  Object.assign(archive, { files: async () => fileListings.shift() });
   await expect(lookUp({ trace: null })).rejects.toMatchObject({ code: 'unavailable', details: {} });
 });

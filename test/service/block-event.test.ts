@@ -14,27 +14,27 @@ import {
 } from '../../src/service/block-event.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 
-function finish<Result>(job: Generator<void, Result, void>): Result {
+function runToCompletion<Result>(job: Generator<void, Result, void>): Result {
   for (;;) {
     const step = job.next();
     if (step.done === true) return step.value;
   }
 }
 
-interface Data {
+interface EventData {
   readonly spans: number;
   readonly errors: number;
   readonly services: readonly string[];
   readonly traceIds: readonly string[];
 }
-function dataOf(event: BlockEvent | null): Data {
-  const { data } = JSON.parse(event?.json ?? '') as { readonly data: Data };
+function parseEventData(event: BlockEvent | null): EventData {
+  const { data } = JSON.parse(event?.json ?? '') as { readonly data: EventData };
   return { ...data, services: data.services.toSorted(), traceIds: data.traceIds.toSorted() };
 }
 
-test('the event of a large block, made from its summary, says what its spans say', () => {
+test("builds the same event from a large block's summary as from its spans", () => {
   const workload = new OtlpWorkload({ seed: 4, batches: 3, spansPerBatch: 512, startMs: 1_797_000_000_000 });
-  // Some traces do not fit into a frame, so they have several slices.
+  // Some traces do not fit in one frame, so they are split into several slices.
   const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
   for (let batch = 0; batch < 3; batch += 1) {
     const body = workload.body(batch);
@@ -46,14 +46,16 @@ test('the event of a large block, made from its summary, says what its spans say
   const entry = { index: asIndex(7), timeMs: 1_797_000_000_000 } as Entry;
   const name = { id: '00000000-7', source: '/clusters/1' };
   const job = readBlockEvent(entry, block, name);
-  let pauses = 0;
+  let yields = 0;
   let step = job.next();
-  for (; step.done !== true; step = job.next()) pauses += 1;
-  expect(pauses, 'one for each frame with spans, however few traces there are').toBe(
+  for (; step.done !== true; step = job.next()) yields += 1;
+  expect(yields, 'one yield per frame with spans, regardless of the number of traces').toBe(
     [...block.frames()].filter(({ end }) => end > 0).length,
   );
-  const event = dataOf(step.value);
+  const event = parseEventData(step.value);
   expect(event.errors).toBeGreaterThan(0);
   expect(event).toMatchObject({ spans: 1_536 });
-  expect(event).toEqual(dataOf(createFilteredEvent(finish(readTraceCounts(entry, block)), allEventsFilter, name)));
+  expect(event).toEqual(
+    parseEventData(createFilteredEvent(runToCompletion(readTraceCounts(entry, block)), allEventsFilter, name)),
+  );
 });

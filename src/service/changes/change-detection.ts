@@ -5,7 +5,7 @@
  * value must also differ from its own history, and from the other values in the same range. Outgoing calls are also
  * tested for a rise in calls per request.
  *
- * The thresholds were tuned on simulated traffic of a fictional bank, and test/service/changes/rounds.test.ts guards
+ * The thresholds were tuned on simulated traffic of a fictional bank, and test/service/changes/change-detection.test.ts guards
  * them.
  */
 import { computeSignedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';

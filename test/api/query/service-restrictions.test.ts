@@ -104,7 +104,7 @@ const allSpansRoutes = ['GET /api/v1/cluster/digest'];
 /** Lists archive files, which contain the spans of all services. */
 const archiveVerificationRoute = 'GET /api/v1/cluster/archive/verification';
 
-/** This data contains no changes to detect. See test/service/changes/changes.test.ts. */
+/** This data contains no changes to detect. See test/service/changes/change-service.test.ts. */
 const changeRoutes = ['GET /api/v1/changes'];
 
 /** Served from the `--prices` file. */

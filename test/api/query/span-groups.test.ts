@@ -31,7 +31,7 @@ import { OneNode } from '../one-node.ts';
 
 const random = new SeededRandom(testSeed);
 const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
-const spans = log.traces(0, log.entries.length).flat();
+const spans = log.getTraces(0, log.entries.length).flat();
 const getStartNs = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
 /** The start times of all spans except those with grossly wrong clocks. */
 const starts = spans.map(getStartNs).filter((ns) => ns > 1_749_990_000_000_000_000n && ns < 1_750_500_000_000_000_000n);

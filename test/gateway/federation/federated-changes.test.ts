@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import type { DetectedChange, ChangesResponse } from '../../../src/common/api-types.ts';
 import { noParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
-import { exportOf } from '../../service/changes/span-export.ts';
+import { toJsonExport } from '../../service/changes/span-export.ts';
 import { FederatedCells } from './federated-cells.ts';
 
 const minuteMs = 60_000;
@@ -28,7 +28,7 @@ test('merges the same change from two cells into one', async () => {
   const cells = await FederatedCells.start(2);
   onTestFinished(async () => cells.stop());
   for (const [index, node] of cells.nodes.entries()) {
-    const body = JSON.stringify(exportOf(createCalls(3 + index), index));
+    const body = JSON.stringify(toJsonExport(createCalls(3 + index), index));
     const headers = { 'content-type': 'application/json' };
     expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
     const change = { ...failing, spans: 1 + index, sinceMs: [startMs + index * minuteMs, startMs + index * minuteMs] };

@@ -19,13 +19,14 @@ import { FederatedCells } from './federated-cells.ts';
 
 const random = new SeededRandom(testSeed);
 const log = createLog();
-const traces = log.traces(0, log.entries.length);
+const traces = log.getTraces(0, log.entries.length);
 
 function createLog(): RandomLog {
   for (;;) {
     // Some statistics are sampled from 100 blocks on.
     const candidate = new RandomLog(random, { entries: 40, includesEdgeCases: false });
-    if (candidate.exports.length < 80 && candidate.traces(0, candidate.entries.length).length >= 10) return candidate;
+    if (candidate.exports.length < 80 && candidate.getTraces(0, candidate.entries.length).length >= 10)
+      return candidate;
   }
 }
 let cells: FederatedCells;

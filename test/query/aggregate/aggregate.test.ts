@@ -170,7 +170,7 @@ describe('call rates', () => {
   });
 
   test('counts spans of unknown operations only in the total of their service', async () => {
-    const others = { ...{ service: 'cart', operation: '', isTruncated: true, kind: 2, status: 0, isRoot: false } };
+    const overflowLabels = { service: 'cart', operation: '', isTruncated: true, kind: 2, status: 0, isRoot: false };
     const labels = [{ ...overflowLabels, version: '', to: '', isOverflow: true }];
     const rows = [
       {

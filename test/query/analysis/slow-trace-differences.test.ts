@@ -43,14 +43,14 @@ interface BankTrace {
   readonly durationNs: bigint;
 }
 
-const toNs_ = (ms: number): bigint => BigInt(Math.round(ms * 1e3)) * 1_000n;
-const getEndNs = ({ startMs, durationMs }: WatchedSpan): bigint => toNs_(startMs + durationMs);
+const msToNs = (ms: number): bigint => BigInt(Math.round(ms * 1e3)) * 1_000n;
+const getEndNs = ({ startMs, durationMs }: WatchedSpan): bigint => msToNs(startMs + durationMs);
 
 /** Returns the traces in order of start time. */
 const generateTraces = (round: BankRound): BankTrace[] =>
   Array.from(round.traces(), (spans, index) => {
     const root = spans[0] as WatchedSpan;
-    const startNs = toNs_(root.startMs);
+    const startNs = msToNs(root.startMs);
     const id = Buffer.from(`${index}`.padStart(32, 'a'), 'hex');
     return { id, root, spans, startNs, durationNs: getEndNs(root) - startNs };
   });
@@ -92,7 +92,7 @@ function encodeTrace({ id, spans }: BankTrace): Encoded {
         ...[
           bytesField(5, name),
           varintField(6, kind),
-          fixed64Field(7, toNs_(startMs)),
+          fixed64Field(7, msToNs(startMs)),
           fixed64Field(8, getEndNs(span)),
         ],
         ...spanAttributes.map(([key, value]) => encodeAttribute(9, key, value)),
@@ -202,7 +202,7 @@ test('attributes slow requests to their tenant, and never to their operation', a
   for (let seed = 1; seed <= (isDeep ? 40 : 1); seed += 1) {
     const round = new BankRound(seed, { hasFaults: true });
     const { slow } = round.truth;
-    const sinceNs = toNs_(roundStartMs + slow.sinceMinute * minuteMs);
+    const sinceNs = msToNs(roundStartMs + slow.sinceMinute * minuteMs);
     const traces = generateTraces(round).filter(({ startNs }) => startNs >= sinceNs);
     const isAffected = ({ spans }: BankTrace): boolean =>
       spans.some(({ resource, name }) => resource.service === slow.service && name === slow.operation);

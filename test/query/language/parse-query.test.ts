@@ -24,7 +24,7 @@ const and = (...of: SpanCondition[]): SpanCondition => ({ kind: 'and', of });
 const or = (...of: SpanCondition[]): SpanCondition => ({ kind: 'or', of });
 const not = (of: SpanCondition): SpanCondition => ({ kind: 'not', of });
 const service = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
-const duration_ = (compare: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', compare, ns });
+const spanDuration = (compare: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', compare, ns });
 const attribute = (key: string | null, value: ValueTest): SpanCondition => ({ kind: 'attribute', key, test: value });
 const equals = (key: string | null, text: string): SpanCondition =>
   attribute(key, { kind: 'equals', text, isString: false });
@@ -63,10 +63,10 @@ describe('span conditions', () => {
     ['kind:SERVER', { kind: 'span-kind', value: 2 }],
     ['status:unset', { kind: 'status', value: 0 }],
     ['error root', and(error, root)],
-    ['error >200ms', and(error, duration_('>', 200n * ms))],
-    ['<=1m30s', duration_('<=', 90_000n * ms)],
-    ['>=1.5us', duration_('>=', 1_500n)],
-    ['=2µs', duration_('=', 2_000n)],
+    ['error >200ms', and(error, spanDuration('>', 200n * ms))],
+    ['<=1m30s', spanDuration('<=', 90_000n * ms)],
+    ['>=1.5us', spanDuration('>=', 1_500n)],
+    ['=2µs', spanDuration('=', 2_000n)],
     ['user.id=007', equals('user.id', '007')],
     ['user.id="007"', equalsString('user.id', '007')],
     ['user.id=anna', equalsString('user.id', 'anna')],

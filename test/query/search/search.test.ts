@@ -243,7 +243,7 @@ test('returns the same traces in the same order as a full scan, with pages from 
         for (const searcher of searchers) searcher.applyTo(random.below(log.entries.length + 1));
         const upTo = asIndex(Math.max(...searchers.map(({ applied }) => applied)));
         const above = asIndex(random.below(3) === 0 ? random.below(upTo + 1) : 0);
-        const stored = log.traces(above, upTo);
+        const stored = log.getTraces(above, upTo);
         for (let query = 0; query < queriesPerLog / 4 && stored.length > 0; query += 1) {
           const services = random.below(3) === 0 ? pickServices(random, stored.flat()) : null;
           const testQuery = {

@@ -1,8 +1,9 @@
-/** The services of a bank, and what each does for a request. */
+/** The call graph of a fictional bank: its services, and the steps that each operation performs. */
 
-export interface Leaf {
+/** A call to an uninstrumented system, such as a database. */
+export interface LeafCall {
   readonly name: string;
-  /** Where the call goes. `{service}` stands for the caller. */
+  /** The called address. `{service}` is replaced with the name of the caller. */
   readonly to: string;
   readonly ms: number;
 }
@@ -10,23 +11,23 @@ export interface Leaf {
 export interface ServiceCall {
   readonly service: string;
   readonly operation: string;
-  /** How often it happens. */
+  /** The probability that the call is made. */
   readonly share: number;
-  /** Sent through a queue. */
+  /** If set, the call is a message sent through this queue topic. */
   readonly topic?: string;
 }
 
-export type Step = Leaf | ServiceCall | { readonly all: readonly ServiceCall[] };
+export type Step = LeafCall | ServiceCall | { readonly all: readonly ServiceCall[] };
 
-function query(statement: string, ms = 2): Leaf {
+function query(statement: string, ms = 2): LeafCall {
   const [verb = ''] = statement.split(' ');
   const table = /(?:FROM|INTO|UPDATE) (\w+)/.exec(statement)?.[1] ?? '';
   return { name: `${verb} ${table}`.trim(), to: 'pg-{service}.bank.svc', ms };
 }
-const cache = (): Leaf => ({ name: 'GET', to: 'redis.bank.svc', ms: 0.4 });
+const cache = (): LeafCall => ({ name: 'GET', to: 'redis.bank.svc', ms: 0.4 });
 const call = (service: string, operation: string, share = 1): ServiceCall => ({ service, operation, share });
-const outside = (to: string, name: string, ms: number): Leaf => ({ name, to, ms });
-const all = (...steps: readonly ServiceCall[]): Step => ({ all: steps });
+const external = (to: string, name: string, ms: number): LeafCall => ({ name, to, ms });
+const parallel = (...steps: readonly ServiceCall[]): Step => ({ all: steps });
 const publish = (topic: string, service: string, operation: string): ServiceCall => ({
   ...{ service, operation, share: 1, topic },
 });
@@ -37,7 +38,11 @@ export const bank: Readonly<Record<string, Operations>> = {
   'mobile-gateway': {
     'GET /home': [
       call('auth', 'POST /verify'),
-      all(call('accounts', 'GET /accounts'), call('cards', 'GET /cards'), call('customers', 'GET /customers/{id}')),
+      parallel(
+        call('accounts', 'GET /accounts'),
+        call('cards', 'GET /cards'),
+        call('customers', 'GET /customers/{id}'),
+      ),
     ],
     'POST /transfers': [call('auth', 'POST /verify'), call('payments', 'POST /payments')],
     'GET /accounts/{id}/transactions': [
@@ -74,7 +79,7 @@ export const bank: Readonly<Record<string, Operations>> = {
     'GET /cards': [query('SELECT FROM cards', 3)],
     'POST /authorisations': [
       query('SELECT FROM cards', 2),
-      all(call('fraud', 'POST /score'), call('limits', 'POST /check')),
+      parallel(call('fraud', 'POST /score'), call('limits', 'POST /check')),
       call('ledger', 'POST /entries'),
     ],
   },
@@ -93,22 +98,22 @@ export const bank: Readonly<Record<string, Operations>> = {
   limits: { 'POST /check': [query('SELECT FROM limits', 2)] },
   'fx-rates': { 'GET /rates': [cache()] },
   notifications: {
-    'payments.booked process': [query('SELECT FROM devices', 2), outside('push.example', 'POST', 40)],
+    'payments.booked process': [query('SELECT FROM devices', 2), external('push.example', 'POST', 40)],
   },
   statements: { 'GET /statements/{month}': [call('ledger', 'GET /entries'), call('documents', 'POST /render')] },
-  documents: { 'POST /render': [query('SELECT FROM templates', 2), outside('objects.example', 'PUT', 25)] },
+  documents: { 'POST /render': [query('SELECT FROM templates', 2), external('objects.example', 'PUT', 25)] },
   loans: {
     'GET /offers': [
       call('customers', 'GET /customers/{id}'),
-      outside('bureau.example', 'GET', 120),
+      external('bureau.example', 'GET', 120),
       query('SELECT FROM products', 3),
     ],
   },
   search: { 'GET /search': [query('SELECT FROM documents', 14), call('accounts', 'GET /accounts', 0.5)] },
 };
 
-/** What customers ask for, and how often. */
-export const entries: readonly (readonly [readonly [service: string, operation: string], number])[] = [
+/** The operations that customers request, with their relative weights. */
+export const entryPoints: readonly (readonly [readonly [service: string, operation: string], number])[] = [
   [['mobile-gateway', 'GET /home'], 34],
   [['mobile-gateway', 'POST /transfers'], 14],
   [['mobile-gateway', 'GET /accounts/{id}/transactions'], 18],

@@ -1,48 +1,49 @@
-/** Which lines of what changed tell the faults that a made-up bank hides. */
+/** Matches reported changes to the faults that were injected into a simulated bank. */
 import type { ChangeKind } from '../../../src/service/changes/change-detection.ts';
 import type { RoundTruth } from './bank-round.ts';
 
-/** Minutes count from the begin of the round. */
-export interface ToldLine {
+/** Times are in minutes since the start of the round. */
+export interface ReportedChange {
   readonly kind: ChangeKind;
   readonly service: string;
-  /** The service that it calls. */
+  /** The service that is called. */
   readonly callee: string | null;
-  /** The value that tells its calls from others. */
+  /** The attribute value that distinguishes the affected calls. */
   readonly value: string | null;
-  readonly begin: number;
-  readonly since: readonly [number, number];
+  readonly startMinute: number;
+  /** The confidence interval of the start time. */
+  readonly startRange: readonly [number, number];
 }
 
 export interface HiddenFault {
   readonly name: keyof RoundTruth;
   readonly minute: number;
-  /** Who knows these, knows the cause. */
+  /** The names that together identify the root cause. */
   readonly names: readonly string[];
-  readonly isToldBy: (line: ToldLine) => boolean;
+  readonly isDetectedBy: (change: ReportedChange) => boolean;
 }
 
-export const isNear = ({ begin, since }: ToldLine, minute: number): boolean =>
-  Math.abs(begin - minute) <= 4 || (minute >= since[0] - 1 && minute <= since[1] + 1);
+export const startsNear = ({ startMinute, startRange }: ReportedChange, minute: number): boolean =>
+  Math.abs(startMinute - minute) <= 4 || (minute >= startRange[0] - 1 && minute <= startRange[1] + 1);
 
-export function faultsIn({ slow, broken, storm }: RoundTruth): readonly HiddenFault[] {
+export function listHiddenFaults({ slow, broken, storm }: RoundTruth): readonly HiddenFault[] {
   const faults: readonly HiddenFault[] = [
     {
       ...{ name: 'slow', minute: slow.sinceMinute, names: [slow.service, slow.tenant] },
-      isToldBy: ({ value }) => value === slow.tenant,
+      isDetectedBy: ({ value }) => value === slow.tenant,
     },
     {
       ...{ name: 'broken', minute: broken.sinceMinute, names: [broken.service, broken.version] },
-      isToldBy: ({ kind, service, value }) =>
+      isDetectedBy: ({ kind, service, value }) =>
         kind === 'failed' && service === broken.service && value === broken.version,
     },
     {
       ...{ name: 'storm', minute: storm.fromMinute, names: [storm.to, storm.service] },
-      isToldBy: ({ service, callee }) => service === storm.to || (service === storm.service && callee === storm.to),
+      isDetectedBy: ({ service, callee }) => service === storm.to || (service === storm.service && callee === storm.to),
     },
   ];
   return faults.map((fault) => ({
     ...fault,
-    isToldBy: (line) => isNear(line, fault.minute) && fault.isToldBy(line),
+    isDetectedBy: (change) => startsNear(change, fault.minute) && fault.isDetectedBy(change),
   }));
 }

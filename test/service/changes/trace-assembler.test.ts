@@ -1,4 +1,4 @@
-/** Spans wait as bytes until their trace is complete, and come back as they were sent. */
+/** The assembler buffers spans in packed form until their trace is complete, and must return them unchanged. */
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
 import { TraceAssembler } from '../../../src/service/changes/trace-assembler.ts';
@@ -17,13 +17,13 @@ import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { BankRound, roundStartMs } from './bank-round.ts';
-import { exportOf } from './span-export.ts';
+import { toJsonExport } from './span-export.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
-const place: WatchedResource = { service: 'shop', attributes: new Map([['host.name', 'a']]) };
+const shop: WatchedResource = { service: 'shop', attributes: new Map([['host.name', 'a']]) };
 const request: WatchedSpan = {
   ...{
-    resource: place,
+    resource: shop,
     name: 'pay',
     kind: 2,
     peer: null,
@@ -35,22 +35,22 @@ const request: WatchedSpan = {
   attributes: new Map([['tenant.id', 'birch']]),
 };
 
-/** One block for each export. */
-function send(open: TraceAssembler, sent: object, nowMs: number): void {
+/** Adds the spans of an export to the assembler, as one block. */
+function send(assembler: TraceAssembler, sent: object, nowMs: number): void {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   const { request: body } = decodeJsonExport(Buffer.from(JSON.stringify(sent)), limits);
   builder.add(body, walkExportSync(body, limits));
   const block = new BlockReader(builder.seal(1, nowMs, 2).payload, realCodec);
-  runSync(visitBlockSpans(block, Visibility.all, (span) => open.add(span, nowMs)));
+  runSync(visitBlockSpans(block, Visibility.all, (span) => assembler.add(span, nowMs)));
 }
 
-const usOf = (ms: number): number => Math.round(ms * 1_000);
+const msToUs = (ms: number): number => Math.round(ms * 1_000);
 
-/** Without what the export rounds away, and with the parent by its start. */
-const plain = (trace: readonly WatchedSpan[]): unknown[] =>
+/** Rounds times to the precision of an export, and identifies each parent by its start time. */
+const normalize = (trace: readonly WatchedSpan[]): unknown[] =>
   trace.map(
     ({
-      resource: { service, attributes: of },
+      resource: { service, attributes: resourceAttributes },
       name,
       kind,
       peer,
@@ -60,59 +60,61 @@ const plain = (trace: readonly WatchedSpan[]): unknown[] =>
       attributes,
       parent,
     }) => ({
-      ...{ service, of, name, kind, to: peer, hasFailed, attributes, startUs: usOf(startMs) },
-      tookUs: usOf(startMs + durationMs) - usOf(startMs),
-      parent: parent < 0 ? parent : usOf(trace[parent]?.startMs ?? 0),
+      ...{ service, resourceAttributes, name, kind, to: peer, hasFailed, attributes, startUs: msToUs(startMs) },
+      durationUs: msToUs(startMs + durationMs) - msToUs(startMs),
+      parent: parent < 0 ? parent : msToUs(trace[parent]?.startMs ?? 0),
     }),
   );
 
-/** The spans of a trace come back in the order of their exports. */
-const inOrder = (traces: readonly (readonly WatchedSpan[])[]): string[] =>
-  traces.flatMap((trace) => plain(trace).map((span) => inspect(span, { breakLength: Infinity }))).toSorted();
+/** Sorts the spans, because the assembler returns them in the order of their exports. */
+const formatSorted = (traces: readonly (readonly WatchedSpan[])[]): string[] =>
+  traces.flatMap((trace) => normalize(trace).map((span) => inspect(span, { breakLength: Infinity }))).toSorted();
 
-test('the traces of a bank come back complete, while others begin', () => {
-  const open = new TraceAssembler();
+test('returns complete traces while other traces are still arriving', () => {
+  const assembler = new TraceAssembler();
   const sent: (readonly WatchedSpan[])[] = [];
-  const taken: (readonly WatchedSpan[])[] = [];
+  const completed: (readonly WatchedSpan[])[] = [];
   const traces = new BankRound(3, { hasFaults: true }).traces();
   for (let nowMs = roundStartMs; nowMs < roundStartMs + 60_000; nowMs += 5_000) {
     const batch = Array.from({ length: 5 }, () => traces.next().value ?? []);
     sent.push(...batch);
-    send(open, exportOf(batch, 0), nowMs);
-    taken.push(...open.takeCompleted(nowMs));
+    send(assembler, toJsonExport(batch, 0), nowMs);
+    completed.push(...assembler.takeCompleted(nowMs));
   }
-  taken.push(...open.takeCompleted(Infinity));
-  expect(taken).toHaveLength(60);
-  const [found, expected] = [inOrder(taken), inOrder(sent)];
-  expect(found.filter((span, at) => span !== expected[at]).slice(0, 2)).toEqual([]);
-  expect(found).toHaveLength(expected.length);
+  completed.push(...assembler.takeCompleted(Infinity));
+  expect(completed).toHaveLength(60);
+  const [actual, expected] = [formatSorted(completed), formatSorted(sent)];
+  expect(actual.filter((span, index) => span !== expected[index]).slice(0, 2)).toEqual([]);
+  expect(actual).toHaveLength(expected.length);
 });
 
-test('a span that was sent twice counts once, and its parent may come later', () => {
-  const open = new TraceAssembler();
+test('deduplicates a resent span, and links it to a parent that arrives later', () => {
+  const assembler = new TraceAssembler();
   const call = { ...request, kind: 3, parent: 0, peer: { key: 'peer.service', value: 'bank' }, attributes: new Map() };
-  const sent = exportOf([[request, call]], 0) as { resourceSpans: { scopeSpans: { spans: object[] }[] }[] };
+  const sent = toJsonExport([[request, call]], 0) as { resourceSpans: { scopeSpans: { spans: object[] }[] }[] };
   const [parent, child] = sent.resourceSpans[0]?.scopeSpans[0]?.spans ?? [];
-  const only = (span: object | undefined) => ({
+  const exportWithOnly = (span: object | undefined) => ({
     resourceSpans: [{ ...sent.resourceSpans[0], scopeSpans: [{ spans: [span] }] }],
   });
-  for (const span of [child, parent, child]) send(open, only(span), 0);
-  expect([...open.takeCompleted(14_999)]).toEqual([]);
-  expect([...open.takeCompleted(15_000)].map(plain)).toEqual([plain([{ ...call, parent: 1 }, request])]);
-  send(open, only(child), 0);
-  expect([...open.takeCompleted(15_000)].map(plain)).toEqual([plain([{ ...call, parent: unknownParent }])]);
+  for (const span of [child, parent, child]) send(assembler, exportWithOnly(span), 0);
+  expect([...assembler.takeCompleted(14_999)]).toEqual([]);
+  expect([...assembler.takeCompleted(15_000)].map(normalize)).toEqual([normalize([{ ...call, parent: 1 }, request])]);
+  send(assembler, exportWithOnly(child), 0);
+  expect([...assembler.takeCompleted(15_000)].map(normalize)).toEqual([
+    normalize([{ ...call, parent: unknownParent }]),
+  ]);
 });
 
-test('numbers and truth values are texts, and long texts, lists and the attributes of events are left out', () => {
-  const open = new TraceAssembler();
+test('converts numbers and booleans to strings, and omits long strings, arrays and event attributes', () => {
+  const assembler = new TraceAssembler();
   const values = [{ intValue: '-5' }, { doubleValue: 1.5 }, { boolValue: true }, { stringValue: 'x'.repeat(65) }];
   const attributes = [...values, { arrayValue: { values: [{ intValue: '1' }] } }, { stringValue: '' }].map(
-    (value, at) => ({ key: `key ${at}`, value }),
+    (value, index) => ({ key: `key ${index}`, value }),
   );
   const ids = { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16), name: 'pay', kind: 2 };
   const events = [{ timeUnixNano: '1', name: 'said', attributes: [{ key: 'odd', value: { stringValue: 'y' } }] }];
-  send(open, { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, events, attributes }] }] }] }, 0);
-  const [[span] = []] = open.takeCompleted(15_000);
+  send(assembler, { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, events, attributes }] }] }] }, 0);
+  const [[span] = []] = assembler.takeCompleted(15_000);
   expect([...(span?.attributes ?? [])]).toEqual([
     ['key 0', '-5'],
     ['key 1', '1.5'],
@@ -121,22 +123,22 @@ test('numbers and truth values are texts, and long texts, lists and the attribut
   ]);
 });
 
-test('names and attributes of any size are kept, and the oldest traces go first when they take too much memory', () => {
-  const open = new TraceAssembler();
+test('keeps long names and many attributes, and evicts the oldest traces when over the memory limit', () => {
+  const assembler = new TraceAssembler();
   const name = 'é'.repeat(100_000);
-  const attributes = new Map(Array.from({ length: 100 }, (_, at) => [`key ${at}`, `value ${at}`]));
+  const attributes = new Map(Array.from({ length: 100 }, (_, index) => [`key ${index}`, `value ${index}`]));
   for (let number = 0; number < 46; number += 1)
     send(
-      open,
-      exportOf([[{ ...request, name: `${name}${number}`, attributes, startMs: roundStartMs + number }]], 0),
+      assembler,
+      toJsonExport([[{ ...request, name: `${name}${number}`, attributes, startMs: roundStartMs + number }]], 0),
       0,
     );
-  const names = [...open.takeCompleted(0)].map(([span]) =>
+  const names = [...assembler.takeCompleted(0)].map(([span]) =>
     span?.name === undefined ? '' : span.name.slice(name.length),
   );
   expect(names).toEqual(Array.from({ length: names.length }, (_, number) => `${number}`));
   expect(names.length).toBeGreaterThan(3);
   expect(names.length).toBeLessThan(10);
-  const [next] = open.takeCompleted(15_000);
+  const [next] = assembler.takeCompleted(15_000);
   expect(next?.[0]?.attributes).toEqual(attributes);
 });

@@ -1,4 +1,6 @@
-/** When the watcher has read what was told, so that nothing is told again. */
+/**
+ * The watcher may report being up to date only after reading the published changes, or they would be published again.
+ */
 import { expect, test } from 'vitest';
 import { ChangeWatcher } from '../../../src/service/changes/watcher.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -7,7 +9,7 @@ import { Machine } from '../../store/machine.ts';
 
 const hourMs = 3_600_000;
 
-test('clocks that were ahead at the start hide what was told: it begins again once they are right', async () => {
+test('restarts when the log time jumps back, because a clock that was ahead made it skip published changes', async () => {
   const machine = new Machine(1);
   const { clock, codec } = machine.platform;
   const log = {
@@ -16,9 +18,9 @@ test('clocks that were ahead at the start hide what was told: it begins again on
     lastDeletionIndex: asIndex(0),
     readAfter: async () => [],
   };
-  const begun: number[] = [];
+  const startHours: number[] = [];
   const findIndexBefore = async (timeMs: number) => {
-    begun.push(Math.round(timeMs / hourMs));
+    startHours.push(Math.round(timeMs / hourMs));
     return log.appliedIndex;
   };
   const throttle = { run: async <Result>() => undefined as Result };
@@ -30,13 +32,13 @@ test('clocks that were ahead at the start hide what was told: it begins again on
     logger: silentLogger,
   });
   watcher.wake();
-  const read = () => machine.wait(new Promise<void>((resolve) => clock.after(2_000, resolve)));
-  await read();
+  const waitForRead = () => machine.wait(new Promise<void>((resolve) => clock.after(2_000, resolve)));
+  await waitForRead();
   expect(watcher.isUpToDate).toBe(true);
   log.logTimeMs = 50 * hourMs;
   expect(watcher.isUpToDate).toBe(false);
-  await read();
+  await waitForRead();
   expect(watcher.isUpToDate).toBe(true);
-  expect(begun).toEqual([97, 47]);
+  expect(startHours).toEqual([97, 47]);
   await machine.wait(watcher.close());
 });

@@ -1,11 +1,11 @@
-/** Nobody deletes what is held. */
+/** A trace that is under a hold cannot be deleted. */
 import { expect, test } from 'vitest';
 import { toError } from '../../../src/common/errors.ts';
 import { MemoryWorker } from '../../archive/memory-worker.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { StoreCluster } from '../store-cluster.ts';
 
-test('a deletion of a held trace refuses with its ticket, hides nothing, and works once the trace is released', async () => {
+test("rejects the deletion of a held trace with the hold's ticket, hides nothing, and succeeds after the release", async () => {
   const settings = { everyMs: 5_000, keep: [] };
   const archive = { location: 'memory', settings, worker: new MemoryWorker() };
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, archive });
@@ -18,14 +18,14 @@ test('a deletion of a held trace refuses with its ticket, hides nothing, and wor
   const hold = { what: 'hold', traceId, ticket: 'case 12', by: 'ada', seen: node.archive.latestEntryIndex } as const;
   await cluster.scheduler.complete(node.archive.change(hold));
 
-  const order = { traceIds: Buffer.concat([makeTraceId(1), makeTraceId(2)]), spans: 2, ticket: null, by: 'bob' };
-  const erase = (): Promise<number | string> =>
-    cluster.scheduler.complete(other.deletions.deleteTraces(order).catch((error: unknown) => toError(error).message));
-  expect(await erase()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);
+  const command = { traceIds: Buffer.concat([makeTraceId(1), makeTraceId(2)]), spans: 2, ticket: null, by: 'bob' };
+  const tryDelete = (): Promise<number | string> =>
+    cluster.scheduler.complete(other.deletions.deleteTraces(command).catch((error: unknown) => toError(error).message));
+  expect(await tryDelete()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);
   expect(other.deletions.all).toEqual([]);
   expect((await cluster.read(cluster.nodes[0], 2)).trace).not.toBeNull();
 
   await cluster.scheduler.complete(other.archive.change({ what: 'release', traceId, ticket: null }));
-  expect(await erase()).toBe(1);
+  expect(await tryDelete()).toBe(1);
   expect((await cluster.read(cluster.nodes[0], 1)).trace).toBeNull();
 });

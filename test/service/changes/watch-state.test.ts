@@ -1,4 +1,4 @@
-/** What the watcher counts of the blocks in the log. */
+/** How the watcher counts the calls in the blocks of the log. */
 import { expect, test } from 'vitest';
 import { WatchState } from '../../../src/service/changes/watcher.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -12,15 +12,15 @@ import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 
 const nowMs = 1_766_000_000_000;
 
-interface Sent {
+interface TestSpan {
   readonly service: object;
   readonly id: string;
   readonly parent?: string;
   readonly kind: number;
 }
 
-/** A block with these spans of one trace, as the log has it. */
-function blockOf(spans: readonly Sent[]): Uint8Array {
+/** Encodes spans of one trace as a block payload. */
+function encodeBlock(spans: readonly TestSpan[]): Uint8Array {
   const resourceSpans = spans.map(({ service, id, parent, kind }) => ({
     resource: { attributes: [{ key: 'service.name', value: service }] },
     scopeSpans: [
@@ -41,25 +41,25 @@ function blockOf(spans: readonly Sent[]): Uint8Array {
   return builder.seal(1, nowMs).payload;
 }
 
-/** `times`: how often the block comes. */
-function watched(spans: readonly Sent[], times = 1): WatchState {
-  const found = new WatchState(nowMs, emptyLog.index);
-  const payload = blockOf(spans);
+/** Returns the state after the block has been appended `times` times. */
+function watchBlock(spans: readonly TestSpan[], times = 1): WatchState {
+  const state = new WatchState(nowMs, emptyLog.index);
+  const payload = encodeBlock(spans);
   let last = emptyLog;
-  // Only the time of the log says that no more spans of a trace are to come.
+  // A trace counts as complete only once the log's time has advanced.
   for (const afterMs of [...Array<number>(times).fill(0), 60_000]) {
     const entry = makeEntryAfter(last, { payload, timeMs: nowMs + afterMs });
-    runSync(found.addEntry(entry, realCodec));
+    runSync(state.addEntry(entry, realCodec));
     last = entry;
   }
-  return found;
+  return state;
 }
 
 const shop = { stringValue: 'shop' };
 const desk = { stringValue: 'desk' };
 
-test('both sides of a call count if they have the same id, as Zipkin sends them, and an export that comes again does not', () => {
-  const { table, callees } = watched(
+test('counts both sides of a call that share a span ID, as in Zipkin, and ignores a resent export', () => {
+  const { table, callees } = watchBlock(
     [
       { service: shop, id: 'cc', parent: 'aa', kind: 2 },
       { service: shop, id: 'dd', parent: 'cc', kind: 3 },
@@ -75,9 +75,9 @@ test('both sides of a call count if they have the same id, as Zipkin sends them,
   expect([...callees]).toEqual([['desk', new Set(['shop'])]]);
 });
 
-test('the service is the one that clients may or may not read, however long its name is', () => {
+test('uses the same service name as access control does, whatever its length or type', () => {
   const long = `checkout.${'production.'.repeat(6)}example`;
   const names = [{ stringValue: long }, { intValue: '5' }, shop];
-  const { table } = watched(names.map((service, at) => ({ service, id: `a${at}`, kind: 2 }))).counter;
+  const { table } = watchBlock(names.map((service, index) => ({ service, id: `a${index}`, kind: 2 }))).counter;
   expect(new Set([...table.operations.values()].map(({ service }) => service))).toEqual(new Set([long, '', 'shop']));
 });

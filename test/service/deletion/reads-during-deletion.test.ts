@@ -1,4 +1,7 @@
-/** Reads of a cluster while traces are deleted. test/api/query/deleted-traces.test.ts asks every route of one node. */
+/**
+ * Reads from a cluster while traces are being deleted. test/api/query/deleted-traces.test.ts covers every route on one
+ * node.
+ */
 import { expect, test } from 'vitest';
 import type { Mode } from '../../../src/raft/types.ts';
 import { byService } from '../../../src/query/aggregate/call-rates.ts';
@@ -6,7 +9,7 @@ import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, smallExport, StoreCluster } from '../store-cluster.ts';
 
-async function founded(mode: Mode, traces: readonly number[]): Promise<StoreCluster> {
+async function startCluster(mode: Mode, traces: readonly number[]): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   for (const node of cluster.nodes) node.mode = mode;
   await cluster.start(...cluster.nodes);
@@ -21,7 +24,7 @@ async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly 
   for (const trace of traces) await cluster.scheduler.complete(node.opened.write(smallExport(trace)));
 }
 
-const erase = (cluster: StoreCluster, { opened }: ClusterNode, traces: readonly number[]): Promise<number> =>
+const deleteTraces = (cluster: StoreCluster, { opened }: ClusterNode, traces: readonly number[]): Promise<number> =>
   cluster.scheduler.complete(
     opened.deletions.deleteTraces({
       traceIds: Buffer.concat(traces.map(makeTraceId)),
@@ -31,15 +34,14 @@ const erase = (cluster: StoreCluster, { opened }: ClusterNode, traces: readonly 
     }),
   );
 
-/** How many spans the node counts. */
-async function counted({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<number> {
+async function countSpans({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<number> {
   const rates = opened.statistics.callRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
   const { series } = (await scheduler.complete(rates)).result;
   return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
 }
 
-test('in mode ap, a node that has spans alone hides them as soon as it knows that their trace was deleted', async () => {
-  const cluster = await founded('ap', [1, 2, 3]);
+test('in mode ap, hides unreplicated spans as soon as the node learns that their trace was deleted', async () => {
+  const cluster = await startCluster('ap', [1, 2, 3]);
   const [n1, n2, n3] = cluster.nodes;
   for (const node of [n1, n2]) node.crash();
   await cluster.runFor(3_000);
@@ -48,25 +50,25 @@ test('in mode ap, a node that has spans alone hides them as soon as it knows tha
   n3.crash();
   await cluster.start(n1, n2);
   await cluster.until(() => n1.opened.ready && n2.opened.ready);
-  await erase(cluster, n1, [1, 4]);
+  await deleteTraces(cluster, n1, [1, 4]);
   await cluster.start(n3);
   await cluster.until(() => n3.opened.deletions.all.length === 1);
-  const looked = await cluster.scheduler.complete(n3.opened.read(makeTraceId(4), 'stale'));
-  expect(looked.trace).toBeNull();
-  expect(await counted(cluster, n3)).toBe(3);
+  const page = await cluster.scheduler.complete(n3.opened.read(makeTraceId(4), 'stale'));
+  expect(page.trace).toBeNull();
+  expect(await countSpans(cluster, n3)).toBe(3);
   await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);
   await cluster.caughtUp();
-  for (const node of [n1, n2, n3]) expect(await counted(cluster, node)).toBe(3);
+  for (const node of [n1, n2, n3]) expect(await countSpans(cluster, node)).toBe(3);
 });
 
-test('a search that began before a deletion does not go on to show the traces', async () => {
-  const cluster = await founded('cp', [1, 2, 3]);
+test('does not return deleted traces from a search that started before the deletion', async () => {
+  const cluster = await startCluster('cp', [1, 2, 3]);
   const [n1] = cluster.nodes;
   const query = { traces: { kind: 'some', spans: { kind: 'and', of: [] } }, lastMs: null } as const;
   const request = { query, time: { fromNs: 0n, toNs: 1_000n }, limit: 10, after: null, workMs: 1_000 };
   const { results } = await cluster.scheduler.complete(n1.opened.searches.stream(request, null));
   const first = await cluster.scheduler.complete(results.next());
   expect(first.done).toBe(false);
-  await erase(cluster, n1, [1, 2, 3]);
+  await deleteTraces(cluster, n1, [1, 2, 3]);
   expect(await cluster.scheduler.complete(results.next())).toMatchObject({ done: true });
 });
