@@ -19,13 +19,13 @@ test("a new leader trims nothing until it has applied its predecessor's entries,
   const getReplicas = spyOnReplicas();
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.write(cluster.nodes[0], [1, 2, 3]);
   await cluster.runFor(1_000);
   const { leader } = cluster;
   const followers = (await getReplicas()).filter(({ status }) => status.role !== 'leader');
   leader?.crash();
-  await cluster.until(() => followers.some(({ status }) => status.role === 'leader'));
+  await cluster.runUntil(() => followers.some(({ status }) => status.role === 'leader'));
   const newLeader = followers.find(({ status }) => status.role === 'leader') as Replica;
   const { applied, last, term } = newLeader.status;
   expect(applied).toBeLessThan(last);
@@ -44,7 +44,7 @@ test('an archive whose next entries have expired resumes at the first remaining 
   });
   for (const node of cluster.nodes) node.archive = null;
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   for (let trace = 1; trace < 12; trace += 1) {
     await cluster.write(cluster.nodes[0], [trace]);
     await cluster.runFor(1_000);
@@ -52,7 +52,7 @@ test('an archive whose next entries have expired resumes at the first remaining 
   const leader = (await getReplicas()).find(({ status }) => status.role === 'leader') as Replica;
   const baseIndex = leader.base.position.index;
   expect(baseIndex).toBeGreaterThan(5);
-  const { clusterId } = cluster.nodes[0].opened.cluster.status;
+  const { clusterId } = cluster.nodes[0].runningStore.cluster.status;
   const previous = { index: emptyLog.index, hash: emptyLog.hash };
   const record = {
     what: 'begin',
@@ -67,12 +67,12 @@ test('an archive whose next entries have expired resumes at the first remaining 
     await cluster.scheduler.complete(node.stop());
     node.archive = undefined;
     await cluster.start(node);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
   }
   await cluster.runFor(15_000);
   const [first] = [...worker.files.values()].flat();
   expect(first?.index).toBeGreaterThan(baseIndex);
-  expect(cluster.leader?.opened.archive.status).toMatchObject({ failure: null, alarm: null });
+  expect(cluster.leader?.runningStore.archive.status).toMatchObject({ failure: null, alarm: null });
 });
 
 test.each([
@@ -87,24 +87,24 @@ test.each([
     tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveAroundMs: 2_000 },
   });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   const indexByTrace = await cluster.write(cluster.nodes[0], [1, 2, 3]);
   await cluster.runFor(40_000);
-  const { retention } = cluster.leader?.opened.cluster.status ?? {};
+  const { retention } = cluster.leader?.runningStore.cluster.status ?? {};
   expect(retention?.trimmedTo).toBeGreaterThanOrEqual(indexByTrace.get(3) ?? Infinity);
   const { leader } = cluster;
   // An idle cluster appends no entries.
-  const last = leader?.opened.cluster.replicaStatus?.last;
+  const last = leader?.runningStore.cluster.replicaStatus?.last;
   await cluster.runFor(40_000);
-  expect(leader?.opened.cluster.replicaStatus?.last).toBe(last);
+  expect(leader?.runningStore.cluster.replicaStatus?.last).toBe(last);
 
   leader?.crash();
-  await cluster.until(() => cluster.leader !== null && cluster.leader.opened.ready);
+  await cluster.runUntil(() => cluster.leader !== null && cluster.leader.runningStore.ready);
   await cluster.write(cluster.leader as ClusterNode, [4]);
   await cluster.runFor(10_000);
   expect([...worker.files.values()].map((entries) => entries.length)).toEqual([3, 1]);
   expect([...worker.adjacentEntries.values()]).toEqual([[], []]);
   const files =
-    (await cluster.scheduler.complete(cluster.leader?.opened.archive.loadFiles() ?? Promise.resolve([]))) ?? [];
+    (await cluster.scheduler.complete(cluster.leader?.runningStore.archive.loadFiles() ?? Promise.resolve([]))) ?? [];
   expect(files[1]?.first).toBe((files[0]?.last ?? 0) + 1);
 });

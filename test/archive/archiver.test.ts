@@ -56,21 +56,21 @@ class ArchivingCluster extends StoreCluster {
 test('archives each span exactly once, even if leaders crash', async () => {
   const cluster = new ArchivingCluster(new MemoryWorker());
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   for (const round of [1, 2]) {
     await cluster.writeFor(6, 100 * round);
     const { leader } = cluster;
     leader?.crash();
-    await cluster.until(() => cluster.leader !== null && cluster.leader.opened.ready);
+    await cluster.runUntil(() => cluster.leader !== null && cluster.leader.runningStore.ready);
     if (leader !== null) await cluster.start(leader);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
   }
   // The last file is completed even though writes have stopped.
   await cluster.runFor(2 * everyMs);
   expect(cluster.spans).toHaveLength(12);
   expect(new Set(cluster.spans).size).toBe(12);
   const lists = await Promise.all(
-    cluster.nodes.map(({ opened }) => cluster.scheduler.complete(opened.archive.loadFiles())),
+    cluster.nodes.map(({ runningStore }) => cluster.scheduler.complete(runningStore.archive.loadFiles())),
   );
   expect(lists[0]?.map(({ name }) => name)).toEqual([...cluster.worker.files.keys()]);
   expect(lists[1]).toEqual(lists[0]);
@@ -85,13 +85,15 @@ test('nothing expires while the object store is down; afterward the archive catc
     tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 },
   });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   const [, , downNode] = cluster.nodes;
   await cluster.scheduler.complete(downNode.stop());
   await cluster.writeFor(20, 1);
-  const getTrimmedIndex = (): number => cluster.leader?.opened.cluster.status.retention.trimmedTo ?? 0;
+  const getTrimmedIndex = (): number => cluster.leader?.runningStore.cluster.status.retention.trimmedTo ?? 0;
   expect(getTrimmedIndex()).toBe(0);
-  expect(cluster.leader?.log.filter((line) => line.startsWith('warn: the archive cannot be written'))).toHaveLength(1);
+  expect(
+    cluster.leader?.logLines.filter((line) => line.startsWith('warn: the archive cannot be written')),
+  ).toHaveLength(1);
 
   worker.fault = null;
   await cluster.runFor(40_000);
@@ -99,8 +101,8 @@ test('nothing expires while the object store is down; afterward the archive catc
   expect(getTrimmedIndex()).toBeGreaterThan(15);
 
   await cluster.start(downNode);
-  await cluster.caughtUp();
-  const files = await cluster.scheduler.complete(downNode.opened.archive.loadFiles());
+  await cluster.waitUntilCaughtUp();
+  const files = await cluster.scheduler.complete(downNode.runningStore.archive.loadFiles());
   expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()]);
 });
 
@@ -108,16 +110,16 @@ test("archives nothing while the members' format level does not support archive 
   const cluster = new ArchivingCluster(new MemoryWorker());
   for (const node of cluster.nodes) node.formats = { oldest: 1, newest: 3 };
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(8, 1);
   expect(cluster.worker.files.size).toBe(0);
-  expect(cluster.unreadable).toEqual([]);
+  expect(cluster.unreadableMessages).toEqual([]);
 });
 
 test('deletes a file when its retention period has elapsed, and not earlier', async () => {
   const cluster = new ArchivingCluster(new MemoryWorker(), {}, [{ service: '*', days: 2 }]);
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
   const fileCount = cluster.worker.files.size;
@@ -127,7 +129,7 @@ test('deletes a file when its retention period has elapsed, and not earlier', as
     for (const { skew } of cluster.nodes) skew.offsetMs = days * 86_400_000;
     const { leader } = cluster;
     leader?.crash();
-    await cluster.until(() => cluster.leader !== null && cluster.leader.opened.ready);
+    await cluster.runUntil(() => cluster.leader !== null && cluster.leader.runningStore.ready);
     if (leader !== null) await cluster.start(leader);
     await cluster.runFor(5_000);
   };
@@ -144,7 +146,7 @@ test('deletes a file when its retention period has elapsed, and not earlier', as
   expect(files.filter((name) => oldFiles.includes(name))).toEqual([]);
   const { leader } = cluster;
   if (leader !== null)
-    expect((await cluster.scheduler.complete(leader.opened.archive.loadFiles())).map(({ name }) => name)).toEqual(
+    expect((await cluster.scheduler.complete(leader.runningStore.archive.loadFiles())).map(({ name }) => name)).toEqual(
       files,
     );
 });
@@ -152,7 +154,7 @@ test('deletes a file when its retention period has elapsed, and not earlier', as
 test('a leader with a wrong clock deletes no file, even while a voter is down', async () => {
   const cluster = new ArchivingCluster(new MemoryWorker(), {}, [{ service: '*', days: 400 }]);
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
   const initialFiles = [...cluster.worker.files.keys()];
@@ -162,7 +164,7 @@ test('a leader with a wrong clock deletes no file, even while a voter is down', 
   // Wait until the last clock reading from the stopped voter is stale.
   await cluster.runFor(61_000);
   skewedNode.skew.offsetMs = 500 * 86_400_000;
-  await cluster.scheduler.complete(skewedNode.opened.cluster.transferLeadership(skewedNode.id));
+  await cluster.scheduler.complete(skewedNode.runningStore.cluster.transferLeadership(skewedNode.id));
   await cluster.runFor(5_000);
   expect(cluster.leader).toBe(skewedNode);
   expect([...cluster.worker.files.keys()]).toEqual(initialFiles);
@@ -172,7 +174,7 @@ test('a skipped range leaves no file in the object store, despite late uploads a
   const worker = new MemoryWorker();
   const cluster = new ArchivingCluster(worker);
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
   const [before] = worker.files.keys();
@@ -187,8 +189,8 @@ test('a skipped range leaves no file in the object store, despite late uploads a
   await cluster.runFor(2 * everyMs);
   const orphans = [...worker.files].filter(([name]) => name !== before);
   expect(orphans).toHaveLength(1);
-  const expected = asIndex(cluster.leader?.opened.archive.status?.archivedTo ?? 0);
-  await cluster.scheduler.complete(cluster.nodes[0].opened.archive.change({ what: 'skip', expected }));
+  const expected = asIndex(cluster.leader?.runningStore.archive.status?.archivedTo ?? 0);
+  await cluster.scheduler.complete(cluster.nodes[0].runningStore.archive.change({ what: 'skip', expected }));
   worker.write = write;
   await cluster.runFor(2_000);
   expect([...worker.files.keys()]).toEqual([before]);
@@ -197,14 +199,14 @@ test('a skipped range leaves no file in the object store, despite late uploads a
   for (const [name, entries] of orphans) worker.files.set(name, entries);
   const { leader } = cluster;
   leader?.crash();
-  await cluster.until(() => cluster.leader !== null && cluster.leader.opened.ready);
+  await cluster.runUntil(() => cluster.leader !== null && cluster.leader.runningStore.ready);
   await cluster.runFor(2_000);
   expect([...worker.files.keys()]).toEqual([before]);
 
   for (const [name, entries] of orphans) worker.files.set(name, entries);
   await cluster.writeFor(2, 20);
   await cluster.runFor(2 * everyMs);
-  const files = cluster.leader?.opened.archive.files ?? [];
+  const files = cluster.leader?.runningStore.archive.files ?? [];
   expect(files).toHaveLength(2);
   expect([...worker.files.keys()].toSorted()).toEqual(files.map(({ name }) => name));
 });
@@ -216,12 +218,12 @@ test('with retention rules, a writer also reads the blocks adjacent to its range
     [{ service: '*', days: 2 }],
   );
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(22, 1);
   // The last file is written even though writes have stopped.
   await cluster.runFor(3 * everyMs);
   expect(cluster.spans).toHaveLength(22);
-  expect(cluster.leader?.opened.cluster.status.retention.trimmedTo).toBeGreaterThan(10);
+  expect(cluster.leader?.runningStore.cluster.status.retention.trimmedTo).toBeGreaterThan(10);
   const { files, adjacentEntries } = cluster.worker;
   const all = [...files.values()].flat();
   expect(files.size).toBeGreaterThan(3);
@@ -242,27 +244,29 @@ test('a leader without --archive warns that expiry is blocked, until the archive
     tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 },
   });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(2, 1);
   for (const node of cluster.nodes) {
     await cluster.scheduler.complete(node.stop());
     node.archive = null;
     await cluster.start(node);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
   }
   await cluster.writeFor(20, 10);
-  const getStatus = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
+  const getStatus = (): ArchiveStatus | null => cluster.leader?.runningStore.archive.status ?? null;
   expect(getStatus()).toMatchObject({ place: null, holdsBack: true });
   expect(getStatus()?.alarm).toContain('`quorate archive stop`');
   expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
-  const warnings = cluster.leader?.log.filter((line) => line.startsWith('warn: the leader runs without --archive'));
+  const warnings = cluster.leader?.logLines.filter((line) =>
+    line.startsWith('warn: the leader runs without --archive'),
+  );
   expect(warnings).toHaveLength(1);
-  const getTrimmedIndex = (): number => cluster.leader?.opened.cluster.status.retention.trimmedTo ?? 0;
+  const getTrimmedIndex = (): number => cluster.leader?.runningStore.cluster.status.retention.trimmedTo ?? 0;
   const before = getTrimmedIndex();
 
   const [follower] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode];
   const expected = asIndex(getStatus()?.archivedTo ?? 0);
-  await cluster.scheduler.complete(follower.opened.archive.change({ what: 'stop', expected }));
+  await cluster.scheduler.complete(follower.runningStore.archive.change({ what: 'stop', expected }));
   await cluster.runFor(20_000);
   expect(getStatus()).toMatchObject({ holdsBack: false, alarm: null, lagMs: 0 });
   expect(getTrimmedIndex()).toBeGreaterThan(before);
@@ -276,10 +280,10 @@ test('a lagging archive reports its throughput, and when the disk will be full',
   });
   worker.delay = () => new Promise((resolve) => void cluster.scheduler.after(1_000, resolve));
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
-  const getStatus = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
+  const getStatus = (): ArchiveStatus | null => cluster.leader?.runningStore.archive.status ?? null;
   expect(getStatus()?.alarm).toBeNull();
   // The writer archives at least one span per second.
   expect(getStatus()?.spansPerHour).toBeGreaterThan(2_000);
@@ -291,7 +295,7 @@ test('a lagging archive reports its throughput, and when the disk will be full',
   expect(getStatus()?.alarm).toMatch(
     /^the archive is 2\d min(?: \d+ s)? behind: the bucket does not answer\. .* and the disk of the leader will be full in about \d+ /,
   );
-  expect(cluster.leader?.log.filter((line) => line.startsWith('warn: the archive is 2'))).toHaveLength(1);
+  expect(cluster.leader?.logLines.filter((line) => line.startsWith('warn: the archive is 2'))).toHaveLength(1);
 });
 
 test('followers write files for a lagging archive, and a late or incorrect write does no harm', async () => {
@@ -311,7 +315,7 @@ test('followers write files for a lagging archive, and a late or incorrect write
     node.archive = { location: 'memory', settings: { everyMs, keep: [] }, worker: nodeWorker };
   }
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
   const fallBehind = async (firstTrace: number): Promise<void> => {
@@ -353,7 +357,7 @@ test('followers write files for a lagging archive, and a late or incorrect write
   expect(writerIds).toContain(other.id);
   expect(cluster.spans).toHaveLength(77);
   expect(new Set(cluster.spans).size).toBe(77);
-  const files = cluster.leader?.opened.archive.files ?? [];
+  const files = cluster.leader?.runningStore.archive.files ?? [];
   expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()].toSorted());
   expect(await worker.hasFiles(files)).toBe(true);
 });
@@ -362,7 +366,7 @@ test('purges a deleted trace from all files, including one that a former leader 
   const worker = new MemoryWorker();
   const cluster = new ArchivingCluster(worker, { tuning: { archiveSweepAfterMs: 20_000 } });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.writeFor(12, 1);
   const before = new Map(worker.files);
   expect(before.size).toBeGreaterThan(1);
@@ -370,20 +374,20 @@ test('purges a deleted trace from all files, including one that a former leader 
   const deleteTraces = async (...traces: readonly number[]): Promise<void> => {
     const traceIds = Buffer.concat(traces.map((trace) => makeTraceId(trace)));
     const request = { traceIds, spans: traces.length, ticket: null, by: null };
-    await cluster.scheduler.complete(node.opened.deletions.deleteTraces(request));
+    await cluster.scheduler.complete(node.runningStore.deletions.deleteTraces(request));
   };
   const getProgress = (): ReturnType<Archive['getPurgeProgress']> =>
-    node.opened.archive.getPurgeProgress(node.opened.deletions.all.at(-1)?.index ?? asIndex(0));
+    node.runningStore.archive.getPurgeProgress(node.runningStore.deletions.all.at(-1)?.index ?? asIndex(0));
 
   await deleteTraces(2);
-  await cluster.until(() => getProgress()?.sinceMs != null);
+  await cluster.runUntil(() => getProgress()?.sinceMs != null);
   expect(getProgress()).toMatchObject({ files: 1, left: 0, failure: null });
   const names = [...before.keys()].filter((name) => !worker.files.has(name));
   expect(names).toHaveLength(1);
   await cluster.runFor(3 * everyMs);
   // The trace is gone, whether or not it had been archived before the deletion.
   expect(cluster.spans).toHaveLength(11);
-  const files = await cluster.scheduler.complete(node.opened.archive.loadFiles());
+  const files = await cluster.scheduler.complete(node.runningStore.archive.loadFiles());
   expect(files.map(({ name }) => name).toSorted()).toEqual([...worker.files.keys()].toSorted());
 
   // A paused upload finishes after the deletion.
@@ -394,12 +398,12 @@ test('purges a deleted trace from all files, including one that a former leader 
   // While the object store is down, the purge progress reports the failure.
   worker.fault = 'the bucket does not answer';
   await deleteTraces(3, 4);
-  await cluster.until(
+  await cluster.runUntil(
     () =>
-      cluster.leader?.opened.archive.getPurgeProgress(node.opened.deletions.all[1]?.index ?? asIndex(0))?.failure !=
-      null,
+      cluster.leader?.runningStore.archive.getPurgeProgress(node.runningStore.deletions.all[1]?.index ?? asIndex(0))
+        ?.failure != null,
   );
   worker.fault = null;
-  await cluster.until(() => getProgress()?.sinceMs != null);
+  await cluster.runUntil(() => getProgress()?.sinceMs != null);
   expect(cluster.spans).toHaveLength(9);
 });

@@ -14,7 +14,7 @@ async function startCluster(
   const archive = { location: 'memory', settings: { everyMs: 20_000, keep: [] }, worker };
   const cluster = new StoreCluster({ logVerifyBytes, archive });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   return { cluster, worker };
 }
 
@@ -26,18 +26,18 @@ test('reports an entry that is corrupt on all nodes, and lets an operator skip t
   await cluster.runFor(1_000);
   for (const member of cluster.nodes) {
     member.crash();
-    member.flipEntry(corruptIndex);
+    member.corruptEntry(corruptIndex);
   }
   await cluster.start(...cluster.nodes);
-  await cluster.until(() => cluster.leader !== null);
+  await cluster.runUntil(() => cluster.leader !== null);
   await cluster.runFor(15_000);
-  const getStatus = (): ArchiveStatus | null => cluster.leader?.opened.archive.status ?? null;
+  const getStatus = (): ArchiveStatus | null => cluster.leader?.runningStore.archive.status ?? null;
   expect(getStatus()?.failure).toContain(`log entry ${corruptIndex} is damaged`);
   expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
 
-  const expected = getStatus()?.archivedTo ?? node.opened.archive.status?.archivedTo;
+  const expected = getStatus()?.archivedTo ?? node.runningStore.archive.status?.archivedTo;
   if (expected === undefined) throw new Error('there is an archive');
-  await cluster.scheduler.complete(node.opened.archive.change({ what: 'skip', expected }));
+  await cluster.scheduler.complete(node.runningStore.archive.change({ what: 'skip', expected }));
   await cluster.runFor(30_000);
   expect(getStatus()).toMatchObject({ failure: null, lagMs: 0 });
   expect([...worker.files.values()].flat().map(({ index }) => index)).toEqual([indexByTrace.get(3)]);
@@ -57,6 +57,6 @@ test("reads the file list from the log if the journal's copies are lost", async 
   // Start only one node, so that no peer can supply the journal entries.
   await cluster.start(cluster.nodes[0]);
   await cluster.runFor(1_000);
-  const files = await cluster.scheduler.complete(cluster.nodes[0].opened.archive.loadFiles());
+  const files = await cluster.scheduler.complete(cluster.nodes[0].runningStore.archive.loadFiles());
   expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()]);
 });

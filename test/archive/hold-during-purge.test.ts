@@ -14,7 +14,7 @@ test('a hold placed during a purge does not leave the deleted trace in the archi
     tuning: { archiveAroundMs: 1_000 },
   });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(2_000);
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3]);
@@ -28,7 +28,7 @@ test('a hold placed during a purge does not leave the deleted trace in the archi
   worker.delay = async () => {
     purgeCount += 1;
     if (purgeCount > 1) return;
-    const { archive } = node.opened;
+    const { archive } = node.runningStore;
     await archive.change({
       what: 'hold',
       traceId: toHexTraceId(3),
@@ -38,7 +38,7 @@ test('a hold placed during a purge does not leave the deleted trace in the archi
     });
   };
   await cluster.scheduler.complete(
-    node.opened.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
+    node.runningStore.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
   );
   await cluster.runFor(60_000);
   expect(findFilesWithTrace(1)).toEqual([]);

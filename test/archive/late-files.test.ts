@@ -38,7 +38,7 @@ test('the entry that replaces one late file does not mark the other as purged', 
     tuning: { archiveAroundMs: 1_000 },
   });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(2_000);
   const leader = cluster.leader ?? cluster.nodes[0];
   const uploaded = Promise.withResolvers<void>();
@@ -51,9 +51,14 @@ test('the entry that replaces one late file does not mark the other as purged', 
   await cluster.scheduler.complete(uploaded.promise);
 
   // The upload finishes before the `erase` entry is applied, so the log cannot record the files immediately.
-  const deletion = leader.opened.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null });
+  const deletion = leader.runningStore.deletions.deleteTraces({
+    traceIds: makeTraceId(1),
+    spans: 1,
+    ticket: null,
+    by: null,
+  });
   await cluster.scheduler.complete(deletion, () => {
-    if (leader.log.includes('info: traces are deleted')) response.resolve();
+    if (leader.logLines.includes('info: traces are deleted')) response.resolve();
     return false;
   });
   await cluster.runFor(60_000);

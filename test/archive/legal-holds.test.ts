@@ -29,7 +29,7 @@ class HoldCluster extends StoreCluster {
 
   async startAll(): Promise<void> {
     await this.start(...this.nodes);
-    await this.caughtUp();
+    await this.waitUntilCaughtUp();
     await this.runFor(2_000);
   }
 
@@ -39,7 +39,7 @@ class HoldCluster extends StoreCluster {
 
   /** Resolves with the error message if the hold is rejected, or with null on success. */
   async hold(trace: number, ticket: string, via = this.follower): Promise<string | null> {
-    const { archive } = via.opened;
+    const { archive } = via.runningStore;
     const change = {
       what: 'hold',
       traceId: toHexTraceId(trace),
@@ -52,7 +52,7 @@ class HoldCluster extends StoreCluster {
 
   async release(trace: number, ticket: string | null = null, via = this.follower): Promise<string | null> {
     const change = { what: 'release', traceId: toHexTraceId(trace), ticket } as const;
-    return this.scheduler.complete(via.opened.archive.change(change).then(() => null, getMessage));
+    return this.scheduler.complete(via.runningStore.archive.change(change).then(() => null, getMessage));
   }
 
   /**
@@ -66,9 +66,9 @@ class HoldCluster extends StoreCluster {
     await this.runFor(2 * everyMs + 2_000);
     const { leader } = this;
     leader?.crash();
-    await this.until(() => this.leader !== null && this.leader.opened.ready);
+    await this.runUntil(() => this.leader !== null && this.leader.runningStore.ready);
     if (leader !== null) await this.start(leader);
-    await this.caughtUp();
+    await this.waitUntilCaughtUp();
     await this.runFor(5_000);
   }
 
@@ -99,10 +99,10 @@ test('a held trace, including its later spans, outlives its files and expires wh
   expect(cluster.findFilesWithTrace(3)).toEqual([]);
   const heldCopies = cluster.findFilesWithTrace(1);
   expect(heldCopies.map(parseHeldTraceId)).toEqual([toHexTraceId(1), toHexTraceId(1)]);
-  for (const { opened } of cluster.nodes) {
-    const files = await cluster.scheduler.complete(opened.archive.loadFiles());
+  for (const { runningStore } of cluster.nodes) {
+    const files = await cluster.scheduler.complete(runningStore.archive.loadFiles());
     expect(files.map(({ name }) => name)).toEqual(expect.arrayContaining([...heldCopies]));
-    expect(opened.archive.holds).toMatchObject([{ traceId: toHexTraceId(1), ticket: 'case 12', by: 'ada' }]);
+    expect(runningStore.archive.holds).toMatchObject([{ traceId: toHexTraceId(1), ticket: 'case 12', by: 'ada' }]);
   }
   await cluster.advanceDays(400, 11);
   expect(cluster.findFilesWithTrace(1)).toEqual(heldCopies);
@@ -110,7 +110,7 @@ test('a held trace, including its later spans, outlives its files and expires wh
   expect(await cluster.release(1)).toBeNull();
   await cluster.runFor(5_000);
   expect(cluster.findFilesWithTrace(1)).toEqual([]);
-  expect(cluster.leader?.opened.archive.files.map(({ name }) => name)).toEqual([...cluster.worker.files.keys()]);
+  expect(cluster.leader?.runningStore.archive.files.map(({ name }) => name)).toEqual([...cluster.worker.files.keys()]);
 });
 
 test('a trace can be held under several tickets, which are released independently', async () => {
@@ -119,7 +119,7 @@ test('a trace can be held under several tickets, which are released independentl
   expect(await cluster.hold(1, 'a')).toBeNull();
   expect(await cluster.hold(1, 'a')).toBeNull();
   expect(await cluster.hold(1, 'b', cluster.leader as ClusterNode)).toBeNull();
-  const { archive } = cluster.follower.opened;
+  const { archive } = cluster.follower.runningStore;
   await cluster.runFor(500);
   expect(listTickets(archive.holds)).toEqual(['a', 'b']);
   expect(await cluster.release(1)).toContain('is held for "a" and "b"');
@@ -161,7 +161,7 @@ test('rejects a skip or stop that would lose spans of a held trace', async () =>
   expect(await cluster.hold(1, 'case 12')).toBeNull();
   worker.fault = 'the bucket does not answer';
   const abandon = async (what: 'skip' | 'stop'): Promise<string | null> => {
-    const { archive } = cluster.follower.opened;
+    const { archive } = cluster.follower.runningStore;
     const expected = asIndex(archive.status?.archivedTo ?? 0);
     return cluster.scheduler.complete(archive.change({ what, expected }).then(() => null, getMessage));
   };
@@ -175,7 +175,7 @@ test('rejects a skip or stop that would lose spans of a held trace', async () =>
     await cluster.scheduler.complete(node.stop());
     node.archive = null;
     await cluster.start(node);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
   }
   expect(await abandon('stop')).toContain('held for "case 12" would lose spans');
   expect(await cluster.release(1)).toBeNull();
@@ -191,12 +191,12 @@ test('the journal drops old hold records, and a restarted node still has all act
   for (let trace = 1; trace <= count; trace += 1) expect(await cluster.hold(trace, `case ${trace}`)).toBeNull();
   for (let trace = 1; trace <= count; trace += 1) if (trace % 10 > 0) expect(await cluster.release(trace)).toBeNull();
   await cluster.start(downNode);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(1_000);
   const remaining = ['case 10', 'case 20', 'case 30', 'case 40', 'case 50', 'case 60', 'case 70'];
-  for (const { opened, disk } of cluster.nodes) {
-    await cluster.scheduler.complete(opened.archive.loadFiles());
-    expect(listTickets(opened.archive.holds)).toEqual(remaining);
+  for (const { runningStore, disk } of cluster.nodes) {
+    await cluster.scheduler.complete(runningStore.archive.loadFiles());
+    expect(listTickets(runningStore.archive.holds)).toEqual(remaining);
     // Records before the latest full list of holds have been dropped.
     const copies = disk
       .entries('log')

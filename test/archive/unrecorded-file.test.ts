@@ -17,18 +17,18 @@ test('a purge is not complete while an unrecorded file contains the deleted trac
   const archive = { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker };
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, archive });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(2_000);
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2]);
   const traceId = Buffer.from(makeTraceId(1)).toString('hex');
   const isStored = (): boolean => [...worker.files.values()].flat().some(({ payload }) => hasTrace(payload, traceId));
-  await cluster.until(isStored);
-  const { deletions } = node.opened;
+  await cluster.runUntil(isStored);
+  const { deletions } = node.runningStore;
   await cluster.scheduler.complete(
     deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
   );
-  const getProgress = () => deletions.all.map(({ index }) => node.opened.archive.getPurgeProgress(index))[0];
+  const getProgress = () => deletions.all.map(({ index }) => node.runningStore.archive.getPurgeProgress(index))[0];
   await cluster.runFor(20_000);
   expect([isStored(), getProgress()]).toMatchObject([true, { sinceMs: null }]);
   writeSpy.mockRestore();

@@ -1,4 +1,4 @@
-/** Exports on their way into blocks: what waits, what is refused, and in what slices large ones are walked. */
+/** The ingest path from exports to blocks: batching, backpressure, and time slicing of large exports. */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
@@ -49,33 +49,33 @@ function setUp() {
   return { clock, ingest, proposals, payloads, cluster, slices: () => slices };
 }
 
-/** Fills a block by itself. */
-const large = exportOf(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
-const turns = async (count = 40): Promise<void> => {
+/** An export that fills a whole block. */
+const largeExport = exportOf(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
+const runEventLoop = async (count = 40): Promise<void> => {
   for (let turn = 0; turn < count; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 };
 
-test('behind once the longest-waiting export has waited too long for a block, and no longer when it has one', async () => {
+test('reports being behind while the oldest export has waited too long for a block', async () => {
   const { clock, ingest, proposals } = setUp();
-  const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () => ingest.write(large));
-  await turns();
+  const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () => ingest.write(largeExport));
+  await runEventLoop();
   expect(ingest.isBehind).toBe(false);
   clock.pass(limits.queueWaitMsMax + 1);
   expect(ingest.isBehind).toBe(true);
-  for (let answered = 0; answered < writes.length; answered += 1) {
-    proposals[answered]?.('committed');
-    await turns();
+  for (let committed = 0; committed < writes.length; committed += 1) {
+    proposals[committed]?.('committed');
+    await runEventLoop();
   }
   expect(ingest.isBehind).toBe(false);
   expect((await Promise.all(writes)).map(({ accepted }) => accepted)).toEqual(writes.map(() => 1));
 });
 
-test('a write that is in no block at its deadline leaves the queue with it', async () => {
+test('removes a write from the queue if it is not in a block by its deadline', async () => {
   const { clock, ingest } = setUp();
   const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () =>
-    ingest.write(large).catch((error: unknown) => error),
+    ingest.write(largeExport).catch((error: unknown) => error),
   );
-  await turns();
+  await runEventLoop();
   clock.pass(limits.writeDeadlineMs);
   for (const outcome of await Promise.all(writes)) expect(outcome).toMatchObject({ code: 'unavailable' });
   expect(ingest.isBehind).toBe(false);
@@ -85,60 +85,60 @@ test.each([
   ['small exports', exportOf(spanFields())],
   ['exports of 100 KiB', exportOf(spanFields(bytesField(5, 'n'.repeat(100 * 1_024))))],
 ])(
-  'clients with %s that were answered together share a block, and do not wait long for a late one',
+  'batches %s from clients that were acknowledged together, and waits only briefly for a late client',
   async (_, body) => {
     const { clock, ingest, proposals } = setUp();
     const write = async (): Promise<unknown> => ingest.write(body);
-    const answerLast = async (): Promise<void> => {
+    const commitLast = async (): Promise<void> => {
       proposals.at(-1)?.('committed');
-      await turns();
+      await runEventLoop();
     };
     void [write(), write()];
-    await turns();
-    await answerLast();
+    await runEventLoop();
+    await commitLast();
     void write();
-    await turns();
+    await runEventLoop();
     expect(proposals).toHaveLength(1);
     void write();
-    await turns();
+    await runEventLoop();
     expect(proposals).toHaveLength(2);
-    await answerLast();
+    await commitLast();
     void write();
-    await turns();
+    await runEventLoop();
     expect(proposals).toHaveLength(2);
     clock.pass(limits.returnMsMax);
-    await turns();
+    await runEventLoop();
     expect(proposals).toHaveLength(3);
-    await answerLast();
-    // It was answered alone.
+    await commitLast();
+    // The last block had a single client, so there is no other client to wait for.
     void write();
-    await turns();
+    await runEventLoop();
     expect(proposals).toHaveLength(4);
   },
 );
 
-test('a large export is walked in slices, a usual one at once', async () => {
+test('walks a large export in time slices, and a typical one synchronously', async () => {
   const { ingest, proposals, slices } = setUp();
   const small = ingest.write(exportOf(spanFields()));
-  await turns();
+  await runEventLoop();
   proposals[0]?.('committed');
   await small;
   expect(slices()).toBe(0);
-  const wide = ingest.write(exportOf(...Array.from({ length: 20_000 }, () => spanFields())));
-  await turns();
+  const manySpans = ingest.write(exportOf(...Array.from({ length: 20_000 }, () => spanFields())));
+  await runEventLoop();
   proposals[1]?.('committed');
-  expect(await wide).toMatchObject({ accepted: 20_000, rejected: 0, firstMessage: null });
+  expect(await manySpans).toMatchObject({ accepted: 20_000, rejected: 0, firstMessage: null });
   expect(slices()).toBeGreaterThan(5);
 });
 
-test('blocks have rows from the moment on in which the format level is raised (invariant U2)', async () => {
+test('writes rollups into blocks as soon as the format level is raised (invariant U2)', async () => {
   const { ingest, proposals, payloads, cluster } = setUp();
-  // Blocks of one frame have no summary.
+  // The export must span several frames, because single-frame blocks have no summary.
   const spans = Array.from({ length: 20 }, () => spanFields(bytesField(5, 'n'.repeat(10_000))));
   for (const level of [formatLevelOfRollups - 1, formatLevelOfRollups]) {
     cluster.formatLevel = level;
     const written = ingest.write(exportOf(...spans));
-    await turns();
+    await runEventLoop();
     proposals.at(-1)?.('committed');
     await written;
   }
@@ -147,12 +147,12 @@ test('blocks have rows from the moment on in which the format level is raised (i
   expect(summaries.map((summary) => summary?.rollups === null)).toEqual([true, false]);
 });
 
-test('a committed export is not acknowledged while the node still fetches tombstones, but one in mode ap is', async () => {
+test('does not acknowledge a committed export while tombstones are being fetched, but does acknowledge one in mode ap', async () => {
   const { ingest, proposals, cluster } = setUp();
   cluster.lacksTombstones = true;
   const write = async (outcome: ProposalOutcome): Promise<unknown> => {
     const result = ingest.write(exportOf(spanFields())).catch((error: unknown) => error);
-    await turns();
+    await runEventLoop();
     proposals.at(-1)?.(outcome);
     return result;
   };

@@ -1,29 +1,31 @@
-/** A leader that is missed for a moment is waited for; one that is missed for longer is told to clients at once. */
+/** Requests wait through a brief loss of the leader. After a longer one, they fail immediately. */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { type ClusterNode, readyStage, smallExport } from './store-cluster.ts';
+import { type ClusterNode, startReadyCluster, createSmallExport } from './store-cluster.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 
-/** What a write and a linearizable read through `node` came to, in the order in which they were answered. */
-function askBoth({ opened }: ClusterNode): string[] {
-  const answers: string[] = [];
-  const note = (what: string) => (error: unknown) => answers.push(`${what}: ${String(error)}`);
-  opened.write(smallExport(7)).then(() => answers.push('write: ok'), note('write'));
-  opened.read(makeTraceId(7), 'linearizable').then(() => answers.push('read: ok'), note('read'));
-  return answers;
+/**
+ * Starts a write and a linearizable read on a node. Their outcomes are added to the returned array as they complete.
+ */
+function startWriteAndRead({ runningStore }: ClusterNode): string[] {
+  const outcomes: string[] = [];
+  const recordError = (operation: string) => (error: unknown) => outcomes.push(`${operation}: ${String(error)}`);
+  runningStore.write(createSmallExport(7)).then(() => outcomes.push('write: ok'), recordError('write'));
+  runningStore.read(makeTraceId(7), 'linearizable').then(() => outcomes.push('read: ok'), recordError('read'));
+  return outcomes;
 }
 
-test('an election is ridden out', async () => {
-  const { cluster, leader, followers } = await readyStage(500);
+test('completes requests that arrive during an election', async () => {
+  const { cluster, leader, followers } = await startReadyCluster(500);
   leader.crash();
-  const answers = followers.map(askBoth);
-  await cluster.until(() => answers.flat().length === 4);
-  expect(answers.flat().toSorted()).toEqual(['read: ok', 'read: ok', 'write: ok', 'write: ok']);
+  const outcomes = followers.map(startWriteAndRead);
+  await cluster.runUntil(() => outcomes.flat().length === 4);
+  expect(outcomes.flat().toSorted()).toEqual(['read: ok', 'read: ok', 'write: ok', 'write: ok']);
 });
 
-test('without a majority clients hear it before the deadline, and later ones at once', async () => {
-  const { cluster, leader, followers } = await readyStage(500);
-  const [alone, other] = followers;
+test('without a quorum, fails pending requests before their deadline and new ones immediately', async () => {
+  const { cluster, leader, followers } = await startReadyCluster(500);
+  const [survivor, other] = followers;
   leader.crash();
   other.crash();
   const noMajority = [
@@ -31,20 +33,20 @@ test('without a majority clients hear it before the deadline, and later ones at 
     expect.stringContaining('no majority of the voters can be reached'),
   ];
   const sentMs = cluster.scheduler.nowMs;
-  const waiting = askBoth(alone);
-  await cluster.until(() => waiting.length === 2);
+  const waiting = startWriteAndRead(survivor);
+  await cluster.runUntil(() => waiting.length === 2);
   expect(waiting).toEqual(noMajority);
   expect(cluster.scheduler.nowMs - sentMs).toBeGreaterThanOrEqual(limits.leaderlessMs);
   expect(cluster.scheduler.nowMs - sentMs).toBeLessThan(limits.writeDeadlineMs - 1_000);
-  expect(alone.opened.admissionError).toMatchObject({ code: 'unavailable' });
-  const late = askBoth(alone);
+  expect(survivor.runningStore.admissionError).toMatchObject({ code: 'unavailable' });
+  const late = startWriteAndRead(survivor);
   await cluster.runFor(10);
   expect(late).toEqual(noMajority);
 
   await cluster.start(other);
-  await cluster.until(() => alone.opened.ready);
-  expect(alone.opened.admissionError).toBeNull();
-  const back = askBoth(alone);
-  await cluster.until(() => back.length === 2);
-  expect(back.toSorted()).toEqual(['read: ok', 'write: ok']);
+  await cluster.runUntil(() => survivor.runningStore.ready);
+  expect(survivor.runningStore.admissionError).toBeNull();
+  const afterRecovery = startWriteAndRead(survivor);
+  await cluster.runUntil(() => afterRecovery.length === 2);
+  expect(afterRecovery.toSorted()).toEqual(['read: ok', 'write: ok']);
 });

@@ -1,310 +1,327 @@
-/** A damaged entry inside the log is repaired from a peer by hash, and costs neither vote nor lead (rule A4, invariant X4). */
+/**
+ * A corrupt entry inside the log is repaired from a peer by its hash. The node can still vote and lead (rule A4,
+ * invariant X4).
+ */
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { type ClusterNode, StoreCluster } from './store-cluster.ts';
 
-const traces = Array.from({ length: 12 }, (_, at) => at + 1);
+const traces = Array.from({ length: 12 }, (_, position) => position + 1);
 
-interface Stage {
+interface RepairFixture {
   readonly cluster: StoreCluster;
   readonly leader: ClusterNode;
   readonly followers: readonly [ClusterNode, ClusterNode];
-  /** The entry that holds trace 4: old, and between two of its term. */
-  readonly old: number;
+  /** The index of the entry with trace 4. It is old, and both of its neighbors have the same term. */
+  readonly oldIndex: number;
 }
 
-/** Bytes of the log that are verified at open. With few, an old entry is met damaged when it is read; else it is a hole from the start. */
-const fewEntries = 600;
-const allEntries = 1e6;
+/**
+ * Values for `logVerifyBytes`. With a short verified tail, corruption in an old entry is detected only when the entry
+ * is read. Otherwise the entry is a hole from startup.
+ */
+const verifyTailOnly = 600;
+const verifyWholeLog = 1e6;
 
-/** A cluster that holds twelve traces, each in an entry of its own, and in the flushed index of every node that runs. */
-async function twelveTraces({ lateFollower = false, logVerifyBytes = fewEntries } = {}): Promise<Stage> {
+/** Starts a cluster with twelve traces, each in a separate entry and in the flushed index of every running node. */
+async function startClusterWithTraces({
+  lateFollower = false,
+  logVerifyBytes = verifyTailOnly,
+} = {}): Promise<RepairFixture> {
   const cluster = new StoreCluster({ logVerifyBytes });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   const { leader } = cluster;
-  if (leader === null) throw new Error('somebody leads');
-  const [one, two] = cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode];
-  if (lateFollower) two.crash();
-  const entryOf = await cluster.write(leader, traces);
-  await cluster.caughtUp();
-  // So long that indexes are flushed and commit indexes stand in the hard states.
+  if (leader === null) throw new Error('the cluster has no leader');
+  const [firstFollower, secondFollower] = cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode];
+  if (lateFollower) secondFollower.crash();
+  const indexByTrace = await cluster.write(leader, traces);
+  await cluster.waitUntilCaughtUp();
+  // Long enough to flush the indexes, and to persist the commit index in the hard states.
   await cluster.runFor(1_000);
-  return { cluster, leader, followers: [one, two], old: entryOf.get(4) ?? 0 };
+  return { cluster, leader, followers: [firstFollower, secondFollower], oldIndex: indexByTrace.get(4) ?? 0 };
 }
 
-const flip = (node: ClusterNode, index: number): void => node.flipEntry(index);
+const corrupt = (node: ClusterNode, index: number): void => node.corruptEntry(index);
 const lose = (node: ClusterNode, index: number): void => node.loseEntry(index);
-const damages = [
-  ['below the verified tail, flipped', fewEntries, flip],
-  ['below the verified tail, lost', fewEntries, lose],
-  ['in the verified tail, flipped', allEntries, flip],
-  ['in the verified tail, lost', allEntries, lose],
+const faults = [
+  ['that is corrupt below the verified tail', verifyTailOnly, corrupt],
+  ['that is missing below the verified tail', verifyTailOnly, lose],
+  ['that is corrupt in the verified tail', verifyWholeLog, corrupt],
+  ['that is missing in the verified tail', verifyWholeLog, lose],
 ] as const;
 
-function expectRepaired(node: ClusterNode, like: ClusterNode, index: number): void {
-  expect(node.entryOnDisk(index)).toBe(like.entryOnDisk(index));
+function expectRepaired(node: ClusterNode, reference: ClusterNode, index: number): void {
+  expect(node.readEntryFromDisk(index)).toBe(reference.readEntryFromDisk(index));
   expect(node.store?.cluster.logRepairs).toMatchObject({ damaged: 0 });
-  expect(node.log).toContain('info: a damaged log entry was repaired');
+  expect(node.logLines).toContain('info: a damaged log entry was repaired');
   expect(node.failure).toBeNull();
 }
 
-describe.each(damages)('an old entry %s', (_, logVerifyBytes, damage) => {
-  test.each(['follower', 'leader'] as const)('on the %s: a read there is answered whole', async (who) => {
-    const { cluster, leader, followers, old } = await twelveTraces({ logVerifyBytes });
-    const victim = who === 'leader' ? leader : followers[0];
-    victim.crash();
-    damage(victim, old);
-    await cluster.start(victim);
-    expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
-    await cluster.caughtUp();
-    expect(await cluster.textsOf(victim, 4)).toEqual(['span of 4']);
-    expectRepaired(victim, followers[1], old);
-    expect(victim.store?.cluster.logRepairs.repaired).toBe(1);
-    expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
-  });
+describe.each(faults)('an old entry %s', (_, logVerifyBytes, injectFault) => {
+  test.each(['follower', 'leader'] as const)(
+    'is repaired on the %s, which then returns the complete trace',
+    async (role) => {
+      const { cluster, leader, followers, oldIndex } = await startClusterWithTraces({ logVerifyBytes });
+      const victim = role === 'leader' ? leader : followers[0];
+      victim.crash();
+      injectFault(victim, oldIndex);
+      await cluster.start(victim);
+      expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
+      await cluster.waitUntilCaughtUp();
+      expect(await cluster.readSpanNames(victim, 4)).toEqual(['span of 4']);
+      expectRepaired(victim, followers[1], oldIndex);
+      expect(victim.store?.cluster.logRepairs.repaired).toBe(1);
+      expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
+    },
+  );
 
-  test('on the one node that can lead: it does, and brings the others up once somebody has the entry', async () => {
-    const { cluster, leader, followers, old } = await twelveTraces({ lateFollower: true, logVerifyBytes });
+  test('does not prevent the only eligible node from leading, and is replicated once an intact copy is available', async () => {
+    const { cluster, leader, followers, oldIndex } = await startClusterWithTraces({
+      lateFollower: true,
+      logVerifyBytes,
+    });
     const [third, late] = followers;
     leader.crash();
     third.crash();
-    damage(leader, old);
+    injectFault(leader, oldIndex);
     await cluster.start(leader, late);
-    await cluster.until(() => leader.store?.cluster.replicaStatus?.role === 'leader');
+    await cluster.runUntil(() => leader.store?.cluster.replicaStatus?.role === 'leader');
     await cluster.runFor(4_000);
     expect(leader.store?.cluster.replicaStatus?.role).toBe('leader');
-    expect(late.store?.cluster.replicaStatus?.last).toBe(old - 1);
+    expect(late.store?.cluster.replicaStatus?.last).toBe(oldIndex - 1);
     expect(leader.store?.cluster.logRepairs).toEqual({ damaged: 1, repaired: 0 });
-    expect(leader.log.filter((line) => line.startsWith('error'))).toEqual([
+    expect(leader.logLines.filter((line) => line.startsWith('error'))).toEqual([
       'error: no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
     ]);
     await cluster.start(third);
-    await cluster.caughtUp();
-    expectRepaired(leader, third, old);
-    expect(await cluster.textsOf(late, 4)).toEqual(['span of 4']);
+    await cluster.waitUntilCaughtUp();
+    expectRepaired(leader, third, oldIndex);
+    expect(await cluster.readSpanNames(late, 4)).toEqual(['span of 4']);
   });
 
-  test('with nobody else there: a read ends with a clear sentence at its deadline, and heals when one returns', async () => {
-    const { cluster, leader, followers, old } = await twelveTraces({ logVerifyBytes });
+  test('fails a read at its deadline while no peer is reachable, and is repaired when one returns', async () => {
+    const { cluster, leader, followers, oldIndex } = await startClusterWithTraces({ logVerifyBytes });
     for (const node of cluster.nodes) node.crash();
-    damage(leader, old);
+    injectFault(leader, oldIndex);
     await cluster.start(leader);
     const startMs = cluster.scheduler.nowMs;
     await expect(cluster.read(leader, 4, 'stale')).rejects.toMatchObject({
       code: 'unavailable',
-      message: `log entry ${old} is damaged on this node, which is getting it from another node: ask another node, or retry later`,
+      message: `log entry ${oldIndex} is damaged on this node, which is getting it from another node: ask another node, or retry later`,
     });
-    // To the nanosecond: simulated times are fractions, and the last digit of a deadline is rounded.
+    // Round to nanoseconds, because simulated times are floating-point numbers.
     const waitedMs = Math.round(1e6 * (cluster.scheduler.nowMs - startMs)) / 1e6;
     expect(waitedMs).toBeGreaterThanOrEqual(limits.readDeadlineMs);
     expect(waitedMs).toBeLessThan(limits.readDeadlineMs + 50);
     await cluster.start(followers[0]);
-    await cluster.caughtUp();
-    expect(await cluster.textsOf(leader, 4)).toEqual(['span of 4']);
-    expectRepaired(leader, followers[0], old);
+    await cluster.waitUntilCaughtUp();
+    expect(await cluster.readSpanNames(leader, 4)).toEqual(['span of 4']);
+    expectRepaired(leader, followers[0], oldIndex);
   });
 });
 
-describe('damage in many places', () => {
-  test('neighbours: the highest is named first, the others one by one below it', async () => {
-    const { cluster, followers, old } = await twelveTraces();
-    const [victim, whole] = followers;
+describe('several corrupt entries', () => {
+  test('repairs adjacent entries one by one, starting with the highest', async () => {
+    const { cluster, followers, oldIndex } = await startClusterWithTraces();
+    const [victim, healthy] = followers;
     victim.crash();
-    const hurt = [0, 1, 2, 3, 4].map((offset) => old + offset);
-    for (const index of hurt) victim.flipEntry(index);
+    const corruptIndexes = [0, 1, 2, 3, 4].map((offset) => oldIndex + offset);
+    for (const index of corruptIndexes) victim.corruptEntry(index);
     await cluster.start(victim);
-    await cluster.caughtUp();
-    expect(await cluster.textsOf(victim, 4)).toEqual(['span of 4']);
-    for (const index of hurt) expectRepaired(victim, whole, index);
+    await cluster.waitUntilCaughtUp();
+    expect(await cluster.readSpanNames(victim, 4)).toEqual(['span of 4']);
+    for (const index of corruptIndexes) expectRepaired(victim, healthy, index);
     expect(victim.store?.cluster.logRepairs.repaired).toBe(5);
   });
 
-  test('on every node another one: each gets its own back', async () => {
-    const { cluster, old } = await twelveTraces();
+  test('repairs a different entry on each node', async () => {
+    const { cluster, oldIndex } = await startClusterWithTraces();
     for (const node of cluster.nodes) node.crash();
-    for (const [at, node] of cluster.nodes.entries()) node.flipEntry(old + at);
+    for (const [position, node] of cluster.nodes.entries()) node.corruptEntry(oldIndex + position);
     await cluster.start(...cluster.nodes);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
     for (const node of cluster.nodes)
-      for (const trace of traces) expect(await cluster.textsOf(node, trace)).toEqual([`span of ${trace}`]);
-    // Repaired, or, where a hard state did not know yet that it was committed, cut off and replicated once more.
+      for (const trace of traces) expect(await cluster.readSpanNames(node, trace)).toEqual([`span of ${trace}`]);
+    // Each entry was either repaired, or truncated and replicated again if the hard state did not yet record its
+    // commit.
     expect(cluster.nodes.map(({ store }) => store?.cluster.logRepairs.damaged)).toEqual([0, 0, 0]);
-    for (const [at, node] of cluster.nodes.entries()) {
-      const other = cluster.nodes[(at + 1) % 3];
-      expect(node.entryOnDisk(old + at)).toBe(other?.entryOnDisk(old + at));
+    for (const [position, node] of cluster.nodes.entries()) {
+      const other = cluster.nodes[(position + 1) % 3];
+      expect(node.readEntryFromDisk(oldIndex + position)).toBe(other?.readEntryFromDisk(oldIndex + position));
     }
   });
 
-  test('on every node the same one: who must apply it waits and says so, everything else goes on', async () => {
-    const { cluster, leader, followers, old } = await twelveTraces();
+  test('if an entry is corrupt on all nodes, blocks only the reads and the node that need it', async () => {
+    const { cluster, leader, followers, oldIndex } = await startClusterWithTraces();
     const [victim] = followers;
     for (const node of cluster.nodes) {
       node.crash();
-      node.flipEntry(old);
+      node.corruptEntry(oldIndex);
     }
     victim.disk.keyValues.delete('index');
     await cluster.start(...cluster.nodes);
-    await cluster.until(() => leader.store?.ready === true);
-    expect(await cluster.textsOf(leader, 5)).toEqual(['span of 5']);
+    await cluster.runUntil(() => leader.store?.ready === true);
+    expect(await cluster.readSpanNames(leader, 5)).toEqual(['span of 5']);
     await expect(cluster.read(leader, 4)).rejects.toMatchObject({ code: 'unavailable' });
     await expect(cluster.read(victim, 5)).rejects.toMatchObject({
       code: 'unavailable',
-      message: expect.stringContaining(`log entry ${old} is damaged on this node`),
+      message: expect.stringContaining(`log entry ${oldIndex} is damaged on this node`),
     });
-    expect(victim.store?.cluster.replicaStatus).toMatchObject({ applied: old - 1, lostTail: null });
+    expect(victim.store?.cluster.replicaStatus).toMatchObject({ applied: oldIndex - 1, lostTail: null });
     await cluster.write(leader, [13]);
-    expect(await cluster.textsOf(leader, 13)).toEqual(['span of 13']);
+    expect(await cluster.readSpanNames(leader, 13)).toEqual(['span of 13']);
     expect(cluster.nodes.map(({ failure }) => failure)).toEqual([null, null, null]);
-    await cluster.scheduler.complete(victim.opened.close());
-    expect(victim.log).not.toContain(expect.stringContaining('could not be rebuilt'));
+    await cluster.scheduler.complete(victim.runningStore.close());
+    expect(victim.logLines).not.toContain(expect.stringContaining('could not be rebuilt'));
   });
 
-  test('and a bad network: questions and answers are lost, doubled and late, until the entry is here', async () => {
-    const { cluster, followers, old } = await twelveTraces();
-    const [victim, whole] = followers;
+  test('repairs entries although messages are lost, duplicated and delayed', async () => {
+    const { cluster, followers, oldIndex } = await startClusterWithTraces();
+    const [victim, healthy] = followers;
     victim.crash();
-    const hurt = [0, 2, 3, 4].map((offset) => old + offset);
-    for (const index of hurt) victim.loseEntry(index);
+    const corruptIndexes = [0, 2, 3, 4].map((offset) => oldIndex + offset);
+    for (const index of corruptIndexes) victim.loseEntry(index);
     cluster.network.setFaults({ lossPpm: 300_000, duplicatePpm: 300_000, maxDelayMs: 50 });
     await cluster.start(victim);
-    await cluster.until(() => victim.store?.ready === true);
+    await cluster.runUntil(() => victim.store?.ready === true);
     for (const trace of [4, 6, 7, 8]) await cluster.read(victim, trace, 'stale');
-    await cluster.until(() => victim.store?.cluster.logRepairs.damaged === 0);
-    for (const index of hurt) expectRepaired(victim, whole, index);
+    await cluster.runUntil(() => victim.store?.cluster.logRepairs.damaged === 0);
+    for (const index of corruptIndexes) expectRepaired(victim, healthy, index);
   });
 
-  test('and an index found damaged by a read: the rebuild waits for what it needs, and answers for all', async () => {
-    const { cluster, followers, old } = await twelveTraces();
-    const [victim, whole] = followers;
+  test('repairs an entry that is needed to rebuild a corrupt index, and then serves all traces', async () => {
+    const { cluster, followers, oldIndex } = await startClusterWithTraces();
+    const [victim, healthy] = followers;
     victim.crash();
-    victim.loseEntry(old);
+    victim.loseEntry(oldIndex);
     await cluster.start(victim);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
     expect(victim.store?.cluster.logRepairs.damaged).toBe(0);
     for (let flips = 0; flips < 200; flips += 1) victim.disk.flipBit('index');
     await expect(cluster.read(victim, 5)).rejects.toMatchObject({ code: 'not-ready' });
-    await cluster.caughtUp();
-    for (const trace of traces) expect(await cluster.textsOf(victim, trace)).toEqual([`span of ${trace}`]);
-    expectRepaired(victim, whole, old);
+    await cluster.waitUntilCaughtUp();
+    for (const trace of traces) expect(await cluster.readSpanNames(victim, trace)).toEqual([`span of ${trace}`]);
+    expectRepaired(victim, healthy, oldIndex);
   });
 
-  test('and an index to be made again: the replay waits for what it needs, and answers for all', async () => {
-    const { cluster, followers, old } = await twelveTraces();
-    const [victim, whole] = followers;
+  test('repairs an entry that is needed to rebuild a missing index, and then serves all traces', async () => {
+    const { cluster, followers, oldIndex } = await startClusterWithTraces();
+    const [victim, healthy] = followers;
     victim.crash();
     victim.disk.keyValues.delete('index');
-    victim.loseEntry(old);
+    victim.loseEntry(oldIndex);
     await cluster.start(victim);
-    await cluster.caughtUp();
-    for (const trace of traces) expect(await cluster.textsOf(victim, trace)).toEqual([`span of ${trace}`]);
-    expectRepaired(victim, whole, old);
+    await cluster.waitUntilCaughtUp();
+    for (const trace of traces) expect(await cluster.readSpanNames(victim, trace)).toEqual([`span of ${trace}`]);
+    expectRepaired(victim, healthy, oldIndex);
   });
 });
 
-describe('damage where a term begins, below the verified tail', () => {
-  test('the node takes part once it has the entry back, and keeps its vote', async () => {
-    const { cluster, leader, followers, old } = await twelveTraces();
-    const [victim, whole] = followers;
+describe('corruption at a term boundary below the verified tail', () => {
+  test('the node joins the cluster once the entry is repaired, and can still vote', async () => {
+    const { cluster, leader, followers, oldIndex } = await startClusterWithTraces();
+    const [victim, healthy] = followers;
     victim.crash();
-    victim.flipEntry(1);
+    victim.corruptEntry(1);
     victim.loseEntry(2);
     await cluster.start(victim);
     expect(victim.store?.cluster.status).toMatchObject({ ready: false, replica: null });
-    await cluster.caughtUp();
-    for (const index of [1, 2]) expectRepaired(victim, whole, index);
-    expect(victim.store?.cluster.replicaStatus).toMatchObject({ lostTail: null, applied: old + 8 });
+    await cluster.waitUntilCaughtUp();
+    for (const index of [1, 2]) expectRepaired(victim, healthy, index);
+    expect(victim.store?.cluster.replicaStatus).toMatchObject({ lostTail: null, applied: oldIndex + 8 });
     leader.crash();
-    await cluster.until(() => cluster.leader !== null);
+    await cluster.runUntil(() => cluster.leader !== null);
     await cluster.write(victim, [13]);
-    expect(await cluster.textsOf(victim, 13)).toEqual(['span of 13']);
+    expect(await cluster.readSpanNames(victim, 13)).toEqual(['span of 13']);
   });
 
-  test('and the base record is lost with it: a member brings that, the others the entry', async () => {
-    const { cluster, followers } = await twelveTraces();
-    const [victim, whole] = followers;
+  test('recovers both the entry and a corrupt base record from peers', async () => {
+    const { cluster, followers } = await startClusterWithTraces();
+    const [victim, healthy] = followers;
     victim.crash();
     victim.disk.flipBit('log', { gte: baseKey, lt: entryKey(0) });
-    victim.flipEntry(1);
+    victim.corruptEntry(1);
     await cluster.start(victim);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
     expect(victim.failure).toBeNull();
-    expectRepaired(victim, whole, 1);
+    expectRepaired(victim, healthy, 1);
   });
 
-  test('on all nodes, each at another one: they give each other theirs before any of them takes part', async () => {
-    const { cluster, leader, followers, old } = await twelveTraces();
+  test('nodes with different corrupt entries repair each other before any of them joins the cluster', async () => {
+    const { cluster, leader, followers, oldIndex } = await startClusterWithTraces();
     leader.crash();
-    await cluster.until(() => cluster.leader !== null);
+    await cluster.runUntil(() => cluster.leader !== null);
     await cluster.start(leader);
-    await cluster.caughtUp();
-    const more = [13, 14, 15, 16, 17, 18];
-    await cluster.write(followers[0], more);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
+    const laterTraces = [13, 14, 15, 16, 17, 18];
+    await cluster.write(followers[0], laterTraces);
+    await cluster.waitUntilCaughtUp();
     await cluster.runFor(1_000);
-    const lastOfTerm = old + 8;
-    const edges = [1, lastOfTerm, lastOfTerm + 1];
-    for (const [at, node] of cluster.nodes.entries()) {
+    const lastOfTerm = oldIndex + 8;
+    const termBoundaries = [1, lastOfTerm, lastOfTerm + 1];
+    for (const [position, node] of cluster.nodes.entries()) {
       node.crash();
-      node.flipEntry(edges[at] ?? 0);
+      node.corruptEntry(termBoundaries[position] ?? 0);
     }
     await cluster.start(...cluster.nodes);
     expect(cluster.nodes.map(({ store }) => store?.cluster.replicaStatus)).toEqual([null, null, null]);
-    await cluster.caughtUp();
-    for (const [at, node] of cluster.nodes.entries()) {
-      expectRepaired(node, cluster.nodes[(at + 1) % 3] as ClusterNode, edges[at] ?? 0);
-      for (const trace of [...traces, ...more])
-        expect(await cluster.textsOf(node, trace)).toEqual([`span of ${trace}`]);
+    await cluster.waitUntilCaughtUp();
+    for (const [position, node] of cluster.nodes.entries()) {
+      expectRepaired(node, cluster.nodes[(position + 1) % 3] as ClusterNode, termBoundaries[position] ?? 0);
+      for (const trace of [...traces, ...laterTraces])
+        expect(await cluster.readSpanNames(node, trace)).toEqual([`span of ${trace}`]);
     }
   });
 
-  test('waits for the others, says so, and can be stopped', async () => {
-    const { cluster, leader } = await twelveTraces();
+  test('the node waits for its peers, reports why, and can be stopped', async () => {
+    const { cluster, leader } = await startClusterWithTraces();
     for (const node of cluster.nodes) node.crash();
-    leader.flipEntry(1);
+    leader.corruptEntry(1);
     await cluster.start(leader);
     await cluster.runFor(1_000);
     expect(leader.store?.cluster.status.waiting).toBe('this node gets a damaged log entry from another node');
     await expect(cluster.read(leader, 1, 'stale')).rejects.toMatchObject({ code: 'not-ready' });
-    await cluster.scheduler.complete(leader.opened.close());
+    await cluster.scheduler.complete(leader.runningStore.close());
     expect(leader.failure).toBeNull();
   });
 });
 
-describe('damage in the verified tail', () => {
-  test('in the midst of it, and at its end: cut at the end alone, and all of it comes back', async () => {
-    const { cluster, followers, old } = await twelveTraces({ logVerifyBytes: allEntries });
-    const [victim, whole] = followers;
+describe('corruption in the verified tail', () => {
+  test('truncates the log if both an inner entry and the last one are lost, and replicates them again', async () => {
+    const { cluster, followers, oldIndex } = await startClusterWithTraces({ logVerifyBytes: verifyWholeLog });
+    const [victim, healthy] = followers;
     victim.crash();
-    const end = old + 8;
-    // The batch that held the newest entry is gone, and with it the promise: the hole is none, and the log ends below it.
-    for (const index of [old, end]) victim.loseEntry(index);
+    const end = oldIndex + 8;
+    // The batch with the newest entry is lost, and with it the durable tail. The inner gap therefore does not count as
+    // a hole, and the log ends below it.
+    for (const index of [oldIndex, end]) victim.loseEntry(index);
     await cluster.start(victim);
-    expect(victim.store?.cluster.replicaStatus).toMatchObject({ last: old - 1, lostTail: { index: end } });
-    await cluster.caughtUp();
-    // What the others hold is applied before this disk has it.
-    await cluster.until(() => victim.store?.cluster.replicaStatus?.lostTail === null);
-    expect(victim.entryOnDisk(old)).toBe(whole.entryOnDisk(old));
+    expect(victim.store?.cluster.replicaStatus).toMatchObject({ last: oldIndex - 1, lostTail: { index: end } });
+    await cluster.waitUntilCaughtUp();
+    // Entries that a quorum holds are applied before this node's disk has them.
+    await cluster.runUntil(() => victim.store?.cluster.replicaStatus?.lostTail === null);
+    expect(victim.readEntryFromDisk(oldIndex)).toBe(healthy.readEntryFromDisk(oldIndex));
     expect(victim.store?.cluster.logRepairs).toEqual({ damaged: 0, repaired: 0 });
     expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
   });
 
-  test('where the index was flushed: it is not made again for that', async () => {
-    const { cluster, leader, followers, old } = await twelveTraces({ logVerifyBytes: allEntries });
-    const [victim, whole] = followers;
+  test('does not rebuild the index if the last entry that it covers is lost', async () => {
+    const { cluster, leader, followers, oldIndex } = await startClusterWithTraces({ logVerifyBytes: verifyWholeLog });
+    const [victim, healthy] = followers;
     victim.crash();
-    // The flushed index of the victim ends at trace 12; entry 13 makes that the inside of its log.
-    const flushedAt = old + 8;
+    // The victim's flushed index ends at trace 12. Trace 13 makes that entry an inner entry of the log.
+    const flushedIndex = oldIndex + 8;
     await cluster.write(leader, [13]);
     await cluster.start(victim);
-    await cluster.until(() => victim.store?.cluster.replicaStatus?.last === flushedAt + 1);
+    await cluster.runUntil(() => victim.store?.cluster.replicaStatus?.last === flushedIndex + 1);
     await cluster.runFor(100);
     victim.crash();
-    for (const index of [old, flushedAt]) victim.loseEntry(index);
+    for (const index of [oldIndex, flushedIndex]) victim.loseEntry(index);
     await cluster.start(victim);
-    await cluster.until(() => victim.store?.cluster.logRepairs.repaired === 2);
-    for (const index of [old, flushedAt]) expectRepaired(victim, whole, index);
-    expect(victim.log.filter((line) => line.includes('the index is rebuilt'))).toEqual([]);
+    await cluster.runUntil(() => victim.store?.cluster.logRepairs.repaired === 2);
+    for (const index of [oldIndex, flushedIndex]) expectRepaired(victim, healthy, index);
+    expect(victim.logLines.filter((line) => line.includes('the index is rebuilt'))).toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-/** A damaged disk can lose the base record of a trim that the index has already passed (rule F1). */
+/** A faulty disk can lose the base record of a trim that the index has already passed (rule F1). */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry } from '../../src/raft/types.ts';
@@ -13,7 +13,7 @@ import { StoreCluster } from './store-cluster.ts';
 test('a node that lost the base record of a trim does not serve the expired spans again', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, retention: { ageMs: 60_000, bytes: null } });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   const [node] = cluster.nodes;
   const entry = (await cluster.write(node, [1])).get(1) ?? 0;
   await cluster.runFor(1_000);
@@ -21,19 +21,19 @@ test('a node that lost the base record of a trim does not serve the expired span
     .map((key) => ({ key: toByteKey(key), value: node.disk.peek('log', key) }))
     .filter(({ value }) => value !== undefined);
   await cluster.runFor(180_000);
-  expect(await cluster.textsOf(node, 1)).toEqual([]);
+  expect(await cluster.readSpanNames(node, 1)).toEqual([]);
 
   await cluster.scheduler.complete(node.stop());
   node.disk.keyValue('log').apply(beforeTrim, true);
   await cluster.start(node);
-  await cluster.caughtUp();
-  expect(await cluster.textsOf(node, 1)).toEqual([]);
+  await cluster.waitUntilCaughtUp();
+  expect(await cluster.readSpanNames(node, 1)).toEqual([]);
 });
 
 test.each([
   ['lost synced entries', 1, [2]],
   ['lost nothing', 0, []],
-])('a log that %s searches for trims below the verified end only if needed', async (_, lost, expected) => {
+])('a log that %s searches for trims below the verified tail only if needed', async (_, lost, expected) => {
   const machine = new Machine(1);
   const entries: Entry[] = [];
   for (let index = 1; index <= 10; index += 1) {

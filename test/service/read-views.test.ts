@@ -1,4 +1,6 @@
-/** Which windows an answer reads: those whose spans start in its time, and nothing twice in mode ap. */
+/**
+ * The windows that an aggregation reads: those with spans that start in its time range, and no block twice in mode ap.
+ */
 import { describe, expect, test } from 'vitest';
 import type { NodeContext } from '../../src/replication/log-group.ts';
 import { FilteredLog } from '../../src/replication/filtered-log.ts';
@@ -14,8 +16,8 @@ import type { RaftNode } from '../../src/replication/raft-node.ts';
 
 const minuteMs = 60_000;
 
-/** A request with one span that starts then. */
-const exportAt = (startMs: number): Uint8Array =>
+/** Returns an export with one span that starts at `startMs`. */
+const createExport = (startMs: number): Uint8Array =>
   messageField(1, [
     messageField(2, [
       messageField(2, [
@@ -28,35 +30,40 @@ const exportAt = (startMs: number): Uint8Array =>
     ]),
   ]);
 
-/** The node, and in mode ap its own log, of which all up to `copied` is in the common log, too. */
+/** The Raft log, and in mode ap the local log. Local entries up to `getReplicatedIndex()` are in the Raft log too. */
 interface Logs {
-  readonly common: IndexedNode;
-  readonly own?: { readonly node: IndexedNode; readonly copied: () => LogIndex };
+  readonly raft: IndexedNode;
+  readonly local?: { readonly node: IndexedNode; readonly getReplicatedIndex: () => LogIndex };
 }
 
-async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<RollupCounts> {
-  const { indexer, log, machine } = common;
+async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<RollupCounts> {
+  const { indexer, log, machine } = raft;
   const readSource =
-    own === undefined
+    local === undefined
       ? null
       : {
           origin: 'own',
-          replicatedTo: own.copied(),
+          replicatedTo: local.getReplicatedIndex(),
           localLog: {
-            pin: () => own.node.log.pin(),
-            searchableAbove: (above: LogIndex) => own.node.indexer.searchableAbove(above),
-            end: own.node.log.last,
-            read: (index: LogIndex) => own.node.log.read(index),
-            exports: own.node.indexer.exports,
+            pin: () => local.node.log.pin(),
+            searchableAbove: (above: LogIndex) => local.node.indexer.searchableAbove(above),
+            end: local.node.log.last,
+            read: (index: LogIndex) => local.node.log.read(index),
+            exports: local.node.indexer.exports,
             lookup: () => Promise.resolve([]),
           },
         };
   const { platform } = machine;
   const filteredLog = new FilteredLog({ platform, entries: log, getTombstones: () => null });
   const context = { log, filteredLog, platform, limits } as unknown as NodeContext;
-  const clean = { findForReads: async () => [] };
-  const group = { index: indexer, localWrites: { readSource }, unpurged: clean, unpurgedLocal: clean };
-  const fresh = {
+  const noUnpurgedBlocks = { findForReads: async () => [] };
+  const group = {
+    index: indexer,
+    localWrites: { readSource },
+    unpurged: noUnpurgedBlocks,
+    unpurgedLocal: noUnpurgedBlocks,
+  };
+  const readContext = {
     group,
     consistency: 'stale',
     applied: indexer.applied,
@@ -64,51 +71,51 @@ async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Roll
   } as unknown as ReadContext;
   const node = { context } as RaftNode;
   const views = new ReadViews(node, new ReadResources(node, () => 0), Visibility.all);
-  const { view, release } = await views.open(fresh, { kind: 'aggregation' });
-  const windows = await view.rollupWindows(wanted);
+  const { view, release } = await views.open(readContext, { kind: 'aggregation' });
+  const windows = await view.rollupWindows(range);
   let isRead = false;
   const reads = Promise.all(windows.map((window) => window.readRollups())).finally(() => (isRead = true));
-  // Here, each log is on a machine of its own.
-  while (!isRead) for (const each of [machine, own?.node.machine]) await each?.events(1);
-  const rows = await reads;
+  // In this test, each log is on a separate simulated machine.
+  while (!isRead) for (const host of [machine, local?.node.machine]) await host?.events(1);
+  const rollups = await reads;
   release();
-  return sumRollups(rows.filter((each) => each !== null));
+  return sumRollups(rollups.filter((windowRollups) => windowRollups !== null));
 }
 
-const startedFrom = (fromMs: number, toMs: number): TimeRangeNs => ({
+const createRange = (fromMs: number, toMs: number): TimeRangeNs => ({
   fromNs: BigInt(fromMs) * 1_000_000n,
   toNs: BigInt(toMs) * 1_000_000n,
 });
-const spansIn = (found: RollupCounts): number =>
-  Object.values(found)
+const sumSpans = (counts: RollupCounts): number =>
+  Object.values(counts)
     .flatMap(({ buckets }) => Object.values(buckets))
     .reduce((sum, count) => sum + count, 0);
 
-/** Each block is a window by itself. */
-const tiny = { windowBytes: 1 };
+/** Puts each block in its own window. */
+const tinyWindows = { windowBytes: 1 };
 
-test('late-window-skipped: late spans are found in the time in which they started', async () => {
-  const common = new IndexedNode(1, tiny);
-  await common.start();
+test('finds late spans by their start time (planted bug late-window-skipped)', async () => {
+  const raft = new IndexedNode(1, tinyWindows);
+  await raft.start();
   const lateMs = nowMs - 180 * minuteMs;
-  for (const startMs of [nowMs, lateMs, nowMs + 1_000]) await common.append([exportAt(startMs)]);
-  expect(spansIn(await counted({ common }, startedFrom(lateMs, lateMs + 1)))).toBe(1);
-  expect(spansIn(await counted({ common }, startedFrom(nowMs, nowMs + minuteMs)))).toBe(2);
-  expect(spansIn(await counted({ common }, startedFrom(nowMs - 60 * minuteMs, nowMs - minuteMs)))).toBe(0);
+  for (const startMs of [nowMs, lateMs, nowMs + 1_000]) await raft.append([createExport(startMs)]);
+  expect(sumSpans(await readRollups({ raft }, createRange(lateMs, lateMs + 1)))).toBe(1);
+  expect(sumSpans(await readRollups({ raft }, createRange(nowMs, nowMs + minuteMs)))).toBe(2);
+  expect(sumSpans(await readRollups({ raft }, createRange(nowMs - 60 * minuteMs, nowMs - minuteMs)))).toBe(0);
 });
 
 describe('in mode ap', () => {
   test.each([1, 400, 1e9])(
-    'a block that moves to the common log counts once, in windows of %s bytes',
+    'counts a block once while it moves to the Raft log, with windows of %s bytes',
     async (bytes) => {
-      const [common, own] = [new IndexedNode(1, { windowBytes: bytes }), new IndexedNode(2, { windowBytes: bytes })];
-      await common.start();
-      await own.start();
-      for (let block = 0; block < 6; block += 1) await own.append([exportAt(nowMs + block)]);
-      for (let copied = 0; copied <= 6; copied += 1) {
-        const logs = { common, own: { node: own, copied: () => asIndex(copied) } };
-        expect(spansIn(await counted(logs, startedFrom(nowMs, nowMs + minuteMs)))).toBe(6);
-        if (copied < 6) await common.append(own.exports[copied] ?? []);
+      const [raft, local] = [new IndexedNode(1, { windowBytes: bytes }), new IndexedNode(2, { windowBytes: bytes })];
+      await raft.start();
+      await local.start();
+      for (let block = 0; block < 6; block += 1) await local.append([createExport(nowMs + block)]);
+      for (let replicated = 0; replicated <= 6; replicated += 1) {
+        const logs = { raft, local: { node: local, getReplicatedIndex: () => asIndex(replicated) } };
+        expect(sumSpans(await readRollups(logs, createRange(nowMs, nowMs + minuteMs)))).toBe(6);
+        if (replicated < 6) await raft.append(local.exports[replicated] ?? []);
       }
     },
   );

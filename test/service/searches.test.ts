@@ -1,49 +1,51 @@
-/** Searches through a node of a cluster: their pages, and what they give back. */
+/** Searches through the nodes of a cluster: pagination, page tokens and permits. */
 import { beforeAll, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { crc32 } from '../../src/platform/digest.ts';
 import { formatQuery } from '../../src/query/language/format-query.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import type { SearchRequest } from '../../src/service/searches.ts';
-import { readyStage, type Stage } from './store-cluster.ts';
+import { startReadyCluster, type ClusterFixture } from './store-cluster.ts';
 
-let stage: Stage;
+let fixture: ClusterFixture;
 beforeAll(async () => {
-  stage = await readyStage(0);
-  await stage.cluster.write(stage.leader, [1, 2, 3]);
+  fixture = await startReadyCluster(0);
+  await fixture.cluster.write(fixture.leader, [1, 2, 3]);
 });
 
-const request = (changes: Partial<SearchRequest> = {}): SearchRequest => ({
+const createRequest = (overrides: Partial<SearchRequest> = {}): SearchRequest => ({
   query: parseQuery(''),
   time: { fromNs: 0n, toNs: 1n << 63n },
   limit: 2,
   after: null,
   workMs: 1_000,
-  ...changes,
+  ...overrides,
 });
 
-test('a page goes on where another node ended', async () => {
-  const { cluster, followers } = stage;
-  const [one, other] = followers.map(({ opened }) => opened.searches);
-  const first = await cluster.scheduler.complete(one?.page(request(), null) ?? Promise.reject(new Error('no node')));
+test('continues on one node from a page token issued by another', async () => {
+  const { cluster, followers } = fixture;
+  const [firstNode, secondNode] = followers.map(({ runningStore }) => runningStore.searches);
+  const first = await cluster.scheduler.complete(
+    firstNode?.page(createRequest(), null) ?? Promise.reject(new Error('no node')),
+  );
   const { next } = first.end;
   const second = await cluster.scheduler.complete(
-    other?.page(request({ after: next }), null) ?? Promise.reject(new Error('no node')),
+    secondNode?.page(createRequest({ after: next }), null) ?? Promise.reject(new Error('no node')),
   );
   expect([first, second].map(({ traces }) => traces.map(({ traceId }) => Number(traceId)))).toEqual([[1, 2], [3]]);
   expect(second.end.next).toBeNull();
 });
 
-test('a search that nobody reads gives its turn back', async () => {
-  const { cluster, leader } = stage;
-  const { searches } = leader.opened;
-  for (let left = limits.searchesAtOnce + 1; left > 0; left -= 1) {
-    const { results } = await cluster.scheduler.complete(searches.stream(request(), null));
+test('releases the permit of a search whose results are abandoned', async () => {
+  const { cluster, leader } = fixture;
+  const { searches } = leader.runningStore;
+  for (let remaining = limits.searchesAtOnce + 1; remaining > 0; remaining -= 1) {
+    const { results } = await cluster.scheduler.complete(searches.stream(createRequest(), null));
     await cluster.scheduler.complete(
       results.return({ next: null, searchedToNs: null, isTruncated: true, hasExpired: false }),
     );
   }
-  const { results } = await cluster.scheduler.complete(searches.stream(request({ limit: 9 }), null));
+  const { results } = await cluster.scheduler.complete(searches.stream(createRequest({ limit: 9 }), null));
   const traces: number[] = [];
   for (;;) {
     const step = await cluster.scheduler.complete(results.next());
@@ -53,16 +55,21 @@ test('a search that nobody reads gives its turn back', async () => {
   expect(traces).toEqual([1, 2, 3]);
 });
 
-test.each(['1'.repeat(60), '1.'.repeat(60), '..'])('a token with the wrong end %s is refused at once', (end) => {
-  const after = Buffer.from(`1 1 1 1 1 1  1 ${end}x`).toString('base64url');
-  expect(() => stage.leader.opened.searches.page(request({ after }), null)).toThrow('after is not the start of a page');
-});
+test.each(['1'.repeat(60), '1.'.repeat(60), '..'])(
+  'immediately rejects a token with the malformed suffix %s',
+  (end) => {
+    const after = Buffer.from(`1 1 1 1 1 1  1 ${end}x`).toString('base64url');
+    expect(() => fixture.leader.runningStore.searches.page(createRequest({ after }), null)).toThrow(
+      'after is not the start of a page',
+    );
+  },
+);
 
-test('a token that names a group which the query does not have is refused at once', () => {
+test('immediately rejects a token that refers to a group that the query does not have', () => {
   const query = parseQuery('{error} {root}');
   const hash = crc32(Buffer.from(formatQuery(query)));
   const after = Buffer.from(`1 ${hash} 1 0 1 1  1 9`).toString('base64url');
-  expect(() => stage.leader.opened.searches.page(request({ query, after }), null)).toThrow(
+  expect(() => fixture.leader.runningStore.searches.page(createRequest({ query, after }), null)).toThrow(
     'after is not the start of a page',
   );
 });

@@ -1,4 +1,7 @@
-/** Three nodes on simulated machines and a network without faults, for stories about one fault at a time. */
+/**
+ * A test cluster of three nodes on simulated machines. The network is reliable, so that tests can inject one fault at a
+ * time.
+ */
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { entryKey } from '../../src/store/log/log-keys.ts';
@@ -15,72 +18,76 @@ import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../store/export-fixtures.ts';
 
-/** From one pass of the scrub to the next. */
+/** The delay between two passes of the scrub. */
 export const scrubRestMs = 20_000;
 
 const members = ['n1', 'n2', 'n3'].map(asNodeId);
 
-/** One span of a trace. */
-export const smallExport = (trace: number): Uint8Array =>
+/** Returns an export with a single span, named `span of <trace>`. */
+export const createSmallExport = (trace: number): Uint8Array =>
   encodeTestExport([{ trace, resource: 'r', scope: 's', text: `span of ${trace}`, startNs: 1, endNs: 2 }]);
 
 export class ClusterNode {
   readonly id: NodeId;
   readonly disk: SimDiskState;
   readonly skew = new ClockSkew();
-  /** What it logged, `level: sentence`. */
-  readonly log: string[] = [];
+  /** The lines that the node has logged, as `level: message`. */
+  readonly logLines: string[] = [];
   store: TraceStore | null = null;
   failure: Error | null = null;
-  /** What its binary reads, from the next start on. */
+  /**
+   * The format levels that the node's binary supports. This setting and the four below take effect at the next start.
+   */
   formats: FormatRange = formatRange;
-  /** `--mode`, from the next start on. */
+  /** The `--mode` flag. */
   mode: Mode | null = null;
-  /** `--archive`, from the next start on; undefined: that of the cluster. */
+  /** The `--archive` flag. If undefined, the cluster's archive is used. */
   archive: StoreOptions['archive'];
-  /** Where it listens for the others, from the next start on. */
+  /** The address on which the node listens for peers. */
   address: string;
-  /** `--cluster`, from the next start on; nobody for a node that joins. */
+  /** The `--cluster` flag. It is empty for a node that joins an existing cluster. */
   members: ReadonlyMap<NodeId, string>;
   readonly #cluster: StoreCluster;
   #platform: SimPlatform | null = null;
-  /** Starts so far; each has random numbers of its own. */
-  boots = 0;
+  /** The number of starts so far. Each start gets a separate random stream. */
+  bootCount = 0;
 
-  constructor(id: NodeId, cluster: StoreCluster, among: readonly NodeId[] = members, disk?: SimDiskState) {
+  constructor(id: NodeId, cluster: StoreCluster, initialMembers: readonly NodeId[] = members, disk?: SimDiskState) {
     this.id = id;
     this.address = `${id}:4319`;
-    this.members = new Map(among.map((member) => [member, `${member}:4319`]));
+    this.members = new Map(initialMembers.map((member) => [member, `${member}:4319`]));
     this.#cluster = cluster;
     this.disk = disk ?? new SimDiskState(cluster.random.fork(`disk of ${id}`));
   }
 
-  get opened(): TraceStore {
-    if (this.store === null) throw new Error(`${this.id} does not run`);
+  /** Returns the store, or throws if the node is not running. */
+  get runningStore(): TraceStore {
+    if (this.store === null) throw new Error(`${this.id} is not running`);
     return this.store;
   }
 
-  /** Resolves when it has opened its data directory. */
+  /** Resolves once the node has opened its data directory. */
   async start(): Promise<void> {
     const { scheduler, random, connect } = this.#cluster;
-    this.boots += 1;
+    this.bootCount += 1;
     const platform = bootSimPlatform(
       { scheduler, disk: this.disk, skew: this.skew },
-      random.fork(`${this.id}.${this.boots}`),
+      random.fork(`${this.id}.${this.bootCount}`),
     );
     this.#platform = platform;
-    const note = (level: string) => (_: object, message: string) => this.log.push(`${level}: ${message}`);
+    const createLogMethod = (level: string) => (_: object, message: string) =>
+      this.logLines.push(`${level}: ${message}`);
     this.store = await TraceStore.open({
       platform,
       transport: new ObservedTransport(connect(this, platform), platform.process, {
         onSend: (from, to, message) => {
-          this.#cluster.sent.push(`${from}>${to} ${message.kind}`);
+          this.#cluster.sentMessages.push(`${from}>${to} ${message.kind}`);
           if (message.kind === 'raft' && message.message.type === 'append' && message.message.entries.length > 0)
             this.#cluster.appends.push({ to, entries: message.message.entries.length });
         },
         onDeliver: (_, to, message) => {
           if (getMessageFormatLevel(message) > this.formats.newest)
-            this.#cluster.unreadable.push(`${message.kind} to ${to}`);
+            this.#cluster.unreadableMessages.push(`${message.kind} to ${to}`);
         },
       }),
       node: this.id,
@@ -88,7 +95,12 @@ export class ClusterNode {
       address: this.address,
       members: this.members,
       mode: this.mode,
-      logger: { debug: note('debug'), info: note('info'), warn: note('warn'), error: note('error') },
+      logger: {
+        debug: createLogMethod('debug'),
+        info: createLogMethod('info'),
+        warn: createLogMethod('warn'),
+        error: createLogMethod('error'),
+      },
       tuning: {
         indexFlushEntries: 1,
         logVerifyBytes: this.#cluster.logVerifyBytes,
@@ -107,18 +119,19 @@ export class ClusterNode {
     this.store = null;
   }
 
-  /** It sees nothing and does nothing for so long; what comes meanwhile waits (SIGSTOP, or a loop that is stuck). */
+  /** Suspends the process, like SIGSTOP or a blocked event loop. Messages that arrive meanwhile are queued. */
   pauseFor(durationMs: number): void {
     this.#platform?.process.pauseFor(durationMs);
   }
 
-  /** It closes all it has open, and its process ends. */
+  /** Shuts the node down cleanly. */
   async stop(): Promise<void> {
-    await this.opened.close();
+    await this.runningStore.close();
     this.crash();
   }
 
-  flipEntry(index: number): void {
+  /** Flips one bit of a log entry on disk. */
+  corruptEntry(index: number): void {
     this.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
   }
 
@@ -126,7 +139,8 @@ export class ClusterNode {
     this.disk.keyValue('log').apply([{ key: toByteKey(entryKey(index)), value: undefined }], true);
   }
 
-  entryOnDisk(index: number): string | undefined {
+  /** Returns the stored record of a log entry in hex, or undefined if it is missing. */
+  readEntryFromDisk(index: number): string | undefined {
     const record = this.disk.peek('log', entryKey(index));
     return record && Buffer.from(record).toString('hex');
   }
@@ -135,9 +149,9 @@ export class ClusterNode {
 type StoreOptions = Parameters<typeof TraceStore.open>[0];
 
 export interface StoreClusterOptions extends Pick<StoreOptions, 'tuning' | 'retention' | 'archive'> {
-  /** The end of each log that is verified at open. */
+  /** The number of bytes at the end of each log that are verified when it is opened. */
   readonly logVerifyBytes: number;
-  /** Gives a node its transport for one run. */
+  /** Creates a node's transport on each start. */
   readonly connect?: (node: ClusterNode, platform: SimPlatform) => Transport;
 }
 
@@ -146,13 +160,13 @@ export class StoreCluster {
   readonly random: SimRandom;
   readonly network: MessageLinks;
   readonly nodes: readonly [ClusterNode, ClusterNode, ClusterNode];
-  readonly newcomers: ClusterNode[] = [];
-  /** Kinds of the messages that left, by sender. */
-  readonly sent: string[] = [];
-  /** Appends with entries that left, and how many they brought. */
+  readonly joiningNodes: ClusterNode[] = [];
+  /** Every message that was sent, as `from>to kind`. */
+  readonly sentMessages: string[] = [];
+  /** Every non-empty append that was sent, with its number of entries. */
   readonly appends: { readonly to: NodeId; readonly entries: number }[] = [];
-  /** What reached a node that cannot read it. */
-  readonly unreadable: string[] = [];
+  /** Messages that were delivered to a node that does not support their format level. */
+  readonly unreadableMessages: string[] = [];
 
   readonly logVerifyBytes: number;
   readonly connect: (node: ClusterNode, platform: SimPlatform) => Transport;
@@ -179,20 +193,20 @@ export class StoreCluster {
       record: () => undefined,
     });
     const [first, second, third] = members.map((id) => new ClusterNode(id, this));
-    if (first === undefined || second === undefined || third === undefined) throw new Error('there are three members');
+    if (first === undefined || second === undefined || third === undefined) throw new Error('expected three members');
     this.nodes = [first, second, third];
   }
 
-  /** A node that is no member, and knows none. */
-  newcomer(id: string, disk?: SimDiskState): ClusterNode {
+  /** Creates a node that is not a member, and is not configured with any members. */
+  createJoiningNode(id: string, disk?: SimDiskState): ClusterNode {
     const node = new ClusterNode(asNodeId(id), this, [], disk);
-    this.newcomers.push(node);
+    this.joiningNodes.push(node);
     return node;
   }
 
   get leader(): ClusterNode | null {
     return (
-      [...this.nodes, ...this.newcomers].find(({ store }) => store?.cluster.replicaStatus?.role === 'leader') ?? null
+      [...this.nodes, ...this.joiningNodes].find(({ store }) => store?.cluster.replicaStatus?.role === 'leader') ?? null
     );
   }
 
@@ -204,16 +218,16 @@ export class StoreCluster {
     await this.scheduler.run({ untilMs: this.scheduler.nowMs + durationMs });
   }
 
-  /** Runs until `reached`; an error when that takes longer than any of these stories should. */
-  async until(reached: () => boolean): Promise<void> {
+  /** Runs the simulation until the condition holds. Throws if that takes more than 10 s of simulated time. */
+  async runUntil(condition: () => boolean): Promise<void> {
     const deadlineMs = this.scheduler.nowMs + 10_000;
-    await this.scheduler.run({ untilMs: deadlineMs, afterEvent: reached });
-    if (!reached()) throw new Error(`within 10 s it did not come true: ${reached.toString()}`);
+    await this.scheduler.run({ untilMs: deadlineMs, afterEvent: condition });
+    if (!condition()) throw new Error(`the condition was not met within 10 s: ${condition.toString()}`);
   }
 
-  /** All nodes that run are ready, and equal. */
-  async caughtUp(): Promise<void> {
-    await this.until(() => {
+  /** Runs the simulation until all running nodes are ready and have applied the same index. */
+  async waitUntilCaughtUp(): Promise<void> {
+    await this.runUntil(() => {
       const stores = this.nodes.flatMap(({ store }) => (store === null ? [] : [store]));
       return (
         stores.every((store) => store.ready) &&
@@ -222,14 +236,14 @@ export class StoreCluster {
     });
   }
 
-  /** Writes each trace as an export of its own, one after the other, and gives the entry that holds it. */
+  /** Writes each trace as a separate export, sequentially. Returns the log index of each trace. */
   async write(node: ClusterNode, traces: readonly number[]): Promise<Map<number, number>> {
-    const entryOf = new Map<number, number>();
+    const indexByTrace = new Map<number, number>();
     for (const trace of traces) {
-      await this.scheduler.complete(node.opened.write(smallExport(trace)));
-      entryOf.set(trace, node.opened.cluster.replicaStatus?.applied ?? 0);
+      await this.scheduler.complete(node.runningStore.write(createSmallExport(trace)));
+      indexByTrace.set(trace, node.runningStore.cluster.replicaStatus?.applied ?? 0);
     }
-    return entryOf;
+    return indexByTrace;
   }
 
   read(
@@ -237,30 +251,30 @@ export class StoreCluster {
     trace: number,
     consistency: 'linearizable' | 'stale' = 'linearizable',
   ): Promise<TraceReadResult> {
-    return this.scheduler.complete(node.opened.read(makeTraceId(trace), consistency));
+    return this.scheduler.complete(node.runningStore.read(makeTraceId(trace), consistency));
   }
 
-  async textsOf(node: ClusterNode, trace: number): Promise<string[]> {
-    const { trace: found } = await this.read(node, trace);
-    return decodeTestSpans(found ?? new Uint8Array(0)).map(({ text }) => text);
+  async readSpanNames(node: ClusterNode, trace: number): Promise<string[]> {
+    const { trace: traceBytes } = await this.read(node, trace);
+    return decodeTestSpans(traceBytes ?? new Uint8Array(0)).map(({ text }) => text);
   }
 }
 
-/** A cluster of three that is ready, by roles. */
-export interface Stage {
+/** A ready cluster of three, with its nodes grouped by role. */
+export interface ClusterFixture {
   readonly cluster: StoreCluster;
   readonly leader: ClusterNode;
   readonly followers: readonly [ClusterNode, ClusterNode];
 }
 
-/** Three nodes that have been ready for so long. */
-export async function readyStage(forMs: number): Promise<Stage> {
+/** Starts a cluster, waits until it is ready, and then runs it for `warmUpMs`. */
+export async function startReadyCluster(warmUpMs: number): Promise<ClusterFixture> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
-  await cluster.runFor(forMs);
+  await cluster.waitUntilCaughtUp();
+  await cluster.runFor(warmUpMs);
   const { leader } = cluster;
-  if (leader === null) throw new Error('somebody leads');
+  if (leader === null) throw new Error('the cluster has no leader');
   const followers = cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode];
   return { cluster, leader, followers };
 }

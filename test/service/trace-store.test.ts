@@ -1,4 +1,4 @@
-/** How one node starts, by itself: what it may believe of its own disk, and of those who greet it. */
+/** Startup and failure handling of a single node: how far it trusts its own disk, and which peers it admits. */
 import { formatRange } from '../../src/raft/format-level.ts';
 import { version } from '../../src/common/version.ts';
 import { describe, expect, test } from 'vitest';
@@ -20,70 +20,73 @@ import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
 import { reportOf } from '../replication/transport/samples.ts';
-import { freshState, LoneNode, voters } from './lone-node.ts';
+import { freshState, IsolatedNode, voters } from './isolated-node.ts';
 
-function three(): Entry[] {
+function createThreeEntries(): Entry[] {
   const entries: Entry[] = [];
-  for (let at = 0; at < 3; at += 1)
+  for (let count = 0; count < 3; count += 1)
     entries.push(makeEntryAfter(entries.at(-1) ?? emptyLog, { payload: new Uint8Array(0) }));
   return entries;
 }
 
-describe('start', () => {
-  test('a log that fell back to replaced entries: the commit index of the hard state does not speak of them', async () => {
-    // Entries 1 to 3 of term 1 were replaced by those of term 2, which committed; then the disk lost that batch.
-    const node = new LoneNode();
+describe('startup', () => {
+  test('ignores the stored commit index if the log has reverted to entries that were replaced', async () => {
+    // Entries 1 to 3 of term 1 were replaced by entries of term 2, which committed. Then the disk lost that batch.
+    const node = new IsolatedNode();
     const promised = { index: asIndex(3), term: asTerm(2), hash: asHash('77'.repeat(16)) };
-    await node.disk({ ...freshState, term: asTerm(2), promised, commit: asIndex(3) }, { voters, entries: three() });
+    await node.prepareDisk(
+      { ...freshState, term: asTerm(2), promised, commit: asIndex(3) },
+      { voters, entries: createThreeEntries() },
+    );
     const store = await node.open(['n1', 'n2', 'n3']);
     await node.runFor(1_000);
     expect(store.cluster.replicaStatus).toMatchObject({ lostTail: promised, last: 3, commit: 0, applied: 0 });
     expect(node.committed).toEqual([]);
   });
 
-  test('a whole log: what the hard state calls committed is applied without a leader', async () => {
-    const node = new LoneNode();
-    const entries = three();
+  test('applies an intact log up to the stored commit index, without a leader', async () => {
+    const node = new IsolatedNode();
+    const entries = createThreeEntries();
     const { index, term, hash } = entries[2] as Entry;
     const promised = { index, term, hash };
-    await node.disk({ ...freshState, term: asTerm(1), promised, commit: asIndex(2) }, { voters, entries });
+    await node.prepareDisk({ ...freshState, term: asTerm(1), promised, commit: asIndex(2) }, { voters, entries });
     const store = await node.open(['n1', 'n2', 'n3']);
     await node.runFor(100);
     expect(store.cluster.replicaStatus).toMatchObject({ lostTail: null, commit: 2, applied: 2 });
   });
 
-  test('each consumer of the log gets the entries that it has not taken in yet', async () => {
-    const node = new LoneNode();
-    const entries = three();
+  test('delivers to each log consumer only the entries that it has not applied', async () => {
+    const node = new IsolatedNode();
+    const entries = createThreeEntries();
     const { index, term, hash } = entries[2] as Entry;
     const promised = { index, term, hash };
-    await node.disk({ ...freshState, term: asTerm(1), promised, commit: asIndex(3) }, { voters, entries });
-    const later: number[] = [];
-    node.consumers.push({ ...createTestConsumer((entry) => later.push(entry.index)), applied: asIndex(2) });
+    await node.prepareDisk({ ...freshState, term: asTerm(1), promised, commit: asIndex(3) }, { voters, entries });
+    const laterIndexes: number[] = [];
+    node.consumers.push({ ...createTestConsumer((entry) => laterIndexes.push(entry.index)), applied: asIndex(2) });
     await node.open(['n1', 'n2', 'n3']);
     await node.runFor(100);
     expect(node.committed.map((entry) => entry.index)).toEqual([1, 2, 3]);
-    expect(later).toEqual([3]);
+    expect(laterIndexes).toEqual([3]);
   });
 
-  test('a founding cut short between its log and its hard state is finished, also without anybody else', async () => {
-    const node = new LoneNode();
-    await node.disk({ ...freshState, clusterId: null }, { voters: [asReplicaId('n1#i1')], entries: [] });
+  test('completes a bootstrap that was interrupted between writing the log and the hard state, without peers', async () => {
+    const node = new IsolatedNode();
+    await node.prepareDisk({ ...freshState, clusterId: null }, { voters: [asReplicaId('n1#i1')], entries: [] });
     const store = await node.open(['n1']);
     await node.runFor(2_000);
     expect(store.cluster.status).toMatchObject({ clusterId: 'c1', ready: true });
   });
 
   test.each([
-    ['unreadable', (node: LoneNode) => [0, 1, 2, 3].forEach((slot) => node.damageSlot(slot))],
-    ['lost', (node: LoneNode) => node.machine.disk.slotFiles.delete('hard-state')],
+    ['unreadable', (node: IsolatedNode) => [0, 1, 2, 3].forEach((slot) => node.corruptSlot(slot))],
+    ['lost', (node: IsolatedNode) => node.machine.disk.slotFiles.delete('hard-state')],
   ])(
-    'a hard state that is %s: a new incarnation that votes no more, and no entry is touched (rule A3, invariant P6)',
+    'starts as a new non-voting incarnation if the hard state is %s, and leaves the log intact (rule A3, invariant P6)',
     async (_, damage) => {
-      const node = new LoneNode();
-      const entries = three();
+      const node = new IsolatedNode();
+      const entries = createThreeEntries();
       const { index, term, hash } = entries[2] as Entry;
-      await node.disk({ ...freshState, term: asTerm(1), promised: { index, term, hash } }, { voters, entries });
+      await node.prepareDisk({ ...freshState, term: asTerm(1), promised: { index, term, hash } }, { voters, entries });
       damage(node);
       const before = node.machine.disk.entries('log');
       const store = await node.open(['n1', 'n2', 'n3']);
@@ -96,7 +99,7 @@ describe('start', () => {
   );
 });
 
-describe('who is admitted', () => {
+describe('peer admission', () => {
   const hello = (boot: string, hardStateCounter: number): Hello => ({
     protocol: 1,
     node: asNodeId('n2'),
@@ -115,42 +118,42 @@ describe('who is admitted', () => {
   });
   const report = (hardStateCounter: number): PeerMessage => reportOf({ hardStateCounter });
 
-  async function founded(): Promise<TransportHandlers> {
-    const node = new LoneNode();
-    await node.disk(freshState, { voters, entries: [] });
+  async function startBootstrappedNode(): Promise<TransportHandlers> {
+    const node = new IsolatedNode();
+    await node.prepareDisk(freshState, { voters, entries: [] });
     await node.open(['n1', 'n2', 'n3']);
     if (node.transport.handlers === null) throw new Error('the transport was not started');
     return node.transport.handlers;
   }
 
-  test('a disk that went back in time is refused', async () => {
-    const handlers = await founded();
+  test('rejects a peer whose disk was rolled back', async () => {
+    const handlers = await startBootstrappedNode();
     handlers.onUp(hello('b1', 5));
     handlers.onMessage(hello('b1', 5), report(9));
     expect(handlers.admit(hello('b2', 8))).toMatchObject({ code: 'disk-went-back' });
     expect(handlers.admit(hello('b2', 9))).toBeNull();
   });
 
-  test('a node says how many writes it found, not how many it has made since: they would hide those that are missing', async () => {
-    const node = new LoneNode();
-    await node.disk(freshState, { voters, entries: [] });
-    const found = async (): Promise<number> => {
+  test('advertises the hard state counter found at startup, because later writes would hide lost ones', async () => {
+    const node = new IsolatedNode();
+    await node.prepareDisk(freshState, { voters, entries: [] });
+    const startAndGetCounter = async (): Promise<number> => {
       await node.open(['n1', 'n2', 'n3']);
       return node.transport.hello().hardStateCounter;
     };
-    const written = await found();
+    const firstCounter = await startAndGetCounter();
     node.machine.crash('process');
-    const again = await found();
-    expect(again).toBeGreaterThan(written);
+    const secondCounter = await startAndGetCounter();
+    expect(secondCounter).toBeGreaterThan(firstCounter);
     node.machine.crash('process');
     expect(node.machine.disk.revertSlotWrites('hard-state', 1)).toBe(true);
-    const lost = 1;
-    const writesOfOneRun = again - written;
-    expect(await found()).toBe(again + writesOfOneRun - lost);
+    const lostWrites = 1;
+    const writesPerBoot = secondCounter - firstCounter;
+    expect(await startAndGetCounter()).toBe(secondCounter + writesPerBoot - lostWrites);
   });
 
-  test('a hello that was overtaken by a report of the same run is no disk that went back', async () => {
-    const handlers = await founded();
+  test('does not mistake a hello that a report of the same boot overtook for a disk rollback', async () => {
+    const handlers = await startBootstrappedNode();
     handlers.onUp(hello('b1', 5));
     handlers.onMessage(hello('b1', 5), report(9));
     expect(handlers.admit(hello('b1', 8))).toBeNull();
@@ -159,19 +162,19 @@ describe('who is admitted', () => {
   });
 });
 
-describe('an index that has to be made again on a full disk', () => {
+describe('an index rebuild on a full disk', () => {
   test.each([
-    ['found damaged at the start', true],
-    ['found damaged by a lookup', false],
-  ])('%s: the node runs, and answers once there is space', async (_, atStart) => {
-    const node = new LoneNode();
-    await node.disk(freshState, { voters: [asReplicaId('n1#i1')], entries: [] });
+    ['detected at startup', true],
+    ['detected by a lookup', false],
+  ])('keeps running if corruption is %s, and serves reads once there is space', async (_, atStart) => {
+    const node = new IsolatedNode();
+    await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [] });
     const first = await node.open(['n1']);
     await node.runFor(2_000);
     await node.machine.wait(first.write(exportOf(spanFields())));
     await node.machine.wait(first.close());
     node.machine.crash('process');
-    /** Lookups read the keys of kind 1. */
+    /** Corrupts the index keys of one kind. Lookups read those of kind 1. */
     const damage = (kind: number): void => {
       const range = { gte: Uint8Array.of(0, 0, 0, 0, kind), lt: Uint8Array.of(0, 0, 0, 0, kind + 1) };
       for (let bit = 0; bit < 40; bit += 1) node.machine.disk.flipBit('index', range);
@@ -192,33 +195,33 @@ describe('an index that has to be made again on a full disk', () => {
   });
 });
 
-test('whatever a node is asked for before it runs, or after, is refused, never thrown', async () => {
-  const node = new LoneNode();
+test('rejects requests asynchronously, instead of throwing, before the node is ready and after it has stopped', async () => {
+  const node = new IsolatedNode();
   const store = await node.open(['n1', 'n2', 'n3']);
   const removal = { kind: 'remove', node: asNodeId('n2'), replaces: null, expected: null } as const;
-  const questions = (): readonly Promise<unknown>[] => [
+  const sendRequests = (): readonly Promise<unknown>[] => [
     store.write(exportOf(spanFields())),
     store.read(traceIdA, 'stale'),
     store.cluster.changeMembers(removal),
     store.cluster.transferLeadership(null),
     store.cluster.digest(asIndex(1)),
   ];
-  for (const question of questions()) await expect(question).rejects.toMatchObject({ code: 'not-ready' });
+  for (const request of sendRequests()) await expect(request).rejects.toMatchObject({ code: 'not-ready' });
   await node.machine.wait(store.close());
-  for (const question of questions())
-    await expect(question).rejects.toMatchObject({
+  for (const request of sendRequests())
+    await expect(request).rejects.toMatchObject({
       code: 'not-ready',
       message: 'this node is stopping: ask another node',
     });
 });
 
-test('a node that must stop while it founds a cluster is never ready after that', async () => {
-  let founded = false;
-  for (let events = 0; !founded; events += 1) {
-    const node = new LoneNode();
+test('never becomes ready after a fatal error during bootstrap', async () => {
+  let isBootstrapped = false;
+  for (let events = 0; !isBootstrapped; events += 1) {
+    const node = new IsolatedNode();
     const store = await node.open(['n1']);
     await node.machine.events(events);
-    founded = store.cluster.replicaStatus !== null;
+    isBootstrapped = store.cluster.replicaStatus !== null;
     const message = 'the cluster was recovered without n1';
     node.transport.handlers?.onRejected(asNodeId('n1'), { code: 'recovered-without-you', sentence: message });
     expect(node.failure?.message).toContain(message);
@@ -228,29 +231,29 @@ test('a node that must stop while it founds a cluster is never ready after that'
   }
 });
 
-test('an entry that cannot be applied stops the node, and everybody who waits is told (bug l11)', async () => {
-  const node = new LoneNode();
+test('stops the node and fails all pending requests if an entry cannot be applied (bug l11)', async () => {
+  const node = new IsolatedNode();
   const unreadable = makeEntryAfter(emptyLog, { payload: new TextEncoder().encode('no block at all') });
-  await node.disk(freshState, { voters: [asReplicaId('n1#i1')], entries: [unreadable] });
+  await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [unreadable] });
   const store = await node.open(['n1']);
   const waiting = [store.write(exportOf(spanFields())), store.read(traceIdA, 'linearizable')];
-  const told = Promise.allSettled(waiting);
+  const outcomes = Promise.allSettled(waiting);
   await node.runFor(2_000);
   expect(node.failure?.message).toContain('block');
-  expect(await told).toMatchObject([
+  expect(await outcomes).toMatchObject([
     { status: 'rejected', reason: { code: 'unavailable' } },
     { status: 'rejected', reason: { code: 'unavailable' } },
   ]);
 });
 
-describe('a disk that hangs', () => {
-  /** Its blocks are on its disk alone, in nobody's memory. */
-  async function withTraceOnDisk(): Promise<{ node: LoneNode; store: TraceStore }> {
-    const node = new LoneNode();
-    await node.disk(freshState, { voters: [asReplicaId('n1#i1')], entries: [] });
+describe('a stalled disk', () => {
+  /** Restarts the node after writing, so that the trace's blocks are on disk but not in any cache. */
+  async function startWithTraceOnDisk(): Promise<{ node: IsolatedNode; store: TraceStore }> {
+    const node = new IsolatedNode();
+    await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [] });
     const first = await node.open(['n1']);
     await node.runFor(2_000);
-    // More blocks than a lookup reads in two turns of the disk.
+    // Write more blocks than a lookup reads in two rounds of disk I/O.
     for (let block = 0; block < 20; block += 1) await node.machine.wait(first.write(exportOf(spanFields())));
     node.machine.crash('process');
     const store = await node.open(['n1']);
@@ -259,8 +262,8 @@ describe('a disk that hangs', () => {
     return { node, store };
   }
 
-  test('a read that the node did not finish before it was stopped is refused, not broken', async () => {
-    const { node, store } = await withTraceOnDisk();
+  test('rejects a read with not-ready if the node stops before it completes', async () => {
+    const { node, store } = await startWithTraceOnDisk();
     node.machine.disk.stall(node.machine.scheduler.nowMs + 1_000);
     const read = store.read(traceIdA, 'stale').catch((error: unknown) => error);
     await node.runFor(1);
@@ -268,8 +271,8 @@ describe('a disk that hangs', () => {
     expect(await node.machine.wait(read)).toMatchObject({ code: 'not-ready' });
   });
 
-  test('a read ends at its deadline, with an error that says so', async () => {
-    const { node, store } = await withTraceOnDisk();
+  test('fails a read with unavailable at its deadline', async () => {
+    const { node, store } = await startWithTraceOnDisk();
     node.machine.disk.stall(Infinity);
     const read = store.read(traceIdA, 'stale').catch((error: unknown) => error);
     await node.runFor(limits.readDeadlineMs + 100);
@@ -277,16 +280,16 @@ describe('a disk that hangs', () => {
   });
 });
 
-describe('a node with more exports waiting than it can store', () => {
-  /** Fills a block by itself. */
-  const large = exportOf(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
+describe('a node with a full ingest queue', () => {
+  /** An export that fills a whole block. */
+  const largeExport = exportOf(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
 
-  test('refuses the next one, without a leader as unavailable and not as overloaded', async () => {
-    const node = new LoneNode();
-    await node.disk(freshState, { voters, entries: [] });
+  test('rejects further exports as unavailable, not as overloaded, if there is no leader', async () => {
+    const node = new IsolatedNode();
+    await node.prepareDisk(freshState, { voters, entries: [] });
     const store = await node.open(['n1', 'n2', 'n3']);
     const writes = Array.from({ length: limits.blocksInFlightMax + 2 }, async () =>
-      store.write(large).catch((error: unknown) => error),
+      store.write(largeExport).catch((error: unknown) => error),
     );
     expect(store.admissionError).toBeNull();
     await node.runFor(limits.queueWaitMsMax + 500);

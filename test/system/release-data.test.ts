@@ -90,7 +90,7 @@ test('counts stay complete while a 0.3.1 cluster is upgraded under load and its 
   const cluster = await TestCluster.start({ program });
   onTestFinished(() => cluster.stop());
   const random = new SeededRandom(32);
-  // The start time of the spans that `smallExport` creates.
+  // The start time of the spans that `createSmallExport` creates.
   const startMs = 1_750_000_000_000;
   let [acked, sent, isDone] = [0, 0, false];
   const writing = (async () => {

@@ -23,18 +23,20 @@ import { startSingleNode, createBackup, toBackupFile, bootPlatform } from './sim
 async function startCluster(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, ...options });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   return cluster;
 }
 
 async function deleteTraces(
   cluster: StoreCluster,
-  { opened }: ClusterNode,
+  { runningStore }: ClusterNode,
   ...traces: readonly number[]
 ): Promise<DeletionList> {
   const traceIds = Buffer.concat(traces.map((trace) => makeTraceId(trace)));
-  await cluster.scheduler.complete(opened.deletions.deleteTraces({ traceIds, spans: 1, ticket: 'DSR-812', by: 'ada' }));
-  const list = await cluster.scheduler.complete(opened.cluster.copyDeletions());
+  await cluster.scheduler.complete(
+    runningStore.deletions.deleteTraces({ traceIds, spans: 1, ticket: 'DSR-812', by: 'ada' }),
+  );
+  const list = await cluster.scheduler.complete(runningStore.cluster.copyDeletions());
   expect(() => decodeDeletions(encodeDeletions(list).subarray(0, -1), 'the list')).toThrow('is damaged');
   return decodeDeletions(encodeDeletions(list), 'the list');
 }
@@ -63,7 +65,7 @@ const restore = async (
 
 const countSpans = async (cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<number[]> => {
   const counts: number[] = [];
-  for (const trace of traces) counts.push((await cluster.textsOf(node, trace)).length);
+  for (const trace of traces) counts.push((await cluster.readSpanNames(node, trace)).length);
   return counts;
 };
 
@@ -75,7 +77,7 @@ test('restoring a backup that predates a deletion omits the trace, and keeps the
   const deletions = await deleteTraces(cluster, first, 2);
   const node = await restore(cluster, [oldBackup], { id: 'n7', deletions });
   expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 1]);
-  expect(node.opened.deletions.all).toMatchObject([{ deletion: 1, traces: 1, ticket: 'DSR-812', by: 'ada' }]);
+  expect(node.runningStore.deletions.all).toMatchObject([{ deletion: 1, traces: 1, ticket: 'DSR-812', by: 'ada' }]);
   // The client sends the trace again, and another deletion follows.
   await cluster.write(node, [2, 4]).catch(() => undefined);
   const newDeletions = await deleteTraces(cluster, node, 3);
@@ -117,7 +119,7 @@ test('a deletion that has expired from the log stays in force after a restore or
     await cluster.write(first, [trace]);
     await cluster.runFor(1_000);
   }
-  const deletions = await cluster.scheduler.complete(first.opened.cluster.copyDeletions());
+  const deletions = await cluster.scheduler.complete(first.runningStore.cluster.copyDeletions());
   const lateBackup = await createBackup(cluster, first);
   expect(lateBackup.first).toBeGreaterThan(deletions.parts[0]?.index ?? 0);
   // Without the deletion list, the restore could not tell which traces must stay deleted.
@@ -131,7 +133,7 @@ test('a deletion that has expired from the log stays in force after a restore or
     readRecoverySource(machine.disk, first.id).then((source) => recoverDirectory(machine, source)),
   );
   const recovered = await startSingleNode(cluster, first.id, first.disk);
-  expect(recovered.opened.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
+  expect(recovered.runningStore.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
   await cluster.write(recovered, [2, 3]).catch(() => undefined);
   expect(await countSpans(cluster, recovered, [2, 3])).toEqual([0, 1]);
 });
@@ -154,7 +156,7 @@ test('a restored node has the deletions before it has replayed its log', async (
   expect({ ...verified, findings }).toMatchObject({ deletedTraces: 1, uncleanBlocks: 1, findings: [] });
   const node = new ClusterNode(asNodeId('n7'), cluster, [asNodeId('n7')], disk);
   await cluster.start(node);
-  expect(node.opened.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
+  expect(node.runningStore.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
 });
 
 test('applies a deletion that is in the backup files but missing from the list after an interrupted backup', async () => {
@@ -166,10 +168,10 @@ test('applies a deletion that is in the backup files but missing from the list a
   const node = await restore(cluster, [await createBackup(cluster, first)], { id: 'n7', deletions });
   await cluster.scheduler.complete(node.stop());
   await cluster.start(node);
-  await cluster.until(() => node.opened.ready);
+  await cluster.runUntil(() => node.runningStore.ready);
   await cluster.write(node, [3]).catch(() => undefined);
   expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
-  expect(node.opened.deletions.all).toMatchObject([{ deletion: 1 }, { deletion: 2 }]);
+  expect(node.runningStore.deletions.all).toMatchObject([{ deletion: 1 }, { deletion: 2 }]);
 });
 
 test('restoring a backup from before the format upgrade omits the trace, and a joining node receives the deletion', async () => {
@@ -177,25 +179,25 @@ test('restoring a backup from before the format upgrade omits the trace, and a j
   const [first, , last] = cluster.nodes;
   last.formats = { oldest: 1, newest: 4 };
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.write(first, [1, 2, 3]);
   const oldBackup = await createBackup(cluster, first);
   await cluster.scheduler.complete(last.stop());
   last.formats = first.formats;
   await cluster.start(last);
-  await cluster.until(() => first.opened.cluster.replicaStatus?.formatLevel === first.formats.newest);
+  await cluster.runUntil(() => first.runningStore.cluster.replicaStatus?.formatLevel === first.formats.newest);
   const deletions = await deleteTraces(cluster, first, 2);
   for (const node of cluster.nodes) node.crash();
 
-  const { opened } = await restore(cluster, [oldBackup], { id: 'n7', deletions });
-  const node = cluster.newcomer('n8');
+  const { runningStore } = await restore(cluster, [oldBackup], { id: 'n7', deletions });
+  const node = cluster.createJoiningNode('n8');
   await cluster.start(node);
-  await cluster.until(() => opened.cluster.status.applicants.length > 0);
+  await cluster.runUntil(() => runningStore.cluster.status.applicants.length > 0);
   await cluster.scheduler.complete(
-    opened.cluster.changeMembers({ kind: 'add', node: node.id, replaces: null, expected: null }),
+    runningStore.cluster.changeMembers({ kind: 'add', node: node.id, replaces: null, expected: null }),
   );
-  await cluster.until(() => node.opened.ready);
+  await cluster.runUntil(() => node.runningStore.ready);
   await deleteTraces(cluster, node, 3);
   expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
-  await cluster.until(() => node.opened.deletions.getNodeStatuses(2).every(({ state }) => state === 'clean'));
+  await cluster.runUntil(() => node.runningStore.deletions.getNodeStatuses(2).every(({ state }) => state === 'clean'));
 });

@@ -43,8 +43,8 @@ class RecoveryCluster extends StoreCluster {
   static async prepare(): Promise<readonly [cluster: RecoveryCluster, earlyBackup: Backup]> {
     const cluster = new RecoveryCluster();
     await cluster.start(...cluster.nodes);
-    await cluster.caughtUp();
-    await cluster.until(() => cluster.first.opened.archive.status?.holdsBack === true);
+    await cluster.waitUntilCaughtUp();
+    await cluster.runUntil(() => cluster.first.runningStore.archive.status?.holdsBack === true);
     await cluster.write(cluster.first, [1, 2, 3]);
     await cluster.hold(cluster.first, 1);
     await cluster.deleteTrace(cluster.first, 2);
@@ -62,7 +62,7 @@ class RecoveryCluster extends StoreCluster {
     await this.runFor(4_000);
   }
 
-  hold({ opened: { archive } }: ClusterNode, trace: number): Promise<void> {
+  hold({ runningStore: { archive } }: ClusterNode, trace: number): Promise<void> {
     const change = {
       what: 'hold',
       traceId: toHexTraceId(trace),
@@ -73,27 +73,27 @@ class RecoveryCluster extends StoreCluster {
     return this.scheduler.complete(archive.change(change));
   }
 
-  release({ opened }: ClusterNode, trace: number): Promise<void> {
+  release({ runningStore }: ClusterNode, trace: number): Promise<void> {
     return this.scheduler.complete(
-      opened.archive.change({ what: 'release', traceId: toHexTraceId(trace), ticket: null }),
+      runningStore.archive.change({ what: 'release', traceId: toHexTraceId(trace), ticket: null }),
     );
   }
 
-  deleteTrace({ opened }: ClusterNode, trace: number): Promise<number> {
+  deleteTrace({ runningStore }: ClusterNode, trace: number): Promise<number> {
     return this.scheduler.complete(
-      opened.deletions.deleteTraces({ traceIds: makeTraceId(trace), spans: 1, ticket: null, by: null }),
+      runningStore.deletions.deleteTraces({ traceIds: makeTraceId(trace), spans: 1, ticket: null, by: null }),
     );
   }
 
   async backUp(): Promise<Backup> {
-    const { archive, cluster } = this.first.opened;
+    const { archive, cluster } = this.first.runningStore;
     const files = [await createBackup(this, this.first)];
     const journal = decodeJournal(await this.scheduler.complete(archive.takeOverService.copyJournal()), 'the journal');
     return { files, journal, deletions: await this.scheduler.complete(cluster.copyDeletions()) };
   }
 
   crashAll(): void {
-    for (const node of [...this.nodes, ...this.newcomers]) if (node.store !== null) node.crash();
+    for (const node of [...this.nodes, ...this.joiningNodes]) if (node.store !== null) node.crash();
   }
 
   async restore(options: Backup & Partial<RestoreOptions>): Promise<ClusterNode> {
@@ -122,12 +122,12 @@ class RecoveryCluster extends StoreCluster {
     return startSingleNode(this, keptNode.id, keptNode.disk);
   }
 
-  async takeOver({ opened: { archive } }: ClusterNode, acceptLoss = false): Promise<void> {
+  async takeOver({ runningStore: { archive } }: ClusterNode, acceptLoss = false): Promise<void> {
     await this.scheduler.complete(archive.takeOverService.takeOver({ acceptLoss, inPlace: false, by: 'ada' }));
-    await this.until(() => archive.status?.ownership === 'owned');
+    await this.runUntil(() => archive.status?.ownership === 'owned');
   }
 
-  async listHeldTraces({ opened: { archive } }: ClusterNode): Promise<readonly string[]> {
+  async listHeldTraces({ runningStore: { archive } }: ClusterNode): Promise<readonly string[]> {
     await this.scheduler.complete(archive.loadFiles());
     return archive.holds.map(({ traceId }) => traceId).toSorted();
   }
@@ -139,7 +139,7 @@ class RecoveryCluster extends StoreCluster {
   }
 
   async advanceDays(days: number, node: ClusterNode): Promise<void> {
-    for (const { skew } of [...this.nodes, ...this.newcomers]) skew.offsetMs += days * 86_400_000;
+    for (const { skew } of [...this.nodes, ...this.joiningNodes]) skew.offsetMs += days * 86_400_000;
     await this.runFor(2_000);
     await this.archiveAndTrim(node, 90 + days);
     // Restart the leader, which resets the rate-limited expiry clock.
@@ -150,8 +150,8 @@ class RecoveryCluster extends StoreCluster {
   }
 }
 
-const listFileNames = ({ opened }: ClusterNode): readonly string[] =>
-  opened.archive.files.map(({ name }) => name).toSorted();
+const listFileNames = ({ runningStore }: ClusterNode): readonly string[] =>
+  runningStore.archive.files.map(({ name }) => name).toSorted();
 
 describe('the new cluster keeps the state, and changes the archive only after a take-over', () => {
   const scenarios: Record<string, (cluster: RecoveryCluster, earlyBackup: Backup) => Promise<ClusterNode>> = {
@@ -171,21 +171,21 @@ describe('the new cluster keeps the state, and changes the archive only after a 
     const before = [...cluster.location.files.keys()];
     expect(cluster.losses).toEqual([]);
     expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1)]);
-    expect(node.opened.deletions.all).toHaveLength(1);
+    expect(node.runningStore.deletions.all).toHaveLength(1);
     await expect(cluster.deleteTrace(node, 1)).rejects.toMatchObject({ code: 'conflict' });
 
     await cluster.deleteTrace(node, 3);
     for (const trace of [20, 21]) await cluster.archiveAndTrim(node, trace);
     expect([...cluster.location.files.keys()]).toEqual(before);
-    expect(await cluster.textsOf(node, 20)).toHaveLength(1);
-    expect(node.opened.archive.status).toMatchObject({ ownership: 'inherited', awaitsTakeOver: true });
-    expect(node.opened.archive.status?.alarm).toContain('quorate archive take-over');
+    expect(await cluster.readSpanNames(node, 20)).toHaveLength(1);
+    expect(node.runningStore.archive.status).toMatchObject({ ownership: 'inherited', awaitsTakeOver: true });
+    expect(node.runningStore.archive.status?.alarm).toContain('quorate archive take-over');
 
     await cluster.takeOver(node);
     await cluster.runFor(8_000);
     expect(listFileNames(node)).toEqual([...cluster.location.files.keys()].toSorted());
     expect(cluster.filterArchived([1, 2, 3, 10, 11, 12, 20, 21])).toEqual([1, 10, 11, 12, 20, 21]);
-    expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: false, alarm: null, failure: null });
+    expect(node.runningStore.archive.status).toMatchObject({ awaitsTakeOver: false, alarm: null, failure: null });
   });
 });
 
@@ -199,22 +199,22 @@ test('holds and deletions after --until stay in force, and a released hold retur
   const saved = await cluster.backUp();
   const node = await cluster.restore({ ...saved, until });
   expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1), toHexTraceId(4)].toSorted());
-  expect(node.opened.deletions.all).toHaveLength(2);
+  expect(node.runningStore.deletions.all).toHaveLength(2);
 });
 
 test('a deletion after --until stays in force although the list of deletions is out of date', async () => {
   const cluster = new RecoveryCluster();
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.deleteTrace(cluster.first, 2);
   const { deletions } = await cluster.backUp();
   await cluster.write(cluster.first, [4, 5]);
-  await cluster.caughtUp();
-  const until = { index: cluster.first.opened.cluster.replicaStatus?.applied ?? 0 };
+  await cluster.waitUntilCaughtUp();
+  const until = { index: cluster.first.runningStore.cluster.replicaStatus?.applied ?? 0 };
   await cluster.deleteTrace(cluster.first, 5);
   const node = await cluster.restore({ ...(await cluster.backUp()), deletions: deletions ?? null, until });
-  expect([await cluster.textsOf(node, 4), await cluster.textsOf(node, 5)]).toEqual([['span of 4'], []]);
-  expect(node.opened.deletions.all).toHaveLength(2);
+  expect([await cluster.readSpanNames(node, 4), await cluster.readSpanNames(node, 5)]).toEqual([['span of 4'], []]);
+  expect(node.runningStore.deletions.all).toHaveLength(2);
 });
 
 test('a backup that lacks the holds is restored only with --accept-loss', async () => {
@@ -237,7 +237,7 @@ test('a recovery that keeps a shorter log carries over the holds and deletions o
   await cluster.deleteTrace(ahead, 11);
   const node = await cluster.recover(behind, ahead);
   expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1), toHexTraceId(10)].toSorted());
-  expect(node.opened.deletions.all).toHaveLength(2);
+  expect(node.runningStore.deletions.all).toHaveLength(2);
 });
 
 test('a recovery reports the holds as lost if their entry is corrupt, and the node still starts', async () => {
@@ -265,7 +265,7 @@ describe('the previous cluster held a trace after the backup, and its file expir
     if (!hasState) cluster.location.state.clear();
     await cluster.takeOver(node);
     await cluster.runFor(5_000);
-    expect(node.opened.archive.holds).toMatchObject([
+    expect(node.runningStore.archive.holds).toMatchObject([
       { traceId: toHexTraceId(1) },
       { traceId: toHexTraceId(10), ticket },
     ]);
@@ -288,7 +288,7 @@ test('a take-over applies deletions made after the backup, including that of a t
   await cluster.takeOver(node);
   await cluster.runFor(4_000);
   expect(await cluster.listHeldTraces(node)).toEqual([]);
-  expect(node.opened.deletions.all).toHaveLength(3);
+  expect(node.runningStore.deletions.all).toHaveLength(3);
   expect(cluster.filterArchived([1, 3, 4])).toEqual([3]);
 });
 
@@ -296,28 +296,28 @@ test('a cluster whose log predates the archive detects that it needs a take-over
   const cluster = new RecoveryCluster();
   for (const node of cluster.nodes) node.archive = null;
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.write(cluster.first, [1]);
   const saved = await cluster.backUp();
-  cluster.location.owner = cluster.first.opened.cluster.status.clusterId;
+  cluster.location.owner = cluster.first.runningStore.cluster.status.clusterId;
   const node = await cluster.restore(saved);
   await cluster.runFor(4_000);
-  expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: true, files: 0 });
+  expect(node.runningStore.archive.status).toMatchObject({ awaitsTakeOver: true, files: 0 });
 });
 
 test('a node that joins the restored cluster receives the inherited state, and can request the take-over', async () => {
   const [cluster] = await RecoveryCluster.prepare();
   const restored = await cluster.restore(await cluster.backUp());
-  const node = cluster.newcomer('n8');
+  const node = cluster.createJoiningNode('n8');
   await cluster.start(node);
-  await cluster.until(() => restored.opened.cluster.status.applicants.length > 0);
+  await cluster.runUntil(() => restored.runningStore.cluster.status.applicants.length > 0);
   const change = { kind: 'add', node: node.id, replaces: null, expected: null } as const;
-  await cluster.scheduler.complete(restored.opened.cluster.changeMembers(change));
-  await cluster.until(() => node.opened.ready);
+  await cluster.scheduler.complete(restored.runningStore.cluster.changeMembers(change));
+  await cluster.runUntil(() => node.runningStore.ready);
   expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1)]);
   expect(cluster.filterArchived([1, 3, 12], listFileNames(node))).toEqual([1, 3, 12]);
   await cluster.takeOver(node);
-  expect(cluster.location.owner).toBe(node.opened.cluster.status.clusterId);
+  expect(cluster.location.owner).toBe(node.runningStore.cluster.status.clusterId);
 });
 
 test('a take-over resumes after a crash, and reports a file that it cannot read', async () => {
@@ -329,27 +329,27 @@ test('a take-over resumes after a crash, and reports a file that it cannot read'
   let isInspecting = false;
   location.beforeInspect = () => new Promise(() => void (isInspecting = true));
   await cluster.scheduler.complete(
-    node.opened.archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
+    node.runningStore.archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
   );
-  await cluster.until(() => isInspecting);
+  await cluster.runUntil(() => isInspecting);
   node.crash();
   location.beforeInspect = (name) => (name === unreadable ? Promise.reject(new Error('cold')) : Promise.resolve());
   await cluster.start(node);
-  await cluster.until(() => node.opened.archive.status?.unadoptedFiles === 1);
+  await cluster.runUntil(() => node.runningStore.archive.status?.unadoptedFiles === 1);
   await cluster.deleteTrace(node, 3);
   await cluster.runFor(5_000);
   expect(cluster.filterArchived([3, 12])).toEqual([12]);
 
   location.beforeInspect = () => Promise.resolve();
   await cluster.takeOver(node);
-  expect(node.opened.archive.status?.unadoptedFiles).toBe(0);
+  expect(node.runningStore.archive.status?.unadoptedFiles).toBe(0);
   expect(listFileNames(node)).toContain(unreadable);
 });
 
 test('taking over an empty location requires --accept-loss, and then archives the spans still in the log', async () => {
   const [cluster] = await RecoveryCluster.prepare();
   await cluster.write(cluster.first, [4]);
-  await cluster.until(() => cluster.filterArchived([4], listFileNames(cluster.first)).length > 0);
+  await cluster.runUntil(() => cluster.filterArchived([4], listFileNames(cluster.first)).length > 0);
   const node = await cluster.recover();
   const { location } = cluster;
   location.owner = 'unrelated';

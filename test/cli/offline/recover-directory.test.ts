@@ -21,9 +21,9 @@ const traces = [1, 2, 3, 4, 5];
 async function createCrashedCluster(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, ...options });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.write(cluster.nodes[0], traces);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(500);
   for (const node of cluster.nodes) node.crash();
   return cluster;
@@ -49,14 +49,14 @@ async function recover(cluster: StoreCluster, node: ClusterNode): ReturnType<typ
 /** Restarts a recovered node, with itself as the only configured member. */
 async function startSingleNode(cluster: StoreCluster, { id, disk }: ClusterNode): Promise<ClusterNode> {
   const node = new ClusterNode(id, cluster, [id], disk);
-  cluster.newcomers.push(node);
+  cluster.joiningNodes.push(node);
   await cluster.start(node);
   return node;
 }
 
 async function readSpanTexts(cluster: StoreCluster, node: ClusterNode): Promise<string[]> {
   const texts: string[] = [];
-  for (const trace of traces) texts.push(...(await cluster.textsOf(node, trace)));
+  for (const trace of traces) texts.push(...(await cluster.readSpanNames(node, trace)));
   return texts;
 }
 const expectedTexts = traces.map((trace) => `span of ${trace}`);
@@ -67,32 +67,37 @@ describe('a cluster recovered from one disk', () => {
     const { clusterId, replica, lastRetained } = await recover(cluster, cluster.nodes[0]);
     expect(clusterId).toMatch(/^[0-9a-f]{32}\.1\.[0-9a-f]{16}$/);
     const first = await startSingleNode(cluster, cluster.nodes[0]);
-    await cluster.until(() => first.opened.ready);
-    expect(first.opened.cluster.status.clusterId).toBe(clusterId);
-    expect(first.opened.cluster.replicaStatus?.configuration.configuration.voters).toEqual([replica]);
+    await cluster.runUntil(() => first.runningStore.ready);
+    expect(first.runningStore.cluster.status.clusterId).toBe(clusterId);
+    expect(first.runningStore.cluster.replicaStatus?.configuration.configuration.voters).toEqual([replica]);
     expect(await readSpanTexts(cluster, first)).toEqual(expectedTexts);
 
     for (const id of ['n4', 'n5']) {
-      const node = cluster.newcomer(id);
+      const node = cluster.createJoiningNode(id);
       await cluster.start(node);
-      await cluster.until(() => first.opened.cluster.status.applicants.some((applicant) => applicant.id === id));
+      await cluster.runUntil(() =>
+        first.runningStore.cluster.status.applicants.some((applicant) => applicant.id === id),
+      );
       const change = { kind: 'add', node: asNodeId(id), replaces: null, expected: null } as const;
-      await cluster.scheduler.complete(first.opened.cluster.changeMembers(change));
-      await cluster.until(() => node.opened.ready);
+      await cluster.scheduler.complete(first.runningStore.cluster.changeMembers(change));
+      await cluster.runUntil(() => node.runningStore.ready);
       expect(await readSpanTexts(cluster, node)).toEqual(expectedTexts);
       // Event consumers can resume from this index.
-      const ancestors = await cluster.scheduler.complete(node.opened.events.listAncestors());
+      const ancestors = await cluster.scheduler.complete(node.runningStore.events.listAncestors());
       expect([...ancestors.values()]).toEqual([lastRetained.index]);
     }
 
     const [, second] = cluster.nodes;
     await cluster.start(second);
-    await cluster.until(() => second.failure !== null);
+    await cluster.runUntil(() => second.failure !== null);
     expect(second.failure?.message).toMatch(
       /^n1 refused this node: `quorate recover` or `quorate restore` continued the cluster with the data of n1, without n2: put the --data of n2 aside, and start n2 with an empty one and --join$/,
     );
-    expect(first.opened.ready).toBe(true);
-    expect(first.opened.cluster.status.members.map(({ id, voter }) => [id, voter])).not.toContainEqual(['n2', true]);
+    expect(first.runningStore.ready).toBe(true);
+    expect(first.runningStore.cluster.status.members.map(({ id, voter }) => [id, voter])).not.toContainEqual([
+      'n2',
+      true,
+    ]);
   });
 
   test('keeps entries that were not known to be committed, because they may have been acknowledged', async () => {
@@ -125,14 +130,14 @@ describe('a cluster recovered from one disk', () => {
     node.disk.keyValue('log').apply([{ key: toByteKey(baseKey), value }], true);
     await recover(cluster, node);
     const first = await startSingleNode(cluster, node);
-    await cluster.until(() => first.opened.ready);
+    await cluster.runUntil(() => first.runningStore.ready);
     await cluster.scheduler.complete(
-      first.opened.archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
+      first.runningStore.archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
     );
     await cluster.write(first, [6]);
     await cluster.runFor(15_000);
-    expect(first.opened.archive.status).toMatchObject({ holdsBack: true, spans: 6, failure: null });
-    expect(first.opened.cluster.replicaStatus?.last).toBeLessThan(30);
+    expect(first.runningStore.archive.status).toMatchObject({ holdsBack: true, spans: 6, failure: null });
+    expect(first.runningStore.cluster.replicaStatus?.last).toBeLessThan(30);
   });
 
   test('rejects a repeated recovery, because the node is already the only voter', async () => {
@@ -145,13 +150,13 @@ describe('a cluster recovered from one disk', () => {
     const cluster = await createCrashedCluster();
     const { clusterId: before } = await recover(cluster, cluster.nodes[0]);
     const first = await startSingleNode(cluster, cluster.nodes[0]);
-    await cluster.until(() => first.opened.ready);
-    const node = cluster.newcomer('n4');
+    await cluster.runUntil(() => first.runningStore.ready);
+    const node = cluster.createJoiningNode('n4');
     await cluster.start(node);
-    await cluster.until(() => first.opened.cluster.status.applicants.length > 0);
+    await cluster.runUntil(() => first.runningStore.cluster.status.applicants.length > 0);
     const change = { kind: 'add', node: asNodeId('n4'), replaces: null, expected: null } as const;
-    await cluster.scheduler.complete(first.opened.cluster.changeMembers(change));
-    await cluster.until(() => node.opened.ready);
+    await cluster.scheduler.complete(first.runningStore.cluster.changeMembers(change));
+    await cluster.runUntil(() => node.runningStore.ready);
     first.crash();
     node.crash();
     const { clusterId } = await recover(cluster, node);
@@ -199,7 +204,7 @@ describe('an interrupted recovery', () => {
           if (outcome === 'before') expect(end).toEqual(before.end);
           if (outcome !== 'after') await recover(cluster, node);
           const first = await startSingleNode(cluster, node);
-          await cluster.until(() => first.opened.ready);
+          await cluster.runUntil(() => first.runningStore.ready);
           expect(await readSpanTexts(cluster, first)).toEqual(expectedTexts);
         }
       }

@@ -4,7 +4,7 @@ import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asNodeId, asReplicaId, asTerm, type LogPosition } from '../../../src/raft/types.ts';
 import { planRecovery, type RecoveryPlan } from '../../../src/cli/offline/recovery-plan.ts';
 import type { RecoverySource } from '../../../src/cli/offline/recovery-source.ts';
-import { freshState } from '../../service/lone-node.ts';
+import { freshState } from '../../service/isolated-node.ts';
 
 const position = (term: number, index: number): LogPosition => ({
   term: asTerm(term),

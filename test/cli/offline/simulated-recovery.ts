@@ -9,11 +9,11 @@ import { bootSimPlatform, type SimPlatform } from '../../sim/platform/platform.t
 import { ClusterNode, type StoreCluster } from '../../service/store-cluster.ts';
 
 /** Returns a node's whole log, as `quorate backup` stores it. */
-export async function createBackup(cluster: StoreCluster, { opened }: ClusterNode): Promise<BackupFile> {
+export async function createBackup(cluster: StoreCluster, { runningStore }: ClusterNode): Promise<BackupFile> {
   return cluster.scheduler.complete(
     (async () => {
       const chunks: Uint8Array[] = [];
-      for await (const chunk of (await opened.cluster.copyLog(null)).segment) chunks.push(chunk);
+      for await (const chunk of (await runningStore.cluster.copyLog(null)).segment) chunks.push(chunk);
       return toBackupFile(chunks);
     })(),
   );
@@ -36,8 +36,8 @@ export const bootPlatform = ({ scheduler, random }: StoreCluster, disk: SimDiskS
 /** Starts a single-node cluster on the given disk, and waits until it is ready. */
 export async function startSingleNode(cluster: StoreCluster, id: string, disk: SimDiskState): Promise<ClusterNode> {
   const node = new ClusterNode(asNodeId(id), cluster, [asNodeId(id)], disk);
-  cluster.newcomers.push(node);
+  cluster.joiningNodes.push(node);
   await cluster.start(node);
-  await cluster.until(() => node.opened.ready);
+  await cluster.runUntil(() => node.runningStore.ready);
   return node;
 }

@@ -8,14 +8,14 @@ import { entriesEnd, entryKey } from '../../../src/store/log/log-keys.ts';
 import type { TraceReadResult } from '../../../src/service/trace-store.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, smallExport, StoreCluster } from '../../service/store-cluster.ts';
+import { type ClusterNode, createSmallExport, StoreCluster } from '../../service/store-cluster.ts';
 
 async function founded(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes });
   for (const node of cluster.nodes) node.mode = mode;
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
-  await cluster.until(() => cluster.leader !== null);
+  await cluster.waitUntilCaughtUp();
+  await cluster.runUntil(() => cluster.leader !== null);
   return cluster;
 }
 
@@ -23,12 +23,12 @@ async function founded(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> 
 async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<Mode[]> {
   const given: Mode[] = [];
   for (const trace of traces)
-    given.push((await cluster.scheduler.complete(node.opened.write(smallExport(trace)))).mode);
+    given.push((await cluster.scheduler.complete(node.runningStore.write(createSmallExport(trace)))).mode);
   return given;
 }
 
 const read = (cluster: StoreCluster, node: ClusterNode, trace: number): Promise<TraceReadResult> =>
-  cluster.scheduler.complete(node.opened.read(makeTraceId(trace), null));
+  cluster.scheduler.complete(node.runningStore.read(makeTraceId(trace), null));
 
 /** The traces that a node shows, each with all its spans. */
 async function shown(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<string[]> {
@@ -43,7 +43,7 @@ async function shown(cluster: StoreCluster, node: ClusterNode, traces: readonly 
 const textsOf = (traces: readonly number[]): string[] => traces.map((trace) => `span of ${trace}`);
 
 const switchTo = (cluster: StoreCluster, node: ClusterNode, mode: Mode, expected: number | null = null) =>
-  cluster.scheduler.complete(node.opened.cluster.changeMode({ mode, expected }));
+  cluster.scheduler.complete(node.runningStore.cluster.changeMode({ mode, expected }));
 
 function isolate({ network, nodes }: StoreCluster, node: ClusterNode): void {
   for (const other of nodes.filter((one) => one !== node)) {
@@ -69,16 +69,16 @@ describe('in mode ap', () => {
     await cluster.runFor(500);
     for (const node of [n1, n2]) node.crash();
     await cluster.runFor(3_000);
-    expect(n3.opened.ready).toBe(true);
+    expect(n3.runningStore.ready).toBe(true);
     expect(await write(cluster, n3, [2, 3])).toEqual(['ap', 'ap']);
     n3.crash();
     await cluster.start(n3);
     expect(await write(cluster, n3, [4])).toEqual(['ap']);
     expect(await shown(cluster, n3, [1, 2, 3, 4])).toEqual(textsOf([1, 2, 3, 4]));
-    expect(n3.opened.cluster.unreplicated).toMatchObject({ blocks: 3, spans: 3 });
+    expect(n3.runningStore.cluster.unreplicated).toMatchObject({ blocks: 3, spans: 3 });
     await cluster.start(n1, n2);
-    await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);
-    await cluster.caughtUp();
+    await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
+    await cluster.waitUntilCaughtUp();
     for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2, 3, 4])).toEqual(textsOf([1, 2, 3, 4]));
   });
 
@@ -99,7 +99,7 @@ describe('in mode ap', () => {
     const round = Promise.withResolvers<LogIndex>();
     const waits = vi.spyOn(Replica.prototype, 'linearize').mockReturnValueOnce(round.promise);
     onTestFinished(() => waits.mockRestore());
-    const answer = refusal(n1.opened.read(makeTraceId(1), 'linearizable'));
+    const answer = refusal(n1.runningStore.read(makeTraceId(1), 'linearizable'));
     await cluster.runFor(10);
     expect(waits).toHaveBeenCalledTimes(1);
     await switchTo(cluster, n1, 'ap');
@@ -126,10 +126,10 @@ describe('in mode ap', () => {
     n3.crash();
     n3.disk.flipBit(localStores.log, { gte: entryKey(2), lt: entryKey(3) });
     await cluster.start(n1, n2, n3);
-    await cluster.until(() => n3.opened.ready && n3.opened.cluster.unreplicated.blocks === 0);
-    await cluster.caughtUp();
+    await cluster.runUntil(() => n3.runningStore.ready && n3.runningStore.cluster.unreplicated.blocks === 0);
+    await cluster.waitUntilCaughtUp();
     expect(await shown(cluster, n1, [1, 2, 3])).toEqual(textsOf([1, 3]));
-    expect(n3.log.filter((line) => line.startsWith('error: a block of spans'))).toHaveLength(1);
+    expect(n3.logLines.filter((line) => line.startsWith('error: a block of spans'))).toHaveLength(1);
   });
 
   test('blocks that the disk forgot are counted, and later ones are not taken for them (H4)', async () => {
@@ -145,11 +145,11 @@ describe('in mode ap', () => {
     n3.disk.forget(localStores.log, { gte: entryKey(0), lt: entriesEnd });
     n3.disk.loseStore(localStores.log);
     await cluster.start(n3);
-    expect(n3.log.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);
+    expect(n3.logLines.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);
     await write(cluster, n3, [4, 5]);
     await cluster.start(n1, n2);
-    await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);
-    await cluster.caughtUp();
+    await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
+    await cluster.waitUntilCaughtUp();
     expect(await shown(cluster, n1, [1, 2, 4, 5])).toEqual(textsOf([1, 2, 4, 5]));
   });
 });
@@ -160,11 +160,11 @@ describe('a switch', () => {
     const [n1, n2, n3] = cluster.nodes;
     expect(await write(cluster, n1, [1])).toEqual(['cp']);
     expect(await switchTo(cluster, n2, 'ap')).toMatchObject({ mode: 'ap', epoch: 1 });
-    await cluster.until(() => cluster.nodes.every(({ opened }) => opened.cluster.mode.mode === 'ap'));
+    await cluster.runUntil(() => cluster.nodes.every(({ runningStore }) => runningStore.cluster.mode.mode === 'ap'));
     expect(await write(cluster, n3, [2])).toEqual(['ap']);
     expect(await switchTo(cluster, n3, 'cp', 1)).toMatchObject({ mode: 'cp', epoch: 2 });
     expect(await write(cluster, n3, [3])).toEqual(['cp']);
-    await cluster.until(() => n1.opened.cluster.mode.unsettled.length === 0);
+    await cluster.runUntil(() => n1.runningStore.cluster.mode.unsettled.length === 0);
     for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2, 3])).toEqual(textsOf([1, 2, 3]));
     expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'cp', consistency: 'linearizable' });
   });
@@ -195,7 +195,7 @@ describe('a switch', () => {
       undrainedMembers: ['n3'],
     });
     cluster.network.heal();
-    await cluster.until(() => n1.opened.cluster.mode.unsettled.length === 0);
+    await cluster.runUntil(() => n1.runningStore.cluster.mode.unsettled.length === 0);
     expect(await read(cluster, n1, 2)).toMatchObject({ undrainedMembers: [] });
     for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2])).toEqual(textsOf([1, 2]));
   });
@@ -209,18 +209,18 @@ describe('a switch', () => {
     await cluster.runFor(3_000);
     const text = Buffer.from(new SimRandom(1).bytes(20_000)).toString('base64');
     const span = { trace: 1, resource: 'r', scope: 's', text, startNs: 1, endNs: 2 };
-    await cluster.scheduler.complete(n3.opened.write(encodeTestExport([span])));
+    await cluster.scheduler.complete(n3.runningStore.write(encodeTestExport([span])));
     await switchTo(cluster, n1, 'cp');
     // It hears of the switch, and its spans do not get through.
     cluster.network.heal();
     for (const other of [n1, n2]) cluster.network.cut(n3.id, other.id, 'large');
-    await cluster.until(() => n3.opened.cluster.mode.epoch === 2);
+    await cluster.runUntil(() => n3.runningStore.cluster.mode.epoch === 2);
     n3.crash();
     // So it needs the others before it looks into its own log.
-    n3.flipEntry(1);
+    n3.corruptEntry(1);
     cluster.network.heal();
     const started = n3.start();
-    await cluster.until(() => n1.opened.cluster.mode.unsettled.length === 0);
+    await cluster.runUntil(() => n1.runningStore.cluster.mode.unsettled.length === 0);
     expect(await shown(cluster, n1, [1])).toEqual([text]);
     await started;
   });
@@ -230,7 +230,7 @@ describe('a switch', () => {
     const [n1, , n3] = cluster.nodes;
     n3.formats = { oldest: 1, newest: 1 };
     await cluster.start(...cluster.nodes);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
     expect(await refusal(switchTo(cluster, n1, 'ap'))).toBe(
       'conflict: mode ap needs Quorate 0.3 or newer on every member: upgrade them first. `quorate cluster status` shows their versions',
     );
@@ -244,7 +244,7 @@ describe('--mode', () => {
     n2.mode = 'ap';
     await cluster.start(...cluster.nodes);
     await cluster.runFor(1_000);
-    expect(n1.opened.cluster.status.waiting).toBe(
+    expect(n1.runningStore.cluster.status.waiting).toBe(
       'this node has --mode cp, but n2 has --mode ap: give the same --mode to all nodes of the new cluster',
     );
   });
@@ -255,9 +255,9 @@ describe('--mode', () => {
     await switchTo(cluster, n1, 'ap');
     for (const node of [n1, n2, n3]) node.crash();
     await cluster.start(n1, n2, n3);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
     expect(await write(cluster, n2, [1])).toEqual(['ap']);
-    expect(n2.log.filter((line) => line.includes('--mode cp of this node has no effect'))).toHaveLength(1);
+    expect(n2.logLines.filter((line) => line.includes('--mode cp of this node has no effect'))).toHaveLength(1);
   });
 });
 
@@ -268,7 +268,7 @@ describe('a member that leaves in mode ap (H11)', () => {
     const cluster = await founded('ap');
     const [n1, , n3] = cluster.nodes;
     await write(cluster, n3, [1]);
-    await cluster.scheduler.complete(n1.opened.cluster.changeMembers(removal));
+    await cluster.scheduler.complete(n1.runningStore.cluster.changeMembers(removal));
     expect(await shown(cluster, n1, [1])).toEqual(textsOf([1]));
     await cluster.runFor(15_000);
     expect(await refusal(write(cluster, n3, [2]))).toMatch(/^unavailable: /);
@@ -280,11 +280,11 @@ describe('a member that leaves in mode ap (H11)', () => {
     isolate(cluster, n3);
     await cluster.runFor(3_000);
     const [leader = n1] = [n1, n2].filter((node) => node === cluster.leader);
-    expect(await refusal(cluster.scheduler.complete(leader.opened.cluster.changeMembers(removal)))).toMatch(
+    expect(await refusal(cluster.scheduler.complete(leader.runningStore.cluster.changeMembers(removal)))).toMatch(
       /^conflict: n3 is not connected, and may have acknowledged spans in mode ap that no other node has/,
     );
     const { configuration } = await cluster.scheduler.complete(
-      leader.opened.cluster.changeMembers({ ...removal, force: true }),
+      leader.runningStore.cluster.changeMembers({ ...removal, force: true }),
     );
     expect(configuration.voters).toHaveLength(2);
   });

@@ -5,7 +5,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asReplicaId, type Configuration, type ReplicaId } from '../../../src/raft/types.ts';
 import { ClockGuard, computeMedianBounds } from '../../../src/replication/maintenance/clock-guard.ts';
-import { readyStage } from '../../service/store-cluster.ts';
+import { startReadyCluster } from '../../service/store-cluster.ts';
 import type { ClockReading } from '../../../src/platform/clock.ts';
 
 const second = 1_000;
@@ -372,12 +372,12 @@ describe('the alarm', () => {
 
 describe('in a cluster', () => {
   test('nodes tell one another their clocks: whoever is wrong says so in its status', async () => {
-    const { cluster, leader, followers } = await readyStage(1_000);
-    expect(cluster.nodes.map((node) => node.opened.cluster.status.clockAlarm)).toEqual([null, null, null]);
+    const { cluster, leader, followers } = await startReadyCluster(1_000);
+    expect(cluster.nodes.map((node) => node.runningStore.cluster.status.clockAlarm)).toEqual([null, null, null]);
     followers[0].skew.offsetMs = 8 * day;
     await cluster.runFor(1_000);
-    expect(followers[0].opened.cluster.status.clockAlarm).toContain('691200 s ahead');
-    expect([leader, followers[1]].map((node) => node.opened.cluster.status.clockAlarm)).toEqual([null, null]);
-    expect(followers[0].log.filter((line) => line.startsWith('error: the clock of this node'))).toHaveLength(1);
+    expect(followers[0].runningStore.cluster.status.clockAlarm).toContain('691200 s ahead');
+    expect([leader, followers[1]].map((node) => node.runningStore.cluster.status.clockAlarm)).toEqual([null, null]);
+    expect(followers[0].logLines.filter((line) => line.startsWith('error: the clock of this node'))).toHaveLength(1);
   });
 });

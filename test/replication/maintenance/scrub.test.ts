@@ -25,13 +25,13 @@ async function twelveTraces(): Promise<{
 }> {
   const cluster = new StoreCluster({ logVerifyBytes: 600 });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   const { leader } = cluster;
   if (leader === null) throw new Error('somebody leads');
   const other = cluster.nodes.find((node) => node !== leader);
   if (other === undefined) throw new Error('nobody follows');
   const entryOf = await cluster.write(leader, traces);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(1_000);
   return { cluster, nodes: [other, leader], old: entryOf.get(4) ?? 0 };
 }
@@ -40,12 +40,12 @@ test('an old entry is damaged and nobody reads it: the scrub meets it, and it is
   const { cluster, nodes, old } = await twelveTraces();
   const [victim, whole] = nodes;
   victim.crash();
-  victim.flipEntry(old);
+  victim.corruptEntry(old);
   await cluster.start(victim);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(passMs);
-  expect(victim.entryOnDisk(old)).toBe(whole.entryOnDisk(old));
-  expect(victim.log).toContain(
+  expect(victim.readEntryFromDisk(old)).toBe(whole.readEntryFromDisk(old));
+  expect(victim.logLines).toContain(
     'warn: the scrub found damage in the log; this node repairs it from another node by itself',
   );
   expect(victim.store?.cluster.scrubStatus).toMatchObject({ findings: 1 });
@@ -55,11 +55,11 @@ test('an old entry is damaged and nobody reads it: the scrub meets it, and it is
 test('damage below what memory still keeps is mended from there, also with nobody else', async () => {
   const { cluster, nodes, old } = await twelveTraces();
   const [victim, other] = nodes;
-  const before = victim.entryOnDisk(old);
+  const before = victim.readEntryFromDisk(old);
   for (const node of cluster.nodes) if (node !== victim) node.crash();
-  victim.flipEntry(old);
+  victim.corruptEntry(old);
   await cluster.runFor(passMs + scrubRestMs);
-  expect(victim.entryOnDisk(old)).toBe(before);
+  expect(victim.readEntryFromDisk(old)).toBe(before);
   expect(victim.store?.cluster.logRepairs).toEqual({ damaged: 0, repaired: 1 });
   expect(other.store).toBeNull();
 });
@@ -82,14 +82,14 @@ test('a block that the index does not find through a trace in it: the index is r
   await cluster.scheduler.complete(victim.stop());
   forgetOneBlock(victim);
   await cluster.start(victim);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(passMs);
-  expect(victim.log).toContainEqual(
+  expect(victim.logLines).toContainEqual(
     expect.stringMatching(
       /^warn: the index is rebuilt from the log, because entry \d+ is not found through a trace in it/,
     ),
   );
-  for (const trace of traces) expect(await cluster.textsOf(victim, trace)).toEqual([`span of ${trace}`]);
+  for (const trace of traces) expect(await cluster.readSpanNames(victim, trace)).toEqual([`span of ${trace}`]);
 });
 
 test('what a trim took while it was read is no damage, and the scrub goes on behind it', async () => {

@@ -62,7 +62,7 @@ test('an old node keeps all at level 1, on disk and on the wire; once it is upgr
   const [n1, n2, n3] = cluster.nodes;
   [n1.formats, n2.formats, n3.formats] = [current, current, old];
   await cluster.start(n1, n2, n3);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   const { views, early } = watched(cluster.nodes);
   await cluster.write(n1, [1, 2]);
   await cluster.runFor(2_000);
@@ -70,16 +70,16 @@ test('an old node keeps all at level 1, on disk and on the wire; once it is upgr
   await cluster.scheduler.complete(n3.stop());
   await cluster.runFor(2_000);
   expect(views.map((view) => view.hardState()?.formatLevelWritten)).toEqual([1, 1, 1]);
-  expect(cluster.unreadable).toEqual([]);
+  expect(cluster.unreadableMessages).toEqual([]);
 
   n3.formats = current;
   await cluster.start(n3);
-  await cluster.until(() => levels(cluster).every((level) => level === 2));
-  await cluster.caughtUp();
+  await cluster.runUntil(() => levels(cluster).every((level) => level === 2));
+  await cluster.waitUntilCaughtUp();
   await cluster.write(n3, [3]);
   expect(views.map((view) => view.hardState()?.formatLevelWritten)).toEqual([2, 2, 2]);
   expect(early).toEqual([]);
-  for (const trace of [1, 2, 3]) expect(await cluster.textsOf(n2, trace)).toEqual([`span of ${trace}`]);
+  for (const trace of [1, 2, 3]) expect(await cluster.readSpanNames(n2, trace)).toEqual([`span of ${trace}`]);
 
   await cluster.scheduler.complete(n3.stop());
   n3.formats = old;
@@ -91,7 +91,7 @@ test('an old node keeps all at level 1, on disk and on the wire; once it is upgr
   n3.formats = current;
   n3.crash();
   await cluster.start(n3);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
 });
 
 test('a disk that was lost at level 1 does not keep the cluster there: its node comes back with a new version, and is brought in', async () => {
@@ -99,13 +99,13 @@ test('a disk that was lost at level 1 does not keep the cluster there: its node 
   const [n1, n2, n3] = cluster.nodes;
   [n1.formats, n2.formats, n3.formats] = [current, current, old];
   await cluster.start(n1, n2, n3);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.write(n1, [1]);
   n3.crash();
   n3.disk.wipe();
   n3.formats = current;
   await cluster.start(n3);
-  await cluster.until(() => levels(cluster).every((level) => level === 2));
-  await cluster.caughtUp();
-  expect(await cluster.textsOf(n3, 1)).toEqual(['span of 1']);
+  await cluster.runUntil(() => levels(cluster).every((level) => level === 2));
+  await cluster.waitUntilCaughtUp();
+  expect(await cluster.readSpanNames(n3, 1)).toEqual(['span of 1']);
 });

@@ -12,7 +12,7 @@ interface Stage {
 async function readyCluster(): Promise<Stage> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   const { leader } = cluster;
   if (leader === null) throw new Error('somebody leads');
   return { cluster, leader };
@@ -33,18 +33,18 @@ async function writeFor({ cluster }: Stage, durationMs: number): Promise<void> {
     const span = { trace: traces, resource: 'r', scope: 's', text: 'span', startNs: 1, endNs: 2 };
     const node = cluster.nodes[traces % 3];
     await cluster.scheduler.complete(
-      Promise.resolve(node?.opened.write(encodeTestExport([span])).catch(() => undefined)),
+      Promise.resolve(node?.runningStore.write(encodeTestExport([span])).catch(() => undefined)),
     );
     await cluster.runFor(50);
   }
 }
 
 const handOvers = ({ cluster }: Stage): string[] =>
-  cluster.nodes.flatMap(({ id, log }) =>
-    log.filter((line) => line.startsWith('warn: the disk of this leader')).map((line) => `${id} ${line}`),
+  cluster.nodes.flatMap(({ id, logLines }) =>
+    logLines.filter((line) => line.startsWith('warn: the disk of this leader')).map((line) => `${id} ${line}`),
   );
 
-const termOf = (node: ClusterNode): number => node.opened.cluster.replicaStatus?.term ?? 0;
+const termOf = (node: ClusterNode): number => node.runningStore.cluster.replicaStatus?.term ?? 0;
 
 describe('a leader with a slow disk', () => {
   test('hands over after some seconds to one that is not slow, and every node tells of it', async () => {
@@ -61,7 +61,7 @@ describe('a leader with a slow disk', () => {
       `${leader.id} warn: the disk of this leader has a problem (slow disk), so it hands over to ${quick.id}`,
     ]);
     for (const node of cluster.nodes)
-      expect(node.opened.cluster.status.lastHandOver).toMatchObject({
+      expect(node.runningStore.cluster.status.lastHandOver).toMatchObject({
         from: leader.id,
         to: quick.id,
         why: 'slow disk',

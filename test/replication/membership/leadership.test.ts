@@ -3,15 +3,20 @@ import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { asNodeId, type NodeId } from '../../../src/raft/types.ts';
-import { type ClusterNode, readyStage, smallExport, type Stage } from '../../service/store-cluster.ts';
+import {
+  type ClusterNode,
+  startReadyCluster,
+  createSmallExport,
+  type ClusterFixture,
+} from '../../service/store-cluster.ts';
 
 /** They have told one another that they are ready. */
-const readyCluster = (): Promise<Stage> => readyStage(500);
+const readyCluster = (): Promise<ClusterFixture> => startReadyCluster(500);
 
 /** What becomes of asking `node` for another leader: `n2 leads term 3`, or the code and the sentence of the error. */
 async function asking(node: ClusterNode, to: NodeId | null): Promise<string> {
   try {
-    const { leader, term } = await node.opened.cluster.transferLeadership(to);
+    const { leader, term } = await node.runningStore.cluster.transferLeadership(to);
     return `${leader} leads term ${term}`;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -19,12 +24,12 @@ async function asking(node: ClusterNode, to: NodeId | null): Promise<string> {
   }
 }
 
-const ask = ({ cluster }: Stage, node: ClusterNode, to: NodeId | null): Promise<string> =>
+const ask = ({ cluster }: ClusterFixture, node: ClusterNode, to: NodeId | null): Promise<string> =>
   cluster.scheduler.complete(asking(node, to));
 
 const termOf = (node: ClusterNode): number => node.store?.cluster.replicaStatus?.term ?? 0;
 
-function cutOff({ cluster }: Stage, node: ClusterNode): void {
+function cutOff({ cluster }: ClusterFixture, node: ClusterNode): void {
   for (const other of cluster.nodes) {
     cluster.network.cut(node.id, other.id);
     cluster.network.cut(other.id, node.id);
@@ -40,10 +45,10 @@ describe('asked of any node', () => {
       const term = termOf(leader);
       const asked = who === 'the leader' ? leader : followers[who === 'the third' ? 1 : 0];
       expect(await ask(stage, asked, followers[0].id)).toBe(`${followers[0].id} leads term ${term + 1}`);
-      await cluster.caughtUp();
+      await cluster.waitUntilCaughtUp();
       expect(cluster.leader).toBe(followers[0]);
       await cluster.write(leader, [1]);
-      expect(await cluster.textsOf(followers[1], 1)).toHaveLength(1);
+      expect(await cluster.readSpanNames(followers[1], 1)).toHaveLength(1);
     },
   );
 
@@ -59,10 +64,10 @@ describe('asked of any node', () => {
     const { cluster, leader, followers } = stage;
     const before = cluster.scheduler.nowMs;
     const asked = asking(leader, followers[0].id);
-    const writes = cluster.nodes.map(async (node, at) => node.opened.write(smallExport(at + 1)));
+    const writes = cluster.nodes.map(async (node, at) => node.runningStore.write(createSmallExport(at + 1)));
     await cluster.scheduler.complete(Promise.all([asked, ...writes]));
     expect(cluster.scheduler.nowMs - before).toBeLessThan(limits.forwardRetryMs);
-    for (const trace of [1, 2, 3]) expect(await cluster.textsOf(followers[1], trace)).toHaveLength(1);
+    for (const trace of [1, 2, 3]) expect(await cluster.readSpanNames(followers[1], trace)).toHaveLength(1);
   });
 
   test('unnamed: the one that serves, not the one that is behind, stops or is not connected', async () => {
@@ -74,7 +79,7 @@ describe('asked of any node', () => {
     expect(await ask(stage, leader, null)).toBe(`${whole.id} leads term ${termOf(whole)}`);
 
     const again = await readyCluster();
-    await again.cluster.scheduler.complete(again.followers[0].opened.leave());
+    await again.cluster.scheduler.complete(again.followers[0].runningStore.leave());
     await again.cluster.runFor(100);
     expect(await ask(again, again.followers[1], null)).toContain(`${again.followers[1].id} leads`);
 
@@ -172,7 +177,7 @@ describe('asked of any node', () => {
     cluster.network.cut(followers[0].id, leader.id);
     const asked = asking(followers[0], followers[1].id);
     await cluster.runFor(10);
-    await cluster.scheduler.complete(followers[0].opened.close());
+    await cluster.scheduler.complete(followers[0].runningStore.close());
     expect(await asked).toMatch(/^not-ready: this node is stopping/);
   });
 });
@@ -184,7 +189,7 @@ describe('a leader whose entries do not arrive, while its heartbeats do', () => 
     for (const { id } of followers) cluster.network.cut(leader.id, id, 'bulk');
     await cluster.write(followers[0], [1]);
     expect(followers).toContain(cluster.leader);
-    expect(await cluster.textsOf(followers[1], 1)).toHaveLength(1);
+    expect(await cluster.readSpanNames(followers[1], 1)).toHaveLength(1);
   });
 });
 
@@ -194,7 +199,7 @@ describe('a node that stops', () => {
     const { cluster, leader } = stage;
     const term = termOf(leader);
     const before = cluster.scheduler.nowMs;
-    await cluster.scheduler.complete(leader.opened.close());
+    await cluster.scheduler.complete(leader.runningStore.close());
     expect(cluster.scheduler.nowMs - before).toBeLessThan(limits.electionTicksMin * limits.tickMs);
     leader.crash();
     expect(cluster.leader?.store?.cluster.replicaStatus).toMatchObject({ role: 'leader', term: term + 1 });
@@ -203,17 +208,17 @@ describe('a node that stops', () => {
   test('as follower just stops', async () => {
     const { cluster, leader, followers } = await readyCluster();
     const term = termOf(leader);
-    await cluster.scheduler.complete(followers[0].opened.close());
+    await cluster.scheduler.complete(followers[0].runningStore.close());
     await cluster.runFor(1_000);
     expect([cluster.leader, termOf(leader)]).toEqual([leader, term]);
   });
 
   test('is not ready any more, and goes on serving until it closes', async () => {
     const { cluster, leader, followers } = await readyCluster();
-    await cluster.scheduler.complete(leader.opened.leave());
-    expect(leader.opened.cluster.status).toMatchObject({ ready: false, waiting: 'this node is stopping' });
+    await cluster.scheduler.complete(leader.runningStore.leave());
+    expect(leader.runningStore.cluster.status).toMatchObject({ ready: false, waiting: 'this node is stopping' });
     await cluster.write(leader, [1]);
-    expect(await cluster.textsOf(leader, 1)).toHaveLength(1);
+    expect(await cluster.readSpanNames(leader, 1)).toHaveLength(1);
     expect(followers).toContain(cluster.leader);
   });
 
@@ -222,10 +227,10 @@ describe('a node that stops', () => {
     const { cluster, leader, followers } = stage;
     // Of two that are equally far, the one that is asked first; which that is does not matter here.
     cluster.network.cut(leader.id, followers[0].id, 'control');
-    await cluster.scheduler.complete(leader.opened.close());
+    await cluster.scheduler.complete(leader.runningStore.close());
     leader.crash();
     expect(cluster.leader).toBe(followers[1]);
-    expect(leader.log.filter((line) => /new leader|in time/.test(line))).toEqual([
+    expect(leader.logLines.filter((line) => /new leader|in time/.test(line))).toEqual([
       expect.stringMatching(/^warn: a node did not become the leader in time/),
       'info: this node handed over to a new leader',
     ]);
@@ -236,14 +241,14 @@ describe('a node that stops', () => {
     const { cluster, leader } = stage;
     cutOff(stage, leader);
     const before = cluster.scheduler.nowMs;
-    await cluster.scheduler.complete(leader.opened.close());
+    await cluster.scheduler.complete(leader.runningStore.close());
     expect(cluster.scheduler.nowMs - before).toBeLessThan(limits.handOverMs + limits.tickMs);
   });
 
   test('all at once: each is closed in a second or so', async () => {
     const { cluster } = await readyCluster();
     const before = cluster.scheduler.nowMs;
-    await cluster.scheduler.complete(Promise.all(cluster.nodes.map(async (node) => node.opened.close())));
+    await cluster.scheduler.complete(Promise.all(cluster.nodes.map(async (node) => node.runningStore.close())));
     expect(cluster.scheduler.nowMs - before).toBeLessThan(2 * limits.handOverMs);
     expect(cluster.nodes.map(({ failure }) => failure)).toEqual([null, null, null]);
   });

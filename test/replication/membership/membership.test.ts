@@ -4,7 +4,7 @@ import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { asIndex, asNodeId, toNodeId } from '../../../src/raft/types.ts';
 import type { MemberChange } from '../../../src/replication/transport/transport.ts';
-import { type ClusterNode, smallExport, StoreCluster } from '../../service/store-cluster.ts';
+import { type ClusterNode, createSmallExport, StoreCluster } from '../../service/store-cluster.ts';
 
 class Stage {
   readonly cluster = new StoreCluster({ logVerifyBytes: 1e6 });
@@ -22,10 +22,10 @@ class Stage {
 
   /** A node that waits to be added, once everybody knows that it does. */
   async waiting(id: string): Promise<ClusterNode> {
-    const node = this.cluster.newcomer(id);
+    const node = this.cluster.createJoiningNode(id);
     await this.cluster.start(node);
-    await this.cluster.until(() =>
-      this.leader.opened.cluster.status.applicants.some((applicant) => applicant.id === id),
+    await this.cluster.runUntil(() =>
+      this.leader.runningStore.cluster.status.applicants.some((applicant) => applicant.id === id),
     );
     return node;
   }
@@ -35,7 +35,7 @@ class Stage {
     const change: MemberChange = { kind, node: asNodeId(id), replaces: null, expected: null, ...others };
     const told = async (): Promise<string> => {
       try {
-        const { configuration } = await node.opened.cluster.changeMembers(change);
+        const { configuration } = await node.runningStore.cluster.changeMembers(change);
         return configuration.voters.map(toNodeId).join(' ');
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
@@ -51,7 +51,7 @@ async function founded(): Promise<Stage> {
   const stage = new Stage();
   const { cluster } = stage;
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.write(stage.leader, [1, 2]);
   await cluster.runFor(500);
   return stage;
@@ -62,13 +62,13 @@ describe('a node that is new', () => {
     const stage = await founded();
     const { cluster, followers } = stage;
     const newcomer = await stage.waiting('n4');
-    expect(newcomer.opened.cluster.status).toMatchObject({
+    expect(newcomer.runningStore.cluster.status).toMatchObject({
       ready: false,
       waiting: expect.stringContaining('run `quorate cluster add n4` with the --url of any member'),
     });
     expect(await stage.ask(followers[1], 'add', 'n4')).toMatch(/^n1 n2 n3( n4)?$/);
-    await cluster.until(() => newcomer.opened.ready);
-    expect(newcomer.opened.cluster.status.members.map(({ id, voter }) => [id, voter])).toEqual(
+    await cluster.runUntil(() => newcomer.runningStore.ready);
+    expect(newcomer.runningStore.cluster.status.members.map(({ id, voter }) => [id, voter])).toEqual(
       expect.arrayContaining([
         ['n1', true],
         ['n2', true],
@@ -76,48 +76,48 @@ describe('a node that is new', () => {
         ['n4', true],
       ]),
     );
-    for (const trace of [1, 2]) expect(await cluster.textsOf(newcomer, trace)).toEqual([`span of ${trace}`]);
+    for (const trace of [1, 2]) expect(await cluster.readSpanNames(newcomer, trace)).toEqual([`span of ${trace}`]);
     // It counts: with one of the founders gone, the other two and it are a majority of four.
     followers[0].crash();
     await cluster.write(newcomer, [3]);
-    expect(await cluster.textsOf(followers[1], 3)).toEqual(['span of 3']);
+    expect(await cluster.readSpanNames(followers[1], 3)).toEqual(['span of 3']);
   });
 
   test('comes back as the member that it is, without being told of the others again', async () => {
     const stage = await founded();
     const newcomer = await stage.waiting('n4');
     await stage.ask(stage.leader, 'add', 'n4');
-    await stage.cluster.until(() => newcomer.opened.ready);
+    await stage.cluster.runUntil(() => newcomer.runningStore.ready);
     // Far enough behind the change that opening the log no longer looks at it.
     await stage.cluster.write(stage.leader, [3, 4, 5]);
     await stage.cluster.runFor(500);
     for (const node of [newcomer, ...stage.cluster.nodes]) node.crash();
     await stage.cluster.start(newcomer);
-    expect(newcomer.opened.cluster.replicaStatus?.configuration.configuration.voters.map(toNodeId)).toEqual([
+    expect(newcomer.runningStore.cluster.replicaStatus?.configuration.configuration.voters.map(toNodeId)).toEqual([
       'n1',
       'n2',
       'n3',
       'n4',
     ]);
-    expect(newcomer.opened.cluster.status.members.map(({ id, peer }) => `${id} ${peer}`).toSorted()).toEqual([
+    expect(newcomer.runningStore.cluster.status.members.map(({ id, peer }) => `${id} ${peer}`).toSorted()).toEqual([
       'n1 n1:4319',
       'n2 n2:4319',
       'n3 n3:4319',
       'n4 n4:4319',
     ]);
     await stage.cluster.start(...stage.cluster.nodes);
-    await stage.cluster.until(() => newcomer.opened.ready);
+    await stage.cluster.runUntil(() => newcomer.runningStore.ready);
   });
 
   test('is not started by another name on the same directory', async () => {
     const stage = await founded();
     const newcomer = await stage.waiting('n4');
     await stage.ask(stage.leader, 'add', 'n4');
-    await stage.cluster.until(() => newcomer.opened.ready);
+    await stage.cluster.runUntil(() => newcomer.runningStore.ready);
     await stage.cluster.write(stage.leader, [3]);
     await stage.cluster.runFor(500);
     newcomer.crash();
-    const other = stage.cluster.newcomer('n5', newcomer.disk);
+    const other = stage.cluster.createJoiningNode('n5', newcomer.disk);
     await expect(stage.cluster.start(other)).rejects.toThrow('--data is the data directory of n4, not of n5');
   });
 
@@ -127,15 +127,15 @@ describe('a node that is new', () => {
     const newcomer = await stage.waiting('n4');
     const [leaving, staying] = followers;
     await stage.ask(staying, 'add', 'n4', { replaces: leaving.id });
-    await cluster.until(() => newcomer.opened.ready && !leaving.opened.ready);
+    await cluster.runUntil(() => newcomer.runningStore.ready && !leaving.runningStore.ready);
     const voters = [leader.id, staying.id, newcomer.id].toSorted();
     expect(
-      leader.opened.cluster.status.members
+      leader.runningStore.cluster.status.members
         .filter(({ voter }) => voter)
         .map(({ id }) => id)
         .toSorted(),
     ).toEqual(voters);
-    expect(leaving.opened.cluster.status.waiting).toContain('not a member');
+    expect(leaving.runningStore.cluster.status.waiting).toContain('not a member');
   });
 
   test('is a learner for as long as it cannot be reached, and nobody waits for it', async () => {
@@ -146,7 +146,7 @@ describe('a node that is new', () => {
     expect(await stage.ask(stage.leader, 'add', 'n4')).toBe('n1 n2 n3');
     await cluster.write(stage.leader, [3]);
     await cluster.runFor(2_000);
-    expect(stage.leader.opened.cluster.status.members.find(({ id }) => id === 'n4')).toMatchObject({
+    expect(stage.leader.runningStore.cluster.status.members.find(({ id }) => id === 'n4')).toMatchObject({
       voter: false,
       learner: true,
     });
@@ -168,10 +168,10 @@ describe('a node that is new', () => {
       cluster.network.heal();
       await cluster.start(newcomer);
       await cluster.runFor(10_000);
-      const { voters, learners } = stage.leader.opened.cluster.replicaStatus?.configuration.configuration ?? {};
+      const { voters, learners } = stage.leader.runningStore.cluster.replicaStatus?.configuration.configuration ?? {};
       expect(learners).toEqual([]);
       expect(voters?.map(toNodeId)).toEqual(['n1', 'n2', 'n3', 'n4'].filter((id) => id !== replaces));
-      expect(await cluster.textsOf(newcomer, 1)).toEqual(['span of 1']);
+      expect(await cluster.readSpanNames(newcomer, 1)).toEqual(['span of 1']);
     },
   );
 });
@@ -182,14 +182,16 @@ describe('a member that is removed', () => {
     const { cluster, leader, followers } = stage;
     const [leaving, staying] = followers;
     expect(await stage.ask(leaving, 'remove', leaving.id)).not.toContain(leaving.id);
-    await cluster.until(() => !leaving.opened.ready);
+    await cluster.runUntil(() => !leaving.runningStore.ready);
     await cluster.write(staying, [3]);
-    expect(await cluster.textsOf(leader, 3)).toEqual(['span of 3']);
+    expect(await cluster.readSpanNames(leader, 3)).toEqual(['span of 3']);
     // It waits as any other node would, and may come back.
-    await cluster.until(() => stage.leader.opened.cluster.status.applicants.some(({ id }) => id === leaving.id));
+    await cluster.runUntil(() =>
+      stage.leader.runningStore.cluster.status.applicants.some(({ id }) => id === leaving.id),
+    );
     await stage.ask(staying, 'add', leaving.id);
-    await cluster.until(() => leaving.opened.ready);
-    expect(await cluster.textsOf(leaving, 3)).toEqual(['span of 3']);
+    await cluster.runUntil(() => leaving.runningStore.ready);
+    expect(await cluster.readSpanNames(leaving, 3)).toEqual(['span of 3']);
   });
 
   test('one that hangs: nobody waits for it, neither the change nor those who write meanwhile (bug l6)', async () => {
@@ -199,12 +201,12 @@ describe('a member that is removed', () => {
     hanging.pauseFor(60_000);
     await cluster.runFor(100);
     const before = cluster.scheduler.nowMs;
-    const written = leader.opened.write(smallExport(3));
+    const written = leader.runningStore.write(createSmallExport(3));
     expect(await stage.ask(other, 'remove', hanging.id)).not.toContain(hanging.id);
     await cluster.scheduler.complete(written);
     expect(cluster.scheduler.nowMs - before).toBeLessThan(1_000);
     await cluster.write(other, [4]);
-    expect(await cluster.textsOf(leader, 4)).toEqual(['span of 4']);
+    expect(await cluster.readSpanNames(leader, 4)).toEqual(['span of 4']);
   });
 
   test('is none after all were started again with it in their --cluster: the log alone says who is one (bug m9)', async () => {
@@ -212,21 +214,21 @@ describe('a member that is removed', () => {
     const { cluster, followers } = stage;
     const [leaving] = followers;
     const voters = await stage.ask(leaving, 'remove', leaving.id);
-    await cluster.until(() => !leaving.opened.ready);
+    await cluster.runUntil(() => !leaving.runningStore.ready);
     for (const node of cluster.nodes) node.crash();
     await cluster.start(...cluster.nodes);
     const staying = cluster.nodes.filter((node) => node !== leaving);
-    await cluster.until(() => staying.every(({ opened }) => opened.ready));
+    await cluster.runUntil(() => staying.every(({ runningStore }) => runningStore.ready));
     await cluster.runFor(2_000);
-    for (const { opened } of cluster.nodes) {
-      const said = opened.cluster.status.members.filter(({ voter }) => voter).map(({ id }) => id);
+    for (const { runningStore } of cluster.nodes) {
+      const said = runningStore.cluster.status.members.filter(({ voter }) => voter).map(({ id }) => id);
       expect(said.join(' ')).toBe(voters);
     }
-    expect(leaving.opened.ready).toBe(false);
+    expect(leaving.runningStore.ready).toBe(false);
     // It is not needed, and does not count: with one of the two gone nothing is committed.
     staying[0]?.crash();
     await cluster.runFor(2_000);
-    expect(staying[1]?.opened.cluster.replicaStatus?.leader).toBeNull();
+    expect(staying[1]?.runningStore.cluster.replicaStatus?.leader).toBeNull();
   });
 
   test('leader: one of the others takes over at once', async () => {
@@ -234,11 +236,11 @@ describe('a member that is removed', () => {
     const { cluster, leader, followers } = stage;
     const before = cluster.scheduler.nowMs;
     await stage.ask(followers[0], 'remove', leader.id);
-    await cluster.until(() => cluster.leader !== null && cluster.leader !== leader);
+    await cluster.runUntil(() => cluster.leader !== null && cluster.leader !== leader);
     expect(cluster.scheduler.nowMs - before).toBeLessThan(limits.electionTicksMin * limits.tickMs);
     await cluster.write(followers[1], [3]);
-    expect(await cluster.textsOf(followers[0], 3)).toEqual(['span of 3']);
-    expect(leader.opened.ready).toBe(false);
+    expect(await cluster.readSpanNames(followers[0], 3)).toEqual(['span of 3']);
+    expect(leader.runningStore.ready).toBe(false);
   });
 });
 
@@ -251,17 +253,19 @@ describe('a disk that was replaced', () => {
     hurt.disk.wipe();
     await cluster.start(hurt);
     const reasons = new Set<string | null>();
-    await cluster.until(() => {
-      reasons.add(hurt.opened.cluster.status.waiting);
-      return hurt.opened.ready;
+    await cluster.runUntil(() => {
+      reasons.add(hurt.runningStore.cluster.status.waiting);
+      return hurt.runningStore.ready;
     });
     expect([...reasons].join()).not.toContain('delete its --data');
-    expect(hurt.log.filter((line) => line.includes('was added'))).toEqual(['info: this node was added to the cluster']);
-    for (const trace of [1, 2]) expect(await cluster.textsOf(hurt, trace)).toEqual([`span of ${trace}`]);
+    expect(hurt.logLines.filter((line) => line.includes('was added'))).toEqual([
+      'info: this node was added to the cluster',
+    ]);
+    for (const trace of [1, 2]) expect(await cluster.readSpanNames(hurt, trace)).toEqual([`span of ${trace}`]);
     // It votes again: the other one may go.
     other.crash();
     await cluster.write(hurt, [3]);
-    expect(await cluster.textsOf(hurt, 3)).toEqual(['span of 3']);
+    expect(await cluster.readSpanNames(hurt, 3)).toEqual(['span of 3']);
   });
 
   test('also where the founding record is lost on its way, and the connection stands', async () => {
@@ -270,12 +274,12 @@ describe('a disk that was replaced', () => {
     hurt.crash();
     hurt.disk.wipe();
     await cluster.start(hurt);
-    await cluster.until(() => leader.opened.cluster.status.applicants.some(({ id }) => id === hurt.id));
+    await cluster.runUntil(() => leader.runningStore.cluster.status.applicants.some(({ id }) => id === hurt.id));
     for (const from of [leader, other]) cluster.network.cut(from.id, hurt.id);
-    await cluster.until(() => leader.log.some((line) => line.includes('adds it again in its old place')));
+    await cluster.runUntil(() => leader.logLines.some((line) => line.includes('adds it again in its old place')));
     await cluster.runFor(300);
     cluster.network.heal();
-    await cluster.until(() => hurt.opened.ready);
+    await cluster.runUntil(() => hurt.runningStore.ready);
   });
 
   test('of a node that only knows the founders, when others lead', async () => {
@@ -283,14 +287,14 @@ describe('a disk that was replaced', () => {
     const { cluster } = stage;
     const newcomer = await stage.waiting('n4');
     await stage.ask(stage.leader, 'add', 'n4');
-    await cluster.until(() => newcomer.opened.ready);
-    await cluster.scheduler.complete(stage.leader.opened.cluster.transferLeadership(newcomer.id));
+    await cluster.runUntil(() => newcomer.runningStore.ready);
+    await cluster.scheduler.complete(stage.leader.runningStore.cluster.transferLeadership(newcomer.id));
     const [hurt] = cluster.nodes;
     hurt.crash();
     hurt.disk.wipe();
     await cluster.start(hurt);
-    await cluster.until(() => hurt.opened.ready);
-    expect(hurt.opened.cluster.status.members.find(({ id }) => id === 'n4')).toMatchObject({
+    await cluster.runUntil(() => hurt.runningStore.ready);
+    expect(hurt.runningStore.cluster.status.members.find(({ id }) => id === 'n4')).toMatchObject({
       voter: true,
       peer: 'n4:4319',
     });
@@ -306,8 +310,8 @@ describe('a disk that was replaced', () => {
       await cluster.start(hurt);
       await cluster.runFor(time === 0 ? 300 : 0);
     }
-    await cluster.until(() => hurt.opened.ready);
-    expect(stage.leader.opened.cluster.status.members.filter(({ voter }) => voter)).toHaveLength(3);
+    await cluster.runUntil(() => hurt.runningStore.ready);
+    expect(stage.leader.runningStore.cluster.status.members.filter(({ voter }) => voter)).toHaveLength(3);
   });
 
   test('two of three: nobody brings them in, and nobody forgets what the third has', async () => {
@@ -320,7 +324,7 @@ describe('a disk that was replaced', () => {
     await cluster.start(...followers);
     await cluster.runFor(5_000);
     expect(followers.map(({ store }) => store?.ready)).toEqual([false, false]);
-    expect(followers[0].opened.cluster.status.waiting).toContain('the data directory of this node is empty');
+    expect(followers[0].runningStore.cluster.status.waiting).toContain('the data directory of this node is empty');
   });
 });
 
@@ -337,7 +341,7 @@ describe('refused', () => {
     for (const node of [stage.leader, stage.followers[0]]) {
       expect(await stage.ask(node, kind, id, others)).toContain(message);
     }
-    expect(stage.leader.opened.cluster.replicaStatus?.configuration.index).toBe(0);
+    expect(stage.leader.runningStore.cluster.replicaStatus?.configuration.index).toBe(0);
   });
 
   test('without a majority, in time; and by a node that waits itself', async () => {

@@ -38,7 +38,7 @@ class Stage {
     const stage = new Stage();
     const { cluster } = stage;
     await cluster.start(...cluster.nodes);
-    await cluster.caughtUp();
+    await cluster.waitUntilCaughtUp();
     await cluster.write(cluster.nodes[0], [1]);
     return stage;
   }
@@ -46,12 +46,12 @@ class Stage {
   /** A fourth member, which came with --join. */
   async joined(): Promise<ClusterNode> {
     const { cluster } = this;
-    const node = cluster.newcomer('n4');
+    const node = cluster.createJoiningNode('n4');
     await cluster.start(node);
-    await cluster.until(() => cluster.leader?.opened.cluster.status.applicants.length === 1);
+    await cluster.runUntil(() => cluster.leader?.runningStore.cluster.status.applicants.length === 1);
     const change = { kind: 'add', node: node.id, replaces: null, expected: null } as const;
-    await cluster.scheduler.complete(cluster.nodes[0].opened.cluster.changeMembers(change));
-    await cluster.until(() => node.opened.ready && !isJoint(this.inForce));
+    await cluster.scheduler.complete(cluster.nodes[0].runningStore.cluster.changeMembers(change));
+    await cluster.runUntil(() => node.runningStore.ready && !isJoint(this.inForce));
     return node;
   }
 
@@ -73,14 +73,16 @@ class Stage {
       .map(({ id, address }) => `${id} ${address}`)
       .toSorted()
       .join();
-    const named = ({ opened }: ClusterNode) =>
-      opened.cluster.status.members.map(({ id, peer }) => `${id} ${peer}`).toSorted();
-    await this.cluster.until(() => nodes.every((node) => node.opened.ready && named(node).join() === expected));
+    const named = ({ runningStore }: ClusterNode) =>
+      runningStore.cluster.status.members.map(({ id, peer }) => `${id} ${peer}`).toSorted();
+    await this.cluster.runUntil(() =>
+      nodes.every((node) => node.runningStore.ready && named(node).join() === expected),
+    );
   }
 
   /** The configuration in force at the leader. */
   get inForce(): Configuration & { readonly index: number } {
-    const at = this.cluster.leader?.opened.cluster.replicaStatus?.configuration;
+    const at = this.cluster.leader?.runningStore.cluster.replicaStatus?.configuration;
     if (at === undefined) throw new Error('nobody leads');
     return { index: at.index, ...at.configuration };
   }
@@ -94,7 +96,7 @@ test('a member that joined comes back elsewhere, and the log names its new addre
   await stage.move(n4, 'elsewhere:77');
   await stage.agreed(n4, ...cluster.nodes);
   expect(stage.inForce).toEqual(before);
-  await cluster.until(() => stage.inForce.index > before.index);
+  await cluster.runUntil(() => stage.inForce.index > before.index);
   const after = stage.inForce;
   expect(after).toMatchObject({ voters: before.voters, addresses: { ...before.addresses, n4: 'elsewhere:77' } });
   await cluster.runFor(6_000);
@@ -107,7 +109,7 @@ test('a member that comes and goes between two addresses makes no entries', asyn
   const before = stage.inForce.index;
   for (const address of ['a:1', 'b:1', 'a:1', 'b:1']) {
     await stage.move(n4, address);
-    await stage.cluster.until(() => n4.opened.ready);
+    await stage.cluster.runUntil(() => n4.runningStore.ready);
     await stage.cluster.runFor(2_000);
   }
   expect(stage.inForce.index).toBe(before);
@@ -118,7 +120,7 @@ test('a founder comes back elsewhere, and the others go by the --cluster of befo
   const [n1] = stage.cluster.nodes;
   await stage.move(n1, 'elsewhere:77');
   await stage.agreed(...stage.cluster.nodes);
-  expect(await stage.cluster.textsOf(n1, 1)).toEqual(['span of 1']);
+  expect(await stage.cluster.readSpanNames(n1, 1)).toEqual(['span of 1']);
 });
 
 test('all members moved while they were down, and one alone was told where the others are', async () => {
@@ -169,7 +171,7 @@ test('a disk that was replaced comes at another address, and takes its place', a
   n2.members = new Map([...n2.members, [n2.id, n2.address]]);
   await stage.cluster.start(n2);
   await stage.agreed(...stage.cluster.nodes);
-  expect(await stage.cluster.textsOf(n2, 1)).toEqual(['span of 1']);
+  expect(await stage.cluster.readSpanNames(n2, 1)).toEqual(['span of 1']);
   expect(stage.inForce.addresses).toMatchObject({ n2: 'elsewhere:77' });
 });
 
@@ -177,18 +179,18 @@ test('an id that was given twice does not push the member out that has it', asyn
   const stage = await Stage.founded();
   const { cluster } = stage;
   const before = stage.inForce;
-  const second = cluster.newcomer('n2');
-  second.boots = 1;
+  const second = cluster.createJoiningNode('n2');
+  second.bootCount = 1;
   second.address = 'elsewhere:77';
   second.members = cluster.nodes[0].members;
   await cluster.start(second);
   await cluster.runFor(10_000);
-  expect(second.log.filter((line) => line.includes('has the same id'))).not.toEqual([]);
+  expect(second.logLines.filter((line) => line.includes('has the same id'))).not.toEqual([]);
   expect(second.failure).toBeNull();
   await stage.agreed(...cluster.nodes);
   expect(stage.inForce).toEqual(before);
   // The member is gone for good: now the other one may take its place.
   await stage.stop(cluster.nodes[1]);
-  await cluster.until(() => second.opened.ready);
+  await cluster.runUntil(() => second.runningStore.ready);
   expect(stage.inForce.voters).toHaveLength(3);
 });

@@ -6,7 +6,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import type { BlockEvent, EventFilter } from '../../../src/service/block-event.ts';
 import type { TraceStore } from '../../../src/service/trace-store.ts';
 import { deepTest } from '../../support/depth.ts';
-import { type ClusterNode, readyStage, StoreCluster } from '../store-cluster.ts';
+import { type ClusterNode, startReadyCluster, StoreCluster } from '../store-cluster.ts';
 
 const atMs = 1_767_225_600_000;
 const failing: DetectedChange = {
@@ -43,27 +43,27 @@ async function publishOnAllNodes(cluster: StoreCluster, changes: readonly Detect
 
 async function readEvents(
   cluster: StoreCluster,
-  { opened }: ClusterNode,
+  { runningStore }: ClusterNode,
   filter: Partial<EventFilter> = {},
   allowedServices: Services = null,
 ): Promise<readonly BlockEvent[]> {
-  const { events } = opened.getScopedReads(allowedServices);
+  const { events } = runningStore.getScopedReads(allowedServices);
   return (await cluster.scheduler.complete(events.read(asIndex(0), { services: null, onlyErrors: false, ...filter })))
     .events;
 }
 
 test('publishes a change once, across nodes, restarts and leader changes', async () => {
-  const { cluster, leader, followers } = await readyStage(1_000);
+  const { cluster, leader, followers } = await startReadyCluster(1_000);
   expect(await publishOnAllNodes(cluster, [failing])).toEqual(['cards']);
   expect(await publishOnAllNodes(cluster, [{ ...failing, sinceMs: [atMs - 90_000, atMs - 30_000] }])).toEqual([]);
 
   await cluster.scheduler.complete(leader.stop());
-  await cluster.until(() => cluster.leader !== null && cluster.leader.opened.ready);
+  await cluster.runUntil(() => cluster.leader !== null && cluster.leader.runningStore.ready);
   expect(await publishOnAllNodes(cluster, [failing, slow])).toEqual(['loans']);
 
   for (const node of followers) await cluster.scheduler.complete(node.stop());
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   expect(await publishOnAllNodes(cluster, [failing, slow])).toEqual([]);
 
   const events = await readEvents(cluster, leader);
@@ -79,51 +79,51 @@ test('publishes a change once, across nodes, restarts and leader changes', async
 });
 
 deepTest('publishes nothing from a leader without a quorum, and once from the next leader', async () => {
-  const { cluster, leader, followers } = await readyStage(1_000);
+  const { cluster, leader, followers } = await startReadyCluster(1_000);
   await publishOnAllNodes(cluster, []);
   for (const node of followers) node.pauseFor(20_000);
-  const eventCount = publish(leader.opened, [failing]).then(
+  const eventCount = publish(leader.runningStore, [failing]).then(
     (events) => events.length,
     () => 0,
   );
   await cluster.runFor(30_000);
   expect(await cluster.scheduler.complete(eventCount)).toBe(0);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   expect(await publishOnAllNodes(cluster, [failing])).toEqual(['cards']);
   expect(await publishOnAllNodes(cluster, [failing])).toEqual([]);
 });
 
 deepTest('leaves exactly one event if the leader crashes while publishing', async () => {
-  const { cluster, leader } = await readyStage(1_000);
+  const { cluster, leader } = await startReadyCluster(1_000);
   await publishOnAllNodes(cluster, []);
   const getLastIndex = (): number => leader.store?.cluster.replicaStatus?.last ?? 0;
   const lastIndexBefore = getLastIndex();
-  void publish(leader.opened, [failing]);
-  await cluster.until(() => getLastIndex() > lastIndexBefore);
+  void publish(leader.runningStore, [failing]);
+  await cluster.runUntil(() => getLastIndex() > lastIndexBefore);
   leader.crash();
-  await cluster.until(() => cluster.leader !== null && cluster.leader.opened.ready);
+  await cluster.runUntil(() => cluster.leader !== null && cluster.leader.runningStore.ready);
   await cluster.start(leader);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await publishOnAllNodes(cluster, [failing]);
   expect(await readEvents(cluster, leader)).toHaveLength(1);
 });
 
 deepTest('does not republish a change on a node whose clock is a day ahead', async () => {
-  const { cluster, followers } = await readyStage(1_000);
+  const { cluster, followers } = await startReadyCluster(1_000);
   expect(await publishOnAllNodes(cluster, [failing])).toEqual(['cards']);
   const [node] = followers;
   await cluster.scheduler.complete(node.stop());
   node.skew.offsetMs = 86_400_000;
   await cluster.start(node);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   expect(await publishOnAllNodes(cluster, [failing])).toEqual([]);
-  expect(await cluster.scheduler.complete(node.opened.changes.listPublished())).toEqual([failing]);
+  expect(await cluster.scheduler.complete(node.runningStore.changes.listPublished())).toEqual([failing]);
 });
 
 test('publishes nothing until all nodes support the entry format', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   for (const node of cluster.nodes) node.formats = { oldest: 1, newest: 2 };
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   expect(await publishOnAllNodes(cluster, [failing])).toEqual([]);
 });

@@ -57,13 +57,13 @@ let cluster: StoreCluster;
 
 async function write(node: ClusterNode, batch: readonly (readonly WatchedSpan[])[]): Promise<void> {
   const { request } = decodeJsonExport(Buffer.from(JSON.stringify(toJsonExport(batch, 0))), limits);
-  await cluster.scheduler.complete(node.opened.write(request));
+  await cluster.scheduler.complete(node.runningStore.write(request));
 }
 
 /** Polls until the node has caught up with the log. */
-async function readChanges({ opened }: ClusterNode, services: Services = null): Promise<ChangesResponse> {
+async function readChanges({ runningStore }: ClusterNode, services: Services = null): Promise<ChangesResponse> {
   for (let attempt = 0; attempt < 50; attempt += 1) {
-    const response = await cluster.scheduler.complete(opened.changes.read(services));
+    const response = await cluster.scheduler.complete(runningStore.changes.read(services));
     if (!response.isReading) return response;
     await cluster.runFor(500);
   }
@@ -73,13 +73,13 @@ async function readChanges({ opened }: ClusterNode, services: Services = null): 
 beforeAll(async () => {
   cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   for (let index = 0; index < traces.length; index += 400)
     await write(cluster.nodes[index % 3 === 0 ? 0 : 1], traces.slice(index, index + 400));
   // A trace counts as complete only once the log's time has advanced, which takes another entry.
   await cluster.runFor(20_000);
   await write(cluster.nodes[0], traces.slice(0, 1));
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
 });
 
 test('reports one change each for a failing version and a slow tenant, with counts that their queries confirm', async () => {
@@ -105,7 +105,7 @@ test('reports one change each for a failing version and a slow tenant, with coun
     const query = parseQuery(change?.q ?? '');
     const time = { fromNs: BigInt(change?.time.from ?? 0), toNs: BigInt(change?.time.to ?? 0) };
     const request = { query, time, limit: 1_000, after: null, workMs: 4_000 };
-    const page = await cluster.scheduler.complete(node.opened.searches.page(request, null));
+    const page = await cluster.scheduler.complete(node.runningStore.searches.page(request, null));
     expect(page.traces).toHaveLength(change?.spans ?? -1);
   }
 });

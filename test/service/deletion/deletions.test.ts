@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { DeletionCommand } from '../../../src/service/deletion/deletions.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, readyStage, StoreCluster, type StoreClusterOptions } from '../store-cluster.ts';
+import { type ClusterNode, startReadyCluster, StoreCluster, type StoreClusterOptions } from '../store-cluster.ts';
 
 const createCommand = (...traces: readonly number[]): DeletionCommand => ({
   traceIds: Buffer.concat(traces.map((trace) => makeTraceId(trace))),
@@ -11,7 +11,8 @@ const createCommand = (...traces: readonly number[]): DeletionCommand => ({
   ticket: 'DSR-812',
   by: 'ada',
 });
-const listDeletionNumbers = ({ opened }: ClusterNode): number[] => opened.deletions.all.map(({ deletion }) => deletion);
+const listDeletionNumbers = ({ runningStore }: ClusterNode): number[] =>
+  runningStore.deletions.all.map(({ deletion }) => deletion);
 
 /** Simulates the loss of a node's machine, which the other nodes detect only after a delay. */
 function loseMachine(cluster: StoreCluster, lost: ClusterNode): void {
@@ -22,28 +23,30 @@ function loseMachine(cluster: StoreCluster, lost: ClusterNode): void {
 async function startCluster(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, ...options });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   return cluster;
 }
 
 test('accepts a deletion on any node, and lists it on all nodes', async () => {
-  const { cluster, leader, followers } = await readyStage(1_000);
-  expect(await cluster.scheduler.complete(followers[0].opened.deletions.deleteTraces(createCommand(2, 1)))).toBe(1);
-  expect(await cluster.scheduler.complete(leader.opened.deletions.deleteTraces(createCommand(3)))).toBe(2);
+  const { cluster, leader, followers } = await startReadyCluster(1_000);
+  expect(await cluster.scheduler.complete(followers[0].runningStore.deletions.deleteTraces(createCommand(2, 1)))).toBe(
+    1,
+  );
+  expect(await cluster.scheduler.complete(leader.runningStore.deletions.deleteTraces(createCommand(3)))).toBe(2);
   await cluster.runFor(500);
-  for (const { opened } of cluster.nodes)
-    expect(opened.deletions.all).toMatchObject([
+  for (const { runningStore } of cluster.nodes)
+    expect(runningStore.deletions.all).toMatchObject([
       { deletion: 1, traces: 2, spans: 2, ticket: 'DSR-812', by: 'ada' },
       { deletion: 2, traces: 1 },
     ]);
   loseMachine(cluster, followers[1]);
-  expect(await cluster.scheduler.complete(leader.opened.deletions.deleteTraces(createCommand(4)))).toBe(3);
+  expect(await cluster.scheduler.complete(leader.runningStore.deletions.deleteTraces(createCommand(4)))).toBe(3);
   const getStates = (deletion: number): string[] =>
-    leader.opened.deletions
+    leader.runningStore.deletions
       .getNodeStatuses(deletion)
       .map(({ state }) => state)
       .toSorted((a, b) => a.localeCompare(b));
-  await cluster.until(() => getStates(3).join(' ') === 'away clean clean');
+  await cluster.runUntil(() => getStates(3).join(' ') === 'away clean clean');
   expect(() => getStates(4)).toThrow('there is no deletion 4');
 });
 
@@ -51,21 +54,21 @@ test('applies concurrent deletions from all nodes, including one that needs two 
   const cluster = await startCluster();
   const largeCommand = createCommand(...Array.from({ length: limits.erasedTracesMax + 1 }, (_, trace) => trace));
   const commands = [largeCommand, createCommand(1), createCommand(2)];
-  const deleted = cluster.nodes.map(({ opened }, index) =>
-    opened.deletions.deleteTraces(commands[index] ?? largeCommand),
+  const deleted = cluster.nodes.map(({ runningStore }, index) =>
+    runningStore.deletions.deleteTraces(commands[index] ?? largeCommand),
   );
   const numbers = await cluster.scheduler.complete(Promise.all(deleted));
   await cluster.runFor(500);
-  for (const { opened } of cluster.nodes) {
-    const traces = new Map(opened.deletions.all.map((record) => [record.deletion, record.traces]));
+  for (const { runningStore } of cluster.nodes) {
+    const traces = new Map(runningStore.deletions.all.map((record) => [record.deletion, record.traces]));
     expect(numbers.map((number) => traces.get(number))).toEqual([limits.erasedTracesMax + 1, 1, 1]);
     expect(traces.size).toBe(3);
   }
 });
 
 test('applies a deletion exactly once if the leader crashes meanwhile', async () => {
-  const { cluster, leader, followers } = await readyStage(1_000);
-  const deleted = followers[0].opened.deletions.deleteTraces(createCommand(1));
+  const { cluster, leader, followers } = await startReadyCluster(1_000);
+  const deleted = followers[0].runningStore.deletions.deleteTraces(createCommand(1));
   loseMachine(cluster, leader);
   expect(await cluster.scheduler.complete(deleted)).toBe(1);
   await cluster.runFor(500);
@@ -76,17 +79,17 @@ test('keeps the list of deletions after their entries expire, on a restarted nod
   const retention = { ageMs: 6_000, bytes: null };
   const cluster = await startCluster({ retention, tuning: { trimEveryMs: 1_000, retentionWindowBytesMin: 500 } });
   const [first, second, third] = cluster.nodes;
-  await cluster.scheduler.complete(first.opened.deletions.deleteTraces(createCommand(1)));
+  await cluster.scheduler.complete(first.runningStore.deletions.deleteTraces(createCommand(1)));
   third.crash();
   for (let trace = 10; trace < 40; trace += 1) {
     await cluster.write(first, [trace]);
     await cluster.runFor(1_000);
   }
-  expect(first.opened.cluster.status).toMatchObject({ ready: true });
+  expect(first.runningStore.cluster.status).toMatchObject({ ready: true });
   await cluster.scheduler.complete(second.stop());
   await cluster.start(second, third);
-  await cluster.caughtUp();
-  await cluster.scheduler.complete(second.opened.deletions.deleteTraces(createCommand(2)));
+  await cluster.waitUntilCaughtUp();
+  await cluster.scheduler.complete(second.runningStore.deletions.deleteTraces(createCommand(2)));
   await cluster.runFor(500);
   expect(cluster.nodes.map(listDeletionNumbers)).toEqual([
     [1, 2],
@@ -96,19 +99,19 @@ test('keeps the list of deletions after their entries expire, on a restarted nod
 });
 
 test('responds as soon as a slow disk has the deletion, even if nothing else is written', async () => {
-  const { cluster, followers } = await readyStage(1_000);
+  const { cluster, followers } = await startReadyCluster(1_000);
   const startMs = cluster.scheduler.nowMs;
   followers[0].disk.stall(startMs + 500);
-  await cluster.scheduler.complete(followers[0].opened.deletions.deleteTraces(createCommand(1)));
+  await cluster.scheduler.complete(followers[0].runningStore.deletions.deleteTraces(createCommand(1)));
   expect(cluster.scheduler.nowMs - startMs).toBeLessThan(2_000);
-  expect(followers[0].log.filter((line) => line.startsWith('warn: nodes that are behind'))).toEqual([]);
+  expect(followers[0].logLines.filter((line) => line.startsWith('warn: nodes that are behind'))).toEqual([]);
 });
 
 test('hides deleted traces after a restart without peers, before the deletion is reapplied', async () => {
-  const { cluster, followers } = await readyStage(1_000);
+  const { cluster, followers } = await startReadyCluster(1_000);
   const [node] = followers;
   await cluster.write(node, [1, 2]);
-  await cluster.scheduler.complete(node.opened.deletions.deleteTraces(createCommand(1)));
+  await cluster.scheduler.complete(node.runningStore.deletions.deleteTraces(createCommand(1)));
   for (const member of cluster.nodes) loseMachine(cluster, member);
   // The index is only a cache. Without it, the node reapplies its log from the start.
   node.disk.keyValue('index').retainBatches(() => false);
@@ -123,9 +126,9 @@ test('rejects a deletion immediately with upgrade advice while a member does not
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   cluster.nodes[2].formats = { oldest: 1, newest: 4 };
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
-  for (const { opened } of cluster.nodes)
-    await expect(cluster.scheduler.complete(opened.deletions.deleteTraces(createCommand(1)))).rejects.toThrow(
+  await cluster.waitUntilCaughtUp();
+  for (const { runningStore } of cluster.nodes)
+    await expect(cluster.scheduler.complete(runningStore.deletions.deleteTraces(createCommand(1)))).rejects.toThrow(
       'upgrade them first',
     );
 });

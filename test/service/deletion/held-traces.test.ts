@@ -10,9 +10,9 @@ test("rejects the deletion of a held trace with the hold's ticket, hides nothing
   const archive = { location: 'memory', settings, worker: new MemoryWorker() };
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, archive });
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(2_000);
-  const [{ opened: node }, { opened: other }] = cluster.nodes;
+  const [{ runningStore: node }, { runningStore: other }] = cluster.nodes;
   await cluster.write(cluster.nodes[0], [1, 2]);
   const traceId = Buffer.from(makeTraceId(1)).toString('hex');
   const hold = { what: 'hold', traceId, ticket: 'case 12', by: 'ada', seen: node.archive.latestEntryIndex } as const;

@@ -16,23 +16,23 @@ import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import type { DeletionPreview, DeletionGap, DeletionResult } from '../../../src/common/api-types.ts';
 import type { Mode } from '../../../src/raft/types.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, smallExport, type Stage, StoreCluster } from '../store-cluster.ts';
+import { type ClusterNode, createSmallExport, type ClusterFixture, StoreCluster } from '../store-cluster.ts';
 
 const admin: Principal = { name: 'ada', services: null, quota: null };
 const { signal } = new AbortController();
 
-async function startCluster(mode: Mode): Promise<Stage> {
+async function startCluster(mode: Mode): Promise<ClusterFixture> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   for (const node of cluster.nodes) node.mode = mode;
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await cluster.runFor(1_000);
   const { leader } = cluster;
   if (leader === null) throw new Error('the cluster has no leader');
   return { cluster, leader, followers: cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode] };
 }
 
-const createBackend = ({ opened: store }: ClusterNode): DeletionBackend =>
+const createBackend = ({ runningStore: store }: ClusterNode): DeletionBackend =>
   createNodeDeletionBackend({
     store,
     archive: store.archive,
@@ -42,22 +42,22 @@ const createBackend = ({ opened: store }: ClusterNode): DeletionBackend =>
   });
 
 /** Searches for the span of trace 1. */
-function find({ cluster }: Stage, node: ClusterNode): Promise<DeletionPreview> {
+function find({ cluster }: ClusterFixture, node: ClusterNode): Promise<DeletionPreview> {
   const condition = parseDeletionCondition({ where: 'operation:"span of 1"' }, 0);
   return cluster.scheduler.complete(
     collectTotals(accumulateMatches(createBackend(node).find(condition, admin, signal))),
   );
 }
 
-function deleteTrace({ cluster }: Stage, node: ClusterNode): Promise<DeletionResult> {
+function deleteTrace({ cluster }: ClusterFixture, node: ClusterNode): Promise<DeletionResult> {
   const command = { traceIds: makeTraceId(1), spans: 1, ticket: null, by: null };
   return cluster.scheduler.complete(createBackend(node).deleteTraces(command, admin));
 }
 
-const write = ({ cluster }: Stage, node: ClusterNode, trace = 1): Promise<unknown> =>
-  cluster.scheduler.complete(node.opened.write(smallExport(trace)));
+const write = ({ cluster }: ClusterFixture, node: ClusterNode, trace = 1): Promise<unknown> =>
+  cluster.scheduler.complete(node.runningStore.write(createSmallExport(trace)));
 
-function isolate({ cluster }: Stage, node: ClusterNode): void {
+function isolate({ cluster }: ClusterFixture, node: ClusterNode): void {
   for (const { id } of cluster.nodes) {
     cluster.network.cut(node.id, id);
     cluster.network.cut(id, node.id);
@@ -86,13 +86,13 @@ test('in mode ap, nodes that keep acknowledging spans do not make the search inc
   const { cluster, leader, followers } = fixture;
   await write(fixture, followers[0]);
   const keepWriting = (trace: number): void => {
-    for (const node of [leader, followers[0]]) void node.opened.write(smallExport(trace));
+    for (const node of [leader, followers[0]]) void node.runningStore.write(createSmallExport(trace));
     if (trace < 3_000) cluster.scheduler.after(2, () => keepWriting(trace + 1));
   };
   keepWriting(2);
   await cluster.runFor(100);
   expect(await find(fixture, leader)).toMatchObject({ traces: 1, complete: true });
-  expect(followers[0].opened.cluster.unreplicated.blocks).toBeGreaterThan(0);
+  expect(followers[0].runningStore.cluster.unreplicated.blocks).toBeGreaterThan(0);
 });
 
 test('in mode cp, reports a node that is down, but the deletion is complete', async () => {
@@ -148,7 +148,7 @@ test('after a switch to mode cp, reports a node that is down until it has replic
   isolate(fixture, down);
   await write(fixture, down);
   down.crash();
-  await cluster.scheduler.complete(leader.opened.cluster.changeMode({ mode: 'cp', expected: null }));
+  await cluster.scheduler.complete(leader.runningStore.cluster.changeMode({ mode: 'cp', expected: null }));
   expect(formatGaps(await find(fixture, leader))).toEqual([`uncopied-spans! ${down.id}`]);
   cluster.network.heal();
   await cluster.start(down);
@@ -175,9 +175,9 @@ test('a lagging node does not acknowledge a span of a deleted trace, and rejects
   isolate(fixture, lagging);
   await deleteTrace(fixture, leader);
   cluster.network.heal();
-  await cluster.until(() => lagging.opened.admissionError === null);
-  expect(lagging.opened.deletions.all).toEqual([]);
-  const writes = [1, 2].map((trace) => lagging.opened.write(smallExport(trace)));
+  await cluster.runUntil(() => lagging.runningStore.admissionError === null);
+  expect(lagging.runningStore.deletions.all).toEqual([]);
+  const writes = [1, 2].map((trace) => lagging.runningStore.write(createSmallExport(trace)));
   expect(await cluster.scheduler.complete(Promise.allSettled(writes))).toMatchObject([
     { reason: { code: 'unavailable', message: expect.stringContaining('deleted') } },
     { value: { accepted: 1 } },

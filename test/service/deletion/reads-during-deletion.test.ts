@@ -7,26 +7,30 @@ import type { Mode } from '../../../src/raft/types.ts';
 import { byService } from '../../../src/query/aggregate/call-rates.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, smallExport, StoreCluster } from '../store-cluster.ts';
+import { type ClusterNode, createSmallExport, StoreCluster } from '../store-cluster.ts';
 
 async function startCluster(mode: Mode, traces: readonly number[]): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   for (const node of cluster.nodes) node.mode = mode;
   await cluster.start(...cluster.nodes);
-  await cluster.caughtUp();
+  await cluster.waitUntilCaughtUp();
   await write(cluster, cluster.nodes[2], traces);
-  await cluster.until(() => cluster.nodes[2].opened.cluster.unreplicated.blocks === 0);
-  await cluster.caughtUp();
+  await cluster.runUntil(() => cluster.nodes[2].runningStore.cluster.unreplicated.blocks === 0);
+  await cluster.waitUntilCaughtUp();
   return cluster;
 }
 
 async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<void> {
-  for (const trace of traces) await cluster.scheduler.complete(node.opened.write(smallExport(trace)));
+  for (const trace of traces) await cluster.scheduler.complete(node.runningStore.write(createSmallExport(trace)));
 }
 
-const deleteTraces = (cluster: StoreCluster, { opened }: ClusterNode, traces: readonly number[]): Promise<number> =>
+const deleteTraces = (
+  cluster: StoreCluster,
+  { runningStore }: ClusterNode,
+  traces: readonly number[],
+): Promise<number> =>
   cluster.scheduler.complete(
-    opened.deletions.deleteTraces({
+    runningStore.deletions.deleteTraces({
       traceIds: Buffer.concat(traces.map(makeTraceId)),
       spans: 0,
       ticket: null,
@@ -34,8 +38,8 @@ const deleteTraces = (cluster: StoreCluster, { opened }: ClusterNode, traces: re
     }),
   );
 
-async function countSpans({ scheduler }: StoreCluster, { opened }: ClusterNode): Promise<number> {
-  const rates = opened.statistics.callRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
+async function countSpans({ scheduler }: StoreCluster, { runningStore }: ClusterNode): Promise<number> {
+  const rates = runningStore.statistics.callRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
   const { series } = (await scheduler.complete(rates)).result;
   return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
 }
@@ -46,18 +50,18 @@ test('in mode ap, hides unreplicated spans as soon as the node learns that their
   for (const node of [n1, n2]) node.crash();
   await cluster.runFor(3_000);
   await write(cluster, n3, [1, 4, 5]);
-  expect(n3.opened.cluster.unreplicated.blocks).toBe(3);
+  expect(n3.runningStore.cluster.unreplicated.blocks).toBe(3);
   n3.crash();
   await cluster.start(n1, n2);
-  await cluster.until(() => n1.opened.ready && n2.opened.ready);
+  await cluster.runUntil(() => n1.runningStore.ready && n2.runningStore.ready);
   await deleteTraces(cluster, n1, [1, 4]);
   await cluster.start(n3);
-  await cluster.until(() => n3.opened.deletions.all.length === 1);
-  const page = await cluster.scheduler.complete(n3.opened.read(makeTraceId(4), 'stale'));
+  await cluster.runUntil(() => n3.runningStore.deletions.all.length === 1);
+  const page = await cluster.scheduler.complete(n3.runningStore.read(makeTraceId(4), 'stale'));
   expect(page.trace).toBeNull();
   expect(await countSpans(cluster, n3)).toBe(3);
-  await cluster.until(() => n3.opened.cluster.unreplicated.blocks === 0);
-  await cluster.caughtUp();
+  await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
+  await cluster.waitUntilCaughtUp();
   for (const node of [n1, n2, n3]) expect(await countSpans(cluster, node)).toBe(3);
 });
 
@@ -66,7 +70,7 @@ test('does not return deleted traces from a search that started before the delet
   const [n1] = cluster.nodes;
   const query = { traces: { kind: 'some', spans: { kind: 'and', of: [] } }, lastMs: null } as const;
   const request = { query, time: { fromNs: 0n, toNs: 1_000n }, limit: 10, after: null, workMs: 1_000 };
-  const { results } = await cluster.scheduler.complete(n1.opened.searches.stream(request, null));
+  const { results } = await cluster.scheduler.complete(n1.runningStore.searches.stream(request, null));
   const first = await cluster.scheduler.complete(results.next());
   expect(first.done).toBe(false);
   await deleteTraces(cluster, n1, [1, 2, 3]);

@@ -7,7 +7,7 @@ import { getPosition } from '../../../src/store/log/entry.ts';
 import { makeTraceId } from '../export-fixtures.ts';
 import { Machine } from '../machine.ts';
 import { makeChain } from '../entry-fixtures.ts';
-import { readyStage } from '../../service/store-cluster.ts';
+import { startReadyCluster } from '../../service/store-cluster.ts';
 
 const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
 const [first, second, third] = makeChain(3) as [Entry, Entry, Entry];
@@ -66,16 +66,16 @@ test.each(
 );
 
 test('a node stops when a background cleanup fails to write, without waiting for the next append', async () => {
-  const { cluster, leader, followers } = await readyStage(1_000);
+  const { cluster, leader, followers } = await startReadyCluster(1_000);
   const [follower] = followers;
   await cluster.write(leader, [1]);
   await cluster.scheduler.complete(
-    leader.opened.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
+    leader.runningStore.deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
   );
-  const { last } = leader.opened.cluster.replicaStatus ?? {};
-  await cluster.until(() => follower.opened.cluster.replicaStatus?.applied === last);
+  const { last } = leader.runningStore.cluster.replicaStatus ?? {};
+  await cluster.runUntil(() => follower.runningStore.cluster.replicaStatus?.applied === last);
   follower.disk.fail('log', 'io');
   await cluster.runFor(30_000);
-  expect(leader.opened.cluster.replicaStatus?.last).toBe(last);
+  expect(leader.runningStore.cluster.replicaStatus?.last).toBe(last);
   expect(follower.failure?.message).toContain('the log could not be written');
 });

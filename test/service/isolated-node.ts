@@ -1,4 +1,4 @@
-/** One node on a simulated machine, with a disk that an earlier run left and nobody else on its network. */
+/** A single node on a simulated machine, with a prepared disk and no reachable peers. */
 import { type ClientLimits, limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
@@ -25,10 +25,10 @@ export const freshState: HardState = {
   configuration: null,
 };
 
-/** A network without anybody else; the test speaks through `handlers`. */
-class LoneTransport implements Transport {
+/** A transport without peers. Tests inject events through `handlers`. */
+class IsolatedTransport implements Transport {
   handlers: TransportHandlers | null = null;
-  /** What the node says of itself; once it has started. */
+  /** Returns the node's hello message. Throws until the node has started. */
   hello: () => Hello = () => {
     throw new Error('the node has not started');
   };
@@ -45,20 +45,20 @@ class LoneTransport implements Transport {
   async close(): Promise<void> {}
 }
 
-export class LoneNode {
+export class IsolatedNode {
   readonly machine = new Machine(1);
-  readonly transport = new LoneTransport();
+  readonly transport = new IsolatedTransport();
   readonly committed: Entry[] = [];
   readonly consumers = [createTestConsumer((entry) => this.committed.push(entry))];
   failure: Error | null = null;
 
-  /** What an earlier run left on the disk. */
-  async disk(state: HardState, log: { voters: typeof voters; entries: readonly Entry[] } | null): Promise<void> {
-    const { disk } = this.machine.platform;
+  /** Writes the hard state and the log that an earlier run would have left. */
+  async prepareDisk(state: HardState, log: { voters: typeof voters; entries: readonly Entry[] } | null): Promise<void> {
+    const { disk: prepareDisk } = this.machine.platform;
     await this.machine.run(async () => {
-      const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots));
+      const hardState = await HardStateFile.open(await prepareDisk.openSlotFile('hard-state', hardStateSlots));
       await hardState.write(state);
-      const blockLog = await BlockLog.open({ keyValue: await disk.openKeyValue('log') });
+      const blockLog = await BlockLog.open({ keyValue: await prepareDisk.openKeyValue('log') });
       if (log !== null)
         await blockLog.bootstrap({
           clusterId: 'c1',
@@ -75,7 +75,7 @@ export class LoneNode {
 
   open(
     members: readonly string[],
-    lookup: Pick<Partial<ClientLimits>, 'lookupBlocksMax' | 'lookupBytesMax'> = {},
+    lookupLimits: Pick<Partial<ClientLimits>, 'lookupBlocksMax' | 'lookupBytesMax'> = {},
   ): Promise<TraceStore> {
     return this.machine.wait(
       TraceStore.open({
@@ -86,18 +86,19 @@ export class LoneNode {
         address: 'n1:4319',
         members: new Map(members.map((id) => [asNodeId(id), `${id}:4319`])),
         logger: silentLogger,
-        limits: { ...limits, ...lookup },
+        limits: { ...limits, ...lookupLimits },
         consumers: this.consumers,
         fatal: (error) => (this.failure = error),
       }),
     );
   }
 
-  /** Not one byte of the slot is what it was. */
-  damageSlot(slot: number): void {
+  /** Inverts every byte of a hard state slot. */
+  corruptSlot(slot: number): void {
     const bytes = this.machine.disk.slotFiles.get('hard-state')?.bytes ?? new Uint8Array(0);
     const { slotBytes } = hardStateSlots;
-    for (let at = slot * slotBytes; at < (slot + 1) * slotBytes; at += 1) bytes[at] = (bytes[at] ?? 0) ^ 0xff;
+    for (let offset = slot * slotBytes; offset < (slot + 1) * slotBytes; offset += 1)
+      bytes[offset] = (bytes[offset] ?? 0) ^ 0xff;
   }
 
   async runFor(durationMs: number): Promise<void> {
